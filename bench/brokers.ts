@@ -24,9 +24,9 @@ import {
   type Subject,
   sendMany,
 } from "./brokers/subject.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { median } from "./median.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
 const MIN_RATIO = 0.85;
 const MAX_RSS_MIB = 200;
@@ -73,14 +73,14 @@ const { values } = parseArgs({
     check: { type: "boolean" },
   },
 });
-const rounds = wholeNumber("rounds", values.rounds);
-const messages = wholeNumber("messages", values.messages);
+const rounds = parseIntegerOption("rounds", values.rounds);
+const messages = parseIntegerOption("messages", values.messages);
 const chosen = BROKERS.filter(({ name }) => name === (values.only ?? name));
-if (chosen.length === 0) refuse(`--only is "${values.only}": use rabbitmq or kafka`);
+if (chosen.length === 0) exitWithUsageError(`--only is "${values.only}": use rabbitmq or kafka`);
 if (values.memory && !existsSync(new URL("../dist/client/backends", import.meta.url)))
-  refuse("run npm run build first");
-const absent = chosen.flatMap(({ programs }) => programs.map(missing)).find(Boolean);
-if (absent) refuse(absent);
+  exitWithUsageError("run npm run build first");
+const missingProgram = chosen.flatMap(({ programs }) => programs.map(missing)).find(Boolean);
+if (missingProgram) exitWithUsageError(missingProgram);
 
 function moduleOf({ name }: Broker): string {
   return import.meta.resolve(`../src/client/backends/${name}/index.ts`);
@@ -142,7 +142,7 @@ async function throughput(broker: Broker, url: string): Promise<string[][]> {
       median(runs.filter((run) => run.subject === subject).map((run) => run[field]));
     const ratio = of(ours, "rate") / of(bare, "rate");
     const figures = [of(ours, "rate"), of(bare, "rate"), of(ours, "cpuMicros"), of(bare, "cpuMicros"), ratio];
-    rows.push([workload, ...figures.map(figure), verdict(ratio >= MIN_RATIO)]);
+    rows.push([workload, ...figures.map(formatNumber), verdict(ratio >= MIN_RATIO)]);
   }
   return rows;
 }
@@ -153,7 +153,7 @@ async function memory(broker: Broker, url: string): Promise<string[][]> {
   for (const action of ["send", "drain"]) {
     const args = [BACKLOG, JSON.stringify({ name: broker.name, kind: broker.kind, url, action, ...sizes })];
     const mib = Number.parseFloat(await output(process.execPath, args, { timeoutMs: 3_600_000 }));
-    rows.push([action, figure(messages), figure(mib), verdict(mib < MAX_RSS_MIB)]);
+    rows.push([action, formatNumber(messages), formatNumber(mib), verdict(mib < MAX_RSS_MIB)]);
   }
   return rows;
 }

@@ -6,7 +6,7 @@ import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { REDIS } from "../test/backends/redis/server.ts";
 import { missing } from "../test/support/programs.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { chart } from "./compare/chart.ts";
 import { etcdWorkloads } from "./compare/etcd-workloads.ts";
 import { buildGoPrograms } from "./compare/go-load.ts";
@@ -15,7 +15,7 @@ import { comparisonRow, growths, markdown, type Result, ratios, scalingRow } fro
 import type { Build, Run, Setup, Workload } from "./compare/workload.ts";
 import { isPrecise } from "./median.ts";
 import { installPacked } from "./packed.ts";
-import { figure } from "./table.ts";
+import { formatNumber } from "./table.ts";
 
 /** Without --runs, pairs are added between these limits until the ratio is precise. */
 const MIN_RUNS = 5;
@@ -35,18 +35,19 @@ const { values } = parseArgs({
     check: { type: "boolean", default: false },
   },
 });
-const runs = values.runs === undefined ? null : wholeNumber("runs", values.runs);
-const seconds = wholeNumber("seconds", values.seconds);
-const warmUp = wholeNumber("warm-up", values["warm-up"], 0);
+const runs = values.runs === undefined ? null : parseIntegerOption("runs", values.runs);
+const seconds = parseIntegerOption("seconds", values.seconds);
+const warmUp = parseIntegerOption("warm-up", values["warm-up"], 0);
 const againstPeer = values.against === "peer" && !values.scale;
-if (values.against !== "peer" && (values.scale || values.check)) refuse("--against excludes --scale and --check");
-if (values.chart !== undefined && !againstPeer) refuse("--chart excludes --scale and --against");
+if (values.against !== "peer" && (values.scale || values.check))
+  exitWithUsageError("--against excludes --scale and --check");
+if (values.chart !== undefined && !againstPeer) exitWithUsageError("--chart excludes --scale and --against");
 const available = [...redisWorkloads, ...etcdWorkloads].filter(({ scales }) => !values.scale || scales !== undefined);
 const workloads = values.only?.split(",").map(findWorkload) ?? available;
 
 if (workloads.some(({ peer }) => peer === "etcd")) await buildGoPrograms();
-const lacking = againstPeer && workloads.some(({ peer }) => peer !== "etcd") && missing(REDIS);
-if (lacking !== false) refuse(lacking);
+const missingProgram = againstPeer && workloads.some(({ peer }) => peer !== "etcd") && missing(REDIS);
+if (missingProgram !== false) exitWithUsageError(missingProgram);
 const project = mkdtempSync(join(tmpdir(), "quorate-compare-"));
 process.once("exit", () => rmSync(project, { recursive: true, force: true }));
 
@@ -57,7 +58,7 @@ else if (values.against !== "none")
   sides.push({ build: againstPeer ? null : await loadBuild(values.against), scale: 1 });
 
 console.log(
-  `${availableParallelism()} cores, load ${figure(loadavg()[0] ?? 0)}, Node ${process.version}, ${runs ?? `${MIN_RUNS} to ${MAX_RUNS}`} runs of ${seconds} s`,
+  `${availableParallelism()} cores, load ${formatNumber(loadavg()[0] ?? 0)}, Node ${process.version}, ${runs ?? `${MIN_RUNS} to ${MAX_RUNS}`} runs of ${seconds} s`,
 );
 const results: Result[] = [];
 for (const workload of workloads) results.push(await measure(workload));
@@ -72,14 +73,16 @@ if (sides.length > 1) {
 
 function findWorkload(id: string): Workload {
   const found = available.find((workload) => workload.id === id);
-  return found ?? refuse(`--only has "${id}": use some of ${available.map((workload) => workload.id).join()}`);
+  return (
+    found ?? exitWithUsageError(`--only has "${id}": use some of ${available.map((workload) => workload.id).join()}`)
+  );
 }
 
 async function loadBuild(directory: string): Promise<Build> {
   const entry = ["src/index.ts", "dist/index.js"]
     .map((file) => resolve(directory, file))
     .find((file) => existsSync(file));
-  if (entry === undefined) refuse(`${directory} is neither a checkout nor an installed package of Quorate`);
+  if (entry === undefined) exitWithUsageError(`${directory} is neither a checkout nor an installed package of Quorate`);
   return { directory: resolve(directory), library: (await import(pathToFileURL(entry).href)) as Build["library"] };
 }
 
@@ -101,7 +104,7 @@ async function measure(workload: Workload): Promise<Result> {
     for (const { label, run, samples } of round % 2 === 0 ? systems : systems.toReversed()) {
       const sample = await run();
       if (round >= 0) samples.push(sample);
-      const fields = Object.entries(sample).map(([field, value]) => `${field} ${figure(value as number)}`);
+      const fields = Object.entries(sample).map(([field, value]) => `${field} ${formatNumber(value as number)}`);
       console.error(`${workload.id}, ${round < 0 ? "warm-up" : `run ${round + 1}`}, ${label}: ${fields.join(", ")}`);
     }
   }

@@ -6,10 +6,10 @@ import { launchBrowser, openPage } from "../test/dashboard/browser.ts";
 import { startDashboard } from "../test/dashboard/fixture.ts";
 import { putMany } from "../test/support/bulk.ts";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
-import { wholeNumber } from "./command-line.ts";
+import { parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
 import { median } from "./median.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
 const TARGET_MS = 1_000;
 const BATCH = 1_000;
@@ -24,9 +24,9 @@ const { values } = parseArgs({
     check: { type: "boolean", default: false },
   },
 });
-const keys = wholeNumber("--keys", values.keys);
-const tasks = wholeNumber("--tasks", values.tasks);
-const runs = wholeNumber("--runs", values.runs);
+const keys = parseIntegerOption("--keys", values.keys);
+const tasks = parseIntegerOption("--tasks", values.tasks);
+const runs = parseIntegerOption("--runs", values.runs);
 
 console.log(`${describeEnvironment()}\nLoading ${keys} keys and ${tasks} tasks`);
 const cluster = await ClusterUnderTest.start({ size: 1 });
@@ -38,7 +38,7 @@ try {
   await using browser = await launchBrowser();
   // Not timed: in a checkout, the first request builds the application.
   const { page, problems } = await openPage(browser, dashboard.url);
-  await loaded(page);
+  await waitForLoad(page);
 
   const views = new Map<string, string>();
   const collectLinks = async (): Promise<void> => {
@@ -53,7 +53,7 @@ try {
     for (let run = 0; run < runs; run++) samples.push(await open(page, dashboard.url + hash));
     const times = samples.map(({ ms }) => ms);
     const slowest = Math.max(...samples.map(({ requestMs }) => requestMs));
-    rows.push([decodeURIComponent(hash), ...[median(times), Math.max(...times), slowest].map(figure)]);
+    rows.push([decodeURIComponent(hash), ...[median(times), Math.max(...times), slowest].map(formatNumber)]);
     if (median(times) > TARGET_MS) problems.push(`${hash} takes more than ${TARGET_MS} ms`);
     problems.push(...samples.flatMap(({ failed }) => failed.map((url) => `${hash}: ${url} failed`)));
     await collectLinks();
@@ -101,11 +101,11 @@ interface Sample {
 async function open(page: Page, url: string): Promise<Sample> {
   await page.goto("about:blank");
   await page.goto(url, { waitUntil: "commit" });
-  return await loaded(page);
+  return await waitForLoad(page);
 }
 
 /** Times are taken in the browser, whose clock starts at navigation. */
-function loaded(page: Page): Promise<Sample> {
+function waitForLoad(page: Page): Promise<Sample> {
   return page.evaluate(`(async () => {
     while (!document.querySelector("main h1") || document.querySelector("[aria-busy=true]")) {
       if (performance.now() > 60000) throw new Error(location.hash + " did not load");

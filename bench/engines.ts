@@ -14,20 +14,20 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { engines as known } from "../src/server/consensus/engines.ts";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
-import { h2load, type Measured, nameOf, type Rung } from "./h2load.ts";
+import { h2load, type LoadLevel, levelName, type Measurement } from "./h2load.ts";
 import { killLeaderOf } from "./kill-leader.ts";
-import { measureRung, medianRun } from "./kv-level.ts";
+import { measureLevel, medianRun } from "./kv-level.ts";
 import { median } from "./median.ts";
 import { writePayload } from "./payloads.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
-const YARDSTICK = "raft";
-const ALONE: Rung = { connections: 1, streams: 1 };
-const MANY: Rung = { connections: 50, streams: 1 };
-const LEAST_RATE = 0.8;
-const MOST_GAP = 2;
+const BASELINE_ENGINE = "raft";
+const ONE_CONNECTION: LoadLevel = { connections: 1, streams: 1 };
+const MANY_CONNECTIONS: LoadLevel = { connections: 50, streams: 1 };
+const MIN_RATE_RATIO = 0.8;
+const MAX_GAP_RATIO = 2;
 
 const { values } = parseArgs({
   options: {
@@ -40,11 +40,11 @@ const { values } = parseArgs({
 });
 const engines = values.only.split(",");
 for (const engine of engines) {
-  if (!known.has(engine)) refuse(`--only names "${engine}": choose from ${[...known.keys()].join(", ")}`);
+  if (!known.has(engine)) exitWithUsageError(`--only names "${engine}": choose from ${[...known.keys()].join(", ")}`);
 }
-const seconds = wholeNumber("seconds", values.seconds);
-const repeat = wholeNumber("repeat", values.repeat);
-const rounds = wholeNumber("rounds", values.rounds);
+const seconds = parseIntegerOption("seconds", values.seconds);
+const repeat = parseIntegerOption("repeat", values.repeat);
+const rounds = parseIntegerOption("rounds", values.rounds);
 
 console.log(describeEnvironment());
 const folder = mkdtempSync(join(tmpdir(), "quorate-engines-"));
@@ -60,25 +60,25 @@ try {
       seconds,
     );
   }
-  report(await measureAll(ALONE), await measureAll(MANY), await killAll());
+  report(await measureAll(ONE_CONNECTION), await measureAll(MANY_CONNECTIONS), await measureFailovers());
 } finally {
   for (const cluster of clusters.values()) await cluster.stop();
   rmSync(folder, { recursive: true, force: true });
 }
 
-async function measureAll(rung: Rung): Promise<Map<string, Measured>> {
-  const runs = new Map<string, Measured[]>(engines.map((engine) => [engine, []]));
-  for (let turn = 1; turn <= repeat; turn++) {
+async function measureAll(level: LoadLevel): Promise<Map<string, Measurement>> {
+  const runs = new Map<string, Measurement[]>(engines.map((engine) => [engine, []]));
+  for (let repetition = 1; repetition <= repeat; repetition++) {
     for (const [engine, cluster] of clusters) {
-      const run = await measureRung(cluster, "put", rung, { folder, seconds });
+      const run = await measureLevel(cluster, "put", level, { folder, seconds });
       runs.get(engine)?.push(run);
-      console.error(`${nameOf(rung)}, turn ${turn}, ${engine}: ${figure(run.perSecond)} puts a second`);
+      console.error(`${levelName(level)}, turn ${repetition}, ${engine}: ${formatNumber(run.perSecond)} puts a second`);
     }
   }
   return new Map([...runs].map(([engine, all]) => [engine, medianRun(all)]));
 }
 
-async function killAll(): Promise<Map<string, number>> {
+async function measureFailovers(): Promise<Map<string, number>> {
   const gaps = new Map<string, number[]>(engines.map((engine) => [engine, []]));
   for (let round = 1; round <= rounds; round++) {
     for (const [engine, cluster] of clusters) {
@@ -90,33 +90,37 @@ async function killAll(): Promise<Map<string, number>> {
   return new Map([...gaps].map(([engine, all]) => [engine, median(all)]));
 }
 
-function report(alone: Map<string, Measured>, many: Map<string, Measured>, gaps: Map<string, number>): void {
+function report(
+  single: Map<string, Measurement>,
+  concurrent: Map<string, Measurement>,
+  gaps: Map<string, number>,
+): void {
   const rows = engines.map((engine) => [
     engine,
-    figure(alone.get(engine)?.meanMs ?? 0),
-    figure(many.get(engine)?.perSecond ?? 0),
-    figure(many.get(engine)?.meanMs ?? 0),
+    formatNumber(single.get(engine)?.meanMs ?? 0),
+    formatNumber(concurrent.get(engine)?.perSecond ?? 0),
+    formatNumber(concurrent.get(engine)?.meanMs ?? 0),
     (gaps.get(engine) ?? 0).toFixed(0),
   ]);
   const head = ["", "put 1x1, mean ms", "put 50x1 /s", "mean ms", "without writes after kill -9, ms"];
   console.log(`\n${table([head, ...rows])}\n`);
-  const yardstick = { rate: many.get(YARDSTICK)?.perSecond, gap: gaps.get(YARDSTICK) };
-  if (yardstick.rate === undefined || yardstick.gap === undefined) return;
-  for (const engine of engines.filter((each) => each !== YARDSTICK)) {
-    const rate = (many.get(engine)?.perSecond ?? 0) / yardstick.rate;
-    promise(
-      rate >= LEAST_RATE,
-      `${engine}: puts a second, of ${YARDSTICK}'s: at least ${LEAST_RATE}; it is ${rate.toFixed(2)}`,
+  const baseline = { rate: concurrent.get(BASELINE_ENGINE)?.perSecond, gap: gaps.get(BASELINE_ENGINE) };
+  if (baseline.rate === undefined || baseline.gap === undefined) return;
+  for (const engine of engines.filter((each) => each !== BASELINE_ENGINE)) {
+    const rate = (concurrent.get(engine)?.perSecond ?? 0) / baseline.rate;
+    checkTarget(
+      rate >= MIN_RATE_RATIO,
+      `${engine}: puts a second, of ${BASELINE_ENGINE}'s: at least ${MIN_RATE_RATIO}; it is ${rate.toFixed(2)}`,
     );
-    const gap = (gaps.get(engine) ?? 0) / yardstick.gap;
-    promise(
-      gap <= MOST_GAP,
-      `${engine}: time without writes, of ${YARDSTICK}'s: at most ${MOST_GAP}; it is ${gap.toFixed(2)}`,
+    const gap = (gaps.get(engine) ?? 0) / baseline.gap;
+    checkTarget(
+      gap <= MAX_GAP_RATIO,
+      `${engine}: time without writes, of ${BASELINE_ENGINE}'s: at most ${MAX_GAP_RATIO}; it is ${gap.toFixed(2)}`,
     );
   }
 }
 
-function promise(kept: boolean, what: string): void {
-  console.log(`${kept ? "kept  " : "BROKEN"}  ${what}`);
-  if (!kept && values.check) process.exitCode = 1;
+function checkTarget(met: boolean, description: string): void {
+  console.log(`${met ? "kept  " : "BROKEN"}  ${description}`);
+  if (!met && values.check) process.exitCode = 1;
 }

@@ -11,13 +11,13 @@
  */
 import { parseArgs } from "node:util";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
 import { killLeaderOf } from "./kill-leader.ts";
 import { median } from "./median.ts";
 import { table } from "./table.ts";
 
-const PROMISED_RATIO = 0.3;
+const TARGET_RATIO = 0.3;
 
 const { values } = parseArgs({
   options: {
@@ -26,10 +26,10 @@ const { values } = parseArgs({
     check: { type: "boolean", default: false },
   },
 });
-const rounds = wholeNumber("rounds", values.rounds);
+const rounds = parseIntegerOption("rounds", values.rounds);
 const { fault } = values;
-if (fault !== "kill" && fault !== "freeze") refuse(`--fault is "${fault}": use kill or freeze`);
-if (fault === "freeze" && values.check) refuse("--fault freeze has no target: omit --check");
+if (fault !== "kill" && fault !== "freeze") exitWithUsageError(`--fault is "${fault}": use kill or freeze`);
+if (fault === "freeze" && values.check) exitWithUsageError("--fault freeze has no target: omit --check");
 
 console.log(describeEnvironment());
 const clusters = new Map<"etcd" | "quorate", ClusterUnderTest>();
@@ -60,7 +60,7 @@ function report(): void {
   console.log(table([["", "median", "shortest", "longest"], row("etcd", gaps.etcd), row("Quorate", gaps.quorate)]));
   if (fault === "freeze") return;
   const ratio = median(gaps.quorate) / median(gaps.etcd);
-  const kept = ratio <= PROMISED_RATIO;
-  console.log(`\n${kept ? "kept  " : "BROKEN"}  of etcd's median at most ${PROMISED_RATIO}; it is ${ratio.toFixed(2)}`);
-  if (!kept && values.check) process.exitCode = 1;
+  const met = ratio <= TARGET_RATIO;
+  console.log(`\n${met ? "kept  " : "BROKEN"}  of etcd's median at most ${TARGET_RATIO}; it is ${ratio.toFixed(2)}`);
+  if (!met && values.check) process.exitCode = 1;
 }

@@ -14,10 +14,10 @@ import { parseArgs, promisify } from "node:util";
 import { start } from "../src/client/api/start.ts";
 import { openStorage } from "../test/backends/files/context.ts";
 import { freeUrl } from "../test/support/ports.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { type Running, TARGETS } from "./files/targets.ts";
 import { median } from "./median.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
 const MIB = 2 ** 20;
 const TARGET_RATIO = 0.8;
@@ -42,13 +42,13 @@ const { values } = parseArgs({
     only: { type: "string", default: "" },
   },
 });
-const runs = wholeNumber("runs", values.runs);
-const mib = wholeNumber("mib", values.mib ?? (values.memory ? "2048" : "128"));
+const runs = parseIntegerOption("runs", values.runs);
+const mib = parseIntegerOption("mib", values.mib ?? (values.memory ? "2048" : "128"));
 const selected = TARGETS.filter(({ name }) => name.includes(values.only));
 if (selected.length === 0)
-  refuse(`--only "${values.only}" matches none of: ${TARGETS.map(({ name }) => name).join(", ")}`);
+  exitWithUsageError(`--only "${values.only}" matches none of: ${TARGETS.map(({ name }) => name).join(", ")}`);
 if (values.memory && !existsSync(join(import.meta.dirname, "../dist/client/backends/files")))
-  refuse("run npm run build first");
+  exitWithUsageError("run npm run build first");
 
 const scratch = await mkdtemp(join(tmpdir(), "quorate-bench-files-"));
 process.once("exit", () => rmSync(scratch, { recursive: true, force: true }));
@@ -111,15 +111,15 @@ const columns = values.memory
   : ["put MiB/s", "plain MiB/s", "put CPU ms", "plain CPU ms", "ratio"];
 const rows = [[`${mib} MiB`, ...columns, "target"]];
 for (const target of selected) {
-  const absent = target.missing();
-  if (absent) {
-    console.error(`${target.name} is not measured: ${absent}`);
+  const missingProgram = target.missing();
+  if (missingProgram) {
+    console.error(`${target.name} is not measured: ${missingProgram}`);
     if (values.check) process.exitCode = 1;
     continue;
   }
   await using running = await target.start(scratch);
   const { figures, met } = await (values.memory ? memory : throughput)(target.name, running);
-  rows.push([target.name, ...figures.map(figure), met ? "met" : "missed"]);
+  rows.push([target.name, ...figures.map(formatNumber), met ? "met" : "missed"]);
   if (values.check && !met) process.exitCode = 1;
 }
 console.log(table(rows));

@@ -3,13 +3,13 @@
 import { parseDuration } from "../src/shared/arguments/duration.ts";
 import { output } from "../test/support/programs.ts";
 
-export interface Rung {
+export interface LoadLevel {
   readonly connections: number;
   /** Requests on their way at once on each connection. */
   readonly streams: number;
 }
 
-export interface Measured {
+export interface Measurement {
   readonly perSecond: number;
   readonly meanMs: number;
   readonly succeeded: number;
@@ -17,24 +17,24 @@ export interface Measured {
 }
 
 /** `50x1`: connections and streams on each. */
-export function nameOf({ connections, streams }: Rung): string {
+export function levelName({ connections, streams }: LoadLevel): string {
   return `${connections}x${streams}`;
 }
 
 /** Loads `endpoint` (host:port) for `seconds` after one second of warm-up. */
 export async function h2load(
   endpoint: string,
-  rung: Rung,
+  level: LoadLevel,
   payload: { readonly file: string; readonly path: string },
   seconds: number,
-): Promise<Measured> {
+): Promise<Measurement> {
   const text = await output(
     "h2load",
     [
       "-c",
-      String(rung.connections),
+      String(level.connections),
       "-m",
-      String(rung.streams),
+      String(level.streams),
       "-D",
       String(seconds),
       "--warm-up-time=1",
@@ -52,7 +52,7 @@ export async function h2load(
 }
 
 /** The lines that matter look like `finished in 5.00s, 1621.20 req/s, ...` and `time for request: 300us 9ms 617us ...`. */
-function parse(text: string): Measured {
+function parse(text: string): Measurement {
   const perSecond = /finished in [^,]+, ([\d.]+) req\/s/.exec(text)?.[1];
   const counts = /(\d+) succeeded, (\d+) failed/.exec(text);
   const times = /^time for request: +\S+ +\S+ +(\S+)/m.exec(text)?.[1];

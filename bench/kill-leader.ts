@@ -1,6 +1,6 @@
 import type { ClusterUnderTest } from "../test/support/cluster.ts";
 import { eventually } from "../test/support/eventually.ts";
-import { OpenWriter } from "./open-loop-writer.ts";
+import { OpenLoopWriter } from "./open-loop-writer.ts";
 
 /** Writes before the kill and after the first acknowledgement, so that the gap has both its edges. */
 const STEADY_MS = 500;
@@ -12,7 +12,7 @@ const STEADY_MS = 500;
 export async function killLeaderOf(cluster: ClusterUnderTest, fault: "kill" | "freeze" = "kill"): Promise<number> {
   await cluster.ready();
   const leader = await cluster.leader();
-  const writer = new OpenWriter(cluster.others(leader));
+  const writer = new OpenLoopWriter(cluster.others(leader));
   try {
     await eventually("puts are acknowledged", () => writer.assertSteady(STEADY_MS), { withinMs: 20_000 });
     const killed = performance.now();

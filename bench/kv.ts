@@ -14,15 +14,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
-import { h2load, type Measured, nameOf, type Rung } from "./h2load.ts";
-import { measureRung, medianRun } from "./kv-level.ts";
+import { h2load, type LoadLevel, levelName, type Measurement } from "./h2load.ts";
+import { measureLevel, medianRun } from "./kv-level.ts";
 import { type Method, writePayload } from "./payloads.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
 const METHODS: readonly Method[] = ["put", "range", "serializable"];
-const RUNGS: readonly Rung[] = [
+const LOAD_LEVELS: readonly LoadLevel[] = [
   { connections: 1, streams: 1 },
   { connections: 10, streams: 1 },
   { connections: 50, streams: 1 },
@@ -32,28 +32,28 @@ const RUNGS: readonly Rung[] = [
 
 interface Row {
   readonly method: Method;
-  readonly rung: string;
-  readonly etcd: Measured;
-  readonly quorate: Measured;
+  readonly level: string;
+  readonly etcd: Measurement;
+  readonly quorate: Measurement;
 }
 
 const { values } = parseArgs({
   options: {
     seconds: { type: "string", default: "5" },
     only: { type: "string", default: METHODS.join(",") },
-    rungs: { type: "string", default: RUNGS.map(nameOf).join(",") },
+    levels: { type: "string", default: LOAD_LEVELS.map(levelName).join(",") },
     "warm-up": { type: "string", default: "5" },
     repeat: { type: "string", default: "1" },
     check: { type: "boolean", default: false },
   },
 });
 const seconds = Number(values.seconds);
-if (!(seconds > 0)) refuse(`--seconds is "${values.seconds}": use a number above 0`);
+if (!(seconds > 0)) exitWithUsageError(`--seconds is "${values.seconds}": use a number above 0`);
 const warmUp = Number(values["warm-up"]);
-if (!(warmUp >= 0)) refuse(`--warm-up is "${values["warm-up"]}": use a number from 0 up`);
-const repeat = wholeNumber("repeat", values.repeat);
+if (!(warmUp >= 0)) exitWithUsageError(`--warm-up is "${values["warm-up"]}": use a number from 0 up`);
+const repeat = parseIntegerOption("repeat", values.repeat);
 const methods = choose("--only", values.only, METHODS, (method) => method);
-const rungs = choose("--rungs", values.rungs, RUNGS, nameOf);
+const levels = choose("--rungs", values.levels, LOAD_LEVELS, levelName);
 
 console.log(describeEnvironment());
 const folder = mkdtempSync(join(tmpdir(), "quorate-ladder-"));
@@ -68,18 +68,20 @@ try {
   }
   const rows: Row[] = [];
   for (const method of methods) {
-    for (const rung of rungs) {
-      const runs: Record<"etcd" | "quorate", Measured[]> = { etcd: [], quorate: [] };
-      for (let turn = 0; turn < repeat; turn++) {
+    for (const level of levels) {
+      const runs: Record<"etcd" | "quorate", Measurement[]> = { etcd: [], quorate: [] };
+      for (let repetition = 0; repetition < repeat; repetition++) {
         for (const target of ["etcd", "quorate"] as const) {
           runs[target].push(
-            await measureRung(clusters.get(target) as ClusterUnderTest, method, rung, { folder, seconds }),
+            await measureLevel(clusters.get(target) as ClusterUnderTest, method, level, { folder, seconds }),
           );
         }
       }
       const [etcd, quorate] = [medianRun(runs.etcd), medianRun(runs.quorate)];
-      rows.push({ method, rung: nameOf(rung), etcd, quorate });
-      console.error(`${method} ${nameOf(rung)}: ${figure(etcd.perSecond)} and ${figure(quorate.perSecond)} a second`);
+      rows.push({ method, level: levelName(level), etcd, quorate });
+      console.error(
+        `${method} ${levelName(level)}: ${formatNumber(etcd.perSecond)} and ${formatNumber(quorate.perSecond)} a second`,
+      );
     }
   }
   report(rows);
@@ -90,39 +92,44 @@ try {
 
 function report(rows: readonly Row[]): void {
   const head = ["", "load", "etcd /s", "Quorate /s", "ratio", "etcd mean ms", "Quorate mean ms", "ratio"];
-  const lines = rows.map(({ method, rung, etcd, quorate }) => [
+  const lines = rows.map(({ method, level, etcd, quorate }) => [
     method,
-    rung,
-    figure(etcd.perSecond),
-    figure(quorate.perSecond),
+    level,
+    formatNumber(etcd.perSecond),
+    formatNumber(quorate.perSecond),
     (quorate.perSecond / etcd.perSecond).toFixed(2),
-    figure(etcd.meanMs),
-    figure(quorate.meanMs),
+    formatNumber(etcd.meanMs),
+    formatNumber(quorate.meanMs),
     (quorate.meanMs / etcd.meanMs).toFixed(2),
   ]);
   console.log(`\n${table([head, ...lines])}\n`);
-  promise(rows, "50x1", "puts a second, of etcd's, at 50x1: at least 0.8", (row) => {
+  checkTarget(rows, "50x1", "puts a second, of etcd's, at 50x1: at least 0.8", (row) => {
     const ratio = row.quorate.perSecond / row.etcd.perSecond;
     return [ratio, ratio >= 0.8];
   });
-  promise(rows, "1x1", "a put's mean latency, of etcd's, at 1x1: at most 1", (row) => {
+  checkTarget(rows, "1x1", "a put's mean latency, of etcd's, at 1x1: at most 1", (row) => {
     const ratio = row.quorate.meanMs / row.etcd.meanMs;
     return [ratio, ratio <= 1];
   });
 }
 
-function promise(rows: readonly Row[], rung: string, what: string, judge: (row: Row) => [number, boolean]): void {
-  const row = rows.find((candidate) => candidate.method === "put" && candidate.rung === rung);
+function checkTarget(
+  rows: readonly Row[],
+  level: string,
+  description: string,
+  evaluate: (row: Row) => [number, boolean],
+): void {
+  const row = rows.find((candidate) => candidate.method === "put" && candidate.level === level);
   if (row === undefined) return;
-  const [ratio, kept] = judge(row);
-  console.log(`${kept ? "kept  " : "BROKEN"}  ${what}; it is ${ratio.toFixed(2)}`);
-  if (!kept && values.check) process.exitCode = 1;
+  const [ratio, met] = evaluate(row);
+  console.log(`${met ? "kept  " : "BROKEN"}  ${description}; it is ${ratio.toFixed(2)}`);
+  if (!met && values.check) process.exitCode = 1;
 }
 
 function choose<T>(option: string, text: string, all: readonly T[], name: (item: T) => string): T[] {
   return text.split(",").map((word) => {
     const found = all.find((item) => name(item) === word);
-    if (found === undefined) refuse(`${option} has "${word}": choose from ${all.map(name).join(", ")}`);
+    if (found === undefined) exitWithUsageError(`${option} has "${word}": choose from ${all.map(name).join(", ")}`);
     return found;
   });
 }

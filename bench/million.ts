@@ -16,15 +16,15 @@ import { eventually } from "../test/support/eventually.ts";
 import type { MemberProcess } from "../test/support/member-process.ts";
 import { metric } from "../test/support/metrics.ts";
 import type { TargetName } from "../test/support/target.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { diskBytes } from "./disk-bytes.ts";
 import { describeEnvironment } from "./environment.ts";
 import { PauseReader } from "./pause-reader.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
-const RESTART_PROMISE_MS = 10_000;
+const RESTART_TARGET_MS = 10_000;
 const MAX_STALL_MS = 50;
-const PATIENCE_MS = 300_000;
+const TIMEOUT_MS = 300_000;
 const PREFIX = "million/";
 
 const { values } = parseArgs({
@@ -35,12 +35,14 @@ const { values } = parseArgs({
     check: { type: "boolean", default: false },
   },
 });
-const keys = wholeNumber("keys", values.keys);
-const valueBytes = wholeNumber("value-bytes", values["value-bytes"]);
+const keys = parseIntegerOption("keys", values.keys);
+const valueBytes = parseIntegerOption("value-bytes", values["value-bytes"]);
 const target: TargetName =
-  values.target === "etcd" || values.target === "quorate" ? values.target : refuse("--target is quorate or etcd");
+  values.target === "etcd" || values.target === "quorate"
+    ? values.target
+    : exitWithUsageError("--target is quorate or etcd");
 
-console.log(`${describeEnvironment()}\n${target}, ${figure(keys)} keys of ${valueBytes} bytes, three members\n`);
+console.log(`${describeEnvironment()}\n${target}, ${formatNumber(keys)} keys of ${valueBytes} bytes, three members\n`);
 const meter = target === "quorate" ? new PauseReader() : null;
 const cluster = await ClusterUnderTest.start({ target, env: meter?.env ?? {} });
 try {
@@ -60,8 +62,11 @@ async function load(): Promise<void> {
   const probe = await beginProbe(leader);
   const started = performance.now();
   await putMany({ prefix: PREFIX, count: keys, valueBytes, endpoints: cluster.endpoints });
-  const took = performance.now() - started;
-  say("put all keys", `${(took / 1000).toFixed(1)} s, ${figure((keys * 1000) / took)} keys a second`);
+  const elapsedMs = performance.now() - started;
+  printResult(
+    "put all keys",
+    `${(elapsedMs / 1000).toFixed(1)} s, ${formatNumber((keys * 1000) / elapsedMs)} keys a second`,
+  );
   await endProbe("a writer beside it", probe, leader);
 }
 
@@ -88,11 +93,11 @@ async function restart(): Promise<void> {
   await follower.end("SIGKILL");
   const started = performance.now();
   follower.start();
-  await cluster.ready([follower], PATIENCE_MS);
-  const took = performance.now() - started;
-  say("killed member serves again", `${(took / 1000).toFixed(1)} s`);
+  await cluster.ready([follower], TIMEOUT_MS);
+  const elapsedMs = performance.now() - started;
+  printResult("killed member serves again", `${(elapsedMs / 1000).toFixed(1)} s`);
   await endProbe("a writer meanwhile", probe, leader, MAX_STALL_MS);
-  judge(`a restart in under ${RESTART_PROMISE_MS / 1000} s`, took < RESTART_PROMISE_MS);
+  checkTarget(`a restart in under ${RESTART_TARGET_MS / 1000} s`, elapsedMs < RESTART_TARGET_MS);
 }
 
 async function wipe(): Promise<void> {
@@ -100,16 +105,16 @@ async function wipe(): Promise<void> {
   const [wiped] = cluster.others(leader) as [MemberProcess];
   const probe = await beginProbe(leader);
   const id = (await wiped.client.status()).header?.memberId ?? 0n;
-  const patience = { withinMs: 30_000, everyMs: 250 };
-  await eventually("it is removed", () => leader.client.call(Cluster.method.memberRemove, { ID: id }), patience);
+  const retryOptions = { withinMs: 30_000, everyMs: 250 };
+  await eventually("it is removed", () => leader.client.call(Cluster.method.memberRemove, { ID: id }), retryOptions);
   await cluster.forget(wiped);
   const plan = await cluster.planMember();
   const peerURLs = [plan.peerUrl];
-  await eventually("it is added", () => leader.client.call(Cluster.method.memberAdd, { peerURLs }), patience);
+  await eventually("it is added", () => leader.client.call(Cluster.method.memberAdd, { peerURLs }), retryOptions);
   const started = performance.now();
   const fresh = plan.start();
-  await cluster.ready([fresh], PATIENCE_MS);
-  say("wiped member caught up", `${((performance.now() - started) / 1000).toFixed(1)} s`);
+  await cluster.ready([fresh], TIMEOUT_MS);
+  printResult("wiped member caught up", `${((performance.now() - started) / 1000).toFixed(1)} s`);
   await endProbe("a writer meanwhile", probe, leader, MAX_STALL_MS);
 }
 
@@ -119,13 +124,16 @@ async function compareHashes(): Promise<void> {
   const hashes = await Promise.all(
     cluster.members.map(async ({ client }) => {
       const started = performance.now();
-      const { hash } = await client.call(Maintenance.method.hashKV, { revision }, { timeoutMs: PATIENCE_MS });
-      return { hash, took: performance.now() - started };
+      const { hash } = await client.call(Maintenance.method.hashKV, { revision }, { timeoutMs: TIMEOUT_MS });
+      return { hash, elapsedMs: performance.now() - started };
     }),
   );
-  const slowest = Math.max(...hashes.map(({ took }) => took));
-  say("HashKV on all members", `${hashes.map(({ hash }) => hash.toString(16)).join(" ")}, ${slowest.toFixed(0)} ms`);
-  judge("the same hash on all members", new Set(hashes.map(({ hash }) => hash)).size === 1);
+  const slowest = Math.max(...hashes.map(({ elapsedMs }) => elapsedMs));
+  printResult(
+    "HashKV on all members",
+    `${hashes.map(({ hash }) => hash.toString(16)).join(" ")}, ${slowest.toFixed(0)} ms`,
+  );
+  checkTarget("the same hash on all members", new Set(hashes.map(({ hash }) => hash)).size === 1);
 }
 
 async function footprint(): Promise<void> {
@@ -141,7 +149,7 @@ async function footprint(): Promise<void> {
 }
 
 function mebibytes(bytes: number): string {
-  return figure(bytes / 2 ** 20);
+  return formatNumber(bytes / 2 ** 20);
 }
 
 async function beginProbe(leader: MemberProcess): Promise<LatencyProbe> {
@@ -149,22 +157,31 @@ async function beginProbe(leader: MemberProcess): Promise<LatencyProbe> {
   return new LatencyProbe(leader.endpoint, "probe");
 }
 
-async function endProbe(what: string, probe: LatencyProbe, leader: MemberProcess, maxStallMs?: number): Promise<void> {
+async function endProbe(
+  description: string,
+  probe: LatencyProbe,
+  leader: MemberProcess,
+  maxStallMs?: number,
+): Promise<void> {
   const { count, failed, medianMs, p99Ms, maxMs } = await probe.stop();
   const times = [medianMs, p99Ms, maxMs].map((time) => time.toFixed(1)).join(", ");
-  say(what, `${figure(count)} puts, ${failed} failed; median, 99 %, longest ${times} ms`);
+  printResult(description, `${formatNumber(count)} puts, ${failed} failed; median, 99 %, longest ${times} ms`);
   const pauses = await meter?.take(leader);
   if (pauses === undefined) return;
-  const { turnMs, collectionMs } = pauses;
-  say("  the leader's longest turn; garbage collection", `${turnMs.toFixed(1)} ms; ${collectionMs.toFixed(1)} ms`);
-  if (maxStallMs !== undefined) judge(`the leader stalls for at most ${maxStallMs} ms`, turnMs <= maxStallMs);
+  const { eventLoopDelayMs, collectionMs } = pauses;
+  printResult(
+    "  the leader's longest turn; garbage collection",
+    `${eventLoopDelayMs.toFixed(1)} ms; ${collectionMs.toFixed(1)} ms`,
+  );
+  if (maxStallMs !== undefined)
+    checkTarget(`the leader stalls for at most ${maxStallMs} ms`, eventLoopDelayMs <= maxStallMs);
 }
 
-function say(what: string, result: string): void {
-  console.log(`${`${what}:`.padEnd(58)} ${result}`);
+function printResult(description: string, result: string): void {
+  console.log(`${`${description}:`.padEnd(58)} ${result}`);
 }
 
-function judge(what: string, kept: boolean): void {
-  console.log(`${kept ? "kept  " : "BROKEN"}  ${what}`);
-  if (!kept && values.check) process.exitCode = 1;
+function checkTarget(description: string, met: boolean): void {
+  console.log(`${met ? "kept  " : "BROKEN"}  ${description}`);
+  if (!met && values.check) process.exitCode = 1;
 }

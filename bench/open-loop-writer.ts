@@ -7,7 +7,7 @@ const PUT_TIMEOUT_MS = 10_000;
 const LATE_MS = 20;
 
 /** Puts at a fixed rate, and the moments at which they were acknowledged. */
-export class OpenWriter {
+export class OpenLoopWriter {
   readonly #clients: MemberClient[];
   readonly #acknowledged: number[] = [];
   readonly #pending = new Set<Promise<void>>();

@@ -5,10 +5,10 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
 import { eventually } from "../test/support/eventually.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { buildGoPrograms, goLoad, type LoadFlags } from "./compare/go-load.ts";
 import { installPacked } from "./packed.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
 const FACTOR = 10;
 /** The default history budget, log and queues, with the garbage collector's headroom. */
@@ -39,10 +39,11 @@ const { values } = parseArgs({
     check: { type: "boolean", default: false },
   },
 });
-const seconds = wholeNumber("seconds", values.seconds, 2);
-const connections = wholeNumber("connections", values.connections);
+const seconds = parseIntegerOption("seconds", values.seconds, 2);
+const connections = parseIntegerOption("connections", values.connections);
 const selected = loads.filter(({ id }) => id === (values.only ?? id));
-if (selected.length === 0) refuse(`--only is "${values.only}": use one of ${loads.map(({ id }) => id).join()}`);
+if (selected.length === 0)
+  exitWithUsageError(`--only is "${values.only}": use one of ${loads.map(({ id }) => id).join()}`);
 
 await buildGoPrograms();
 const project = mkdtempSync(join(tmpdir(), "quorate-overload-"));
@@ -83,15 +84,16 @@ async function survives(cluster: ClusterUnderTest, { id, keys, valueBytes, guard
   const elections = (await highestTerm(cluster)) - termBefore;
   const peaks = [0, 1, 2, 3].map((at) => Math.max(...rss.slice((at * rss.length) / 4, ((at + 1) * rss.length) / 4)));
   const met = elections === 0 && Math.max(...rss) <= MAX_RSS_MIB;
-  const rate = (count: number): string => `${figure(count / seconds)} (${figure(count / seconds / sustained)} times)`;
+  const rate = (count: number): string =>
+    `${formatNumber(count / seconds)} (${formatNumber(count / seconds / sustained)} times)`;
   const rows = [
     ["load", id],
-    ["sustained, puts/s", figure(sustained)],
+    ["sustained, puts/s", formatNumber(sustained)],
     ["scheduled, puts/s", rate(flags.rate * seconds)],
     ["sent despite TCP backpressure, puts/s", rate(operations + failed)],
     ["applied, puts/s", rate(operations)],
-    ["peak RSS in each quarter of the run, MiB", peaks.map((peak) => figure(peak)).join("; ")],
-    ["seconds until all members accept puts again", figure((performance.now() - endedAt) / 1_000)],
+    ["peak RSS in each quarter of the run, MiB", peaks.map((peak) => formatNumber(peak)).join("; ")],
+    ["seconds until all members accept puts again", formatNumber((performance.now() - endedAt) / 1_000)],
     ["elections", String(elections)],
     [`no election and at most ${MAX_RSS_MIB} MiB`, met ? "met" : "MISSED"],
   ];

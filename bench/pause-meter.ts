@@ -8,7 +8,7 @@ import { PerformanceObserver } from "node:perf_hooks";
 
 export interface Pauses {
   /** The longest time between two turns of the event loop beyond what a timer of 1 ms asks for, in milliseconds. */
-  readonly turnMs: number;
+  readonly eventLoopDelayMs: number;
   /** The longest single garbage collection on the main thread, in milliseconds. */
   readonly collectionMs: number;
 }
@@ -17,23 +17,23 @@ const TIMER_MS = 1;
 
 const folder = process.env["PAUSE_METER_FOLDER"];
 if (folder !== undefined) {
-  let turnMs = 0;
+  let eventLoopDelayMs = 0;
   let collectionMs = 0;
   let last = performance.now();
   setInterval(() => {
     const now = performance.now();
-    turnMs = Math.max(turnMs, now - last - TIMER_MS);
+    eventLoopDelayMs = Math.max(eventLoopDelayMs, now - last - TIMER_MS);
     last = now;
   }, TIMER_MS).unref();
   new PerformanceObserver((list) => {
     for (const { duration } of list.getEntries()) collectionMs = Math.max(collectionMs, duration);
   }).observe({ entryTypes: ["gc"] });
   process.on("SIGUSR2", () => {
-    const pauses: Pauses = { turnMs, collectionMs };
+    const pauses: Pauses = { eventLoopDelayMs, collectionMs };
     const file = join(folder, `${process.pid}.json`);
     writeFileSync(`${file}.part`, JSON.stringify(pauses));
     renameSync(`${file}.part`, file);
-    turnMs = 0;
+    eventLoopDelayMs = 0;
     collectionMs = 0;
   });
 }

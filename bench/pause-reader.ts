@@ -6,7 +6,7 @@ import { eventually } from "../test/support/eventually.ts";
 import type { MemberProcess } from "../test/support/member-process.ts";
 import type { Pauses } from "./pause-meter.ts";
 
-const ANSWERED_WITHIN_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 
 export class PauseReader {
   readonly #folder: string = mkdtempSync(join(tmpdir(), "quorate-pauses-"));
@@ -23,7 +23,7 @@ export class PauseReader {
     const file = join(this.#folder, `${member.pid}.json`);
     process.kill(member.pid, "SIGUSR2");
     const text = await eventually(`${member.name} tells its pauses`, () => readFileSync(file, "utf8"), {
-      withinMs: ANSWERED_WITHIN_MS,
+      withinMs: RESPONSE_TIMEOUT_MS,
     });
     rmSync(file);
     return JSON.parse(text) as Pauses;

@@ -14,19 +14,19 @@ import { jump } from "../src/client/placement/jump.ts";
 import type { Placement, PlacementNode } from "../src/client/placement/placement.ts";
 import { rendezvous } from "../src/client/placement/rendezvous.ts";
 import { ring } from "../src/client/placement/ring.ts";
-import { wholeNumber } from "./command-line.ts";
+import { parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
 import { median } from "./median.ts";
-import { packageBeside } from "./recipes/subject.ts";
-import { figure, table } from "./table.ts";
+import { importBenchPackage } from "./recipes/subject.ts";
+import { formatNumber, table } from "./table.ts";
 
-const PROMISED_NS = 1_000;
-const PROMISED_EXTRA = 0.05;
+const TARGET_NS = 1_000;
+const MAX_EXTRA_MOVED = 0.05;
 const KEYS = 200_000;
 /** Rendezvous asks every node: it gets as many keys as it can look up in about the same time. */
-const FEW_KEYS = 500;
+const RENDEZVOUS_KEYS = 500;
 /** The first subjects are ours. */
-const OWN = 4;
+const QUORATE_SUBJECTS = 4;
 
 const { values } = parseArgs({
   options: {
@@ -35,8 +35,8 @@ const { values } = parseArgs({
     check: { type: "boolean", default: false },
   },
 });
-const count = wholeNumber("nodes", values.nodes, 2);
-const rounds = wholeNumber("rounds", values.rounds);
+const count = parseIntegerOption("nodes", values.nodes, 2);
+const rounds = parseIntegerOption("rounds", values.rounds);
 
 /** Looks up the name of the node that has a key. */
 type Lookup = (key: string) => string;
@@ -62,7 +62,7 @@ interface ConsistentHash {
   remove(node: string): unknown;
 }
 
-const own = (name: string, place: (nodes: readonly PlacementNode[]) => Placement, keys = KEYS): Subject => {
+const quorateSubject = (name: string, place: (nodes: readonly PlacementNode[]) => Placement, keys = KEYS): Subject => {
   const build = (nodes: readonly string[]): Lookup => {
     const placement = place(nodes.map((id) => ({ id })));
     return (key) => placement.locate(key)?.id ?? "";
@@ -76,13 +76,13 @@ const own = (name: string, place: (nodes: readonly PlacementNode[]) => Placement
 };
 
 const subjects: readonly Subject[] = [
-  own("ring", (nodes) => ring(nodes)),
+  quorateSubject("ring", (nodes) => ring(nodes)),
   // As many points as `consistent-hash` has.
-  own("ring of 40 points a node", (nodes) => ring(nodes, { points: 40 })),
-  own("jump", jump),
-  own("rendezvous", rendezvous, FEW_KEYS),
-  ...hashRings(await packageBeside("hashring")),
-  consistentHashes(await packageBeside("consistent-hash")),
+  quorateSubject("ring of 40 points a node", (nodes) => ring(nodes, { points: 40 })),
+  quorateSubject("jump", jump),
+  quorateSubject("rendezvous", rendezvous, RENDEZVOUS_KEYS),
+  ...hashRings(await importBenchPackage("hashring")),
+  consistentHashes(await importBenchPackage("consistent-hash")),
 ];
 
 const nodes = Array.from({ length: count }, (_, n) => `10.0.${n >> 8}.${n & 255}:8080`);
@@ -116,59 +116,59 @@ const percent = (part: number): string => `${(100 * part).toFixed(2)} %`;
 console.log(
   table([
     ["", "ns a lookup", "lookups a second", "built in ms", "least share", "most share", "moved", "between who stay"],
-    ...rows.map(({ name, ns, buildMs, least, most, moved, between }) => [
+    ...rows.map(({ name, ns, buildMs, min, max, moved, between }) => [
       name,
-      figure(ns),
-      figure(1e9 / ns),
-      figure(buildMs),
-      least === null ? "" : least.toFixed(2),
-      most === null ? "" : most.toFixed(2),
+      formatNumber(ns),
+      formatNumber(1e9 / ns),
+      formatNumber(buildMs),
+      min === null ? "" : min.toFixed(2),
+      max === null ? "" : max.toFixed(2),
       percent(moved),
       percent(between),
     ]),
   ]),
 );
 console.log(`\nShares are relative to a fair one. Of ${count} nodes one left: ${percent(1 / count)} had to move.`);
-if (values.check) promise();
+if (values.check) checkTargets();
 
 /** Shares relative to a fair one; null: too few keys to tell. */
-function balance(subject: Subject, lookup: Lookup): { readonly least: number | null; readonly most: number | null } {
-  if (subject.keys < 100 * count) return { least: null, most: null };
+function balance(subject: Subject, lookup: Lookup): { readonly min: number | null; readonly max: number | null } {
+  if (subject.keys < 100 * count) return { min: null, max: null };
   const shares = new Map(nodes.map((node) => [node, 0]));
   for (let n = 0; n < subject.keys; n++) {
     const node = lookup(keys[n] as string);
     shares.set(node, (shares.get(node) ?? 0) + 1);
   }
   const fair = subject.keys / count;
-  return { least: Math.min(...shares.values()) / fair, most: Math.max(...shares.values()) / fair };
+  return { min: Math.min(...shares.values()) / fair, max: Math.max(...shares.values()) / fair };
 }
 
 /** Parts of all keys. */
 function movement(subject: Subject): { readonly moved: number; readonly between: number } {
   const { before, after } = subject.withoutLast(nodes);
-  const gone = nodes.at(-1);
+  const removed = nodes.at(-1);
   let moved = 0;
   let between = 0;
-  const homes = keys.slice(0, subject.keys).map((key) => before(key));
-  homes.forEach((home, n) => {
+  const owners = keys.slice(0, subject.keys).map((key) => before(key));
+  owners.forEach((owner, n) => {
     const node = after(keys[n] as string);
-    if (node === home) return;
+    if (node === owner) return;
     moved++;
-    if (home !== gone) between++;
+    if (owner !== removed) between++;
   });
   return { moved: moved / subject.keys, between: between / subject.keys };
 }
 
-function promise(): void {
-  const broken: string[] = [];
-  for (const { name, ns, moved, between } of rows.slice(0, OWN)) {
-    if (name === "ring" && ns >= PROMISED_NS)
-      broken.push(`${name}: ${figure(ns)} ns a lookup, not under ${PROMISED_NS}`);
-    if (moved > 1 / count + PROMISED_EXTRA) broken.push(`${name}: ${percent(moved)} moved`);
-    if (between > 0) broken.push(`${name}: ${percent(between)} moved between nodes that stay`);
+function checkTargets(): void {
+  const misses: string[] = [];
+  for (const { name, ns, moved, between } of rows.slice(0, QUORATE_SUBJECTS)) {
+    if (name === "ring" && ns >= TARGET_NS)
+      misses.push(`${name}: ${formatNumber(ns)} ns a lookup, not under ${TARGET_NS}`);
+    if (moved > 1 / count + MAX_EXTRA_MOVED) misses.push(`${name}: ${percent(moved)} moved`);
+    if (between > 0) misses.push(`${name}: ${percent(between)} moved between nodes that stay`);
   }
-  for (const line of broken) console.error(`broken: ${line}`);
-  if (broken.length > 0) process.exitCode = 1;
+  for (const line of misses) console.error(`broken: ${line}`);
+  if (misses.length > 0) process.exitCode = 1;
 }
 
 function hashRings(Ring: HashRingClass): Subject[] {
@@ -180,8 +180,8 @@ function hashRings(Ring: HashRingClass): Subject[] {
     name,
     keys: KEYS,
     build: (all) => {
-      const made = new Ring(all, algorithm, options);
-      return (key) => made.get(key);
+      const instance = new Ring(all, algorithm, options);
+      return (key) => instance.get(key);
     },
     withoutLast: (all) => {
       const [before, after] = [new Ring(all, algorithm, options), new Ring(all, algorithm, options)];
@@ -194,19 +194,19 @@ function hashRings(Ring: HashRingClass): Subject[] {
 /** Draws its points by chance: two processes place keys differently, so before and after are one object. */
 function consistentHashes(Ring: new () => ConsistentHash): Subject {
   const make = (all: readonly string[]): ConsistentHash => {
-    const made = new Ring();
-    for (const node of all) made.add(node);
-    return made;
+    const instance = new Ring();
+    for (const node of all) instance.add(node);
+    return instance;
   };
   const build = (all: readonly string[]): Lookup => {
-    const made = make(all);
-    return (key) => made.get(key);
+    const instance = make(all);
+    return (key) => instance.get(key);
   };
   const withoutLast: Subject["withoutLast"] = (all) => {
-    const made = make(all);
-    const homes = new Map(keys.map((key) => [key, made.get(key)]));
-    made.remove(all.at(-1) ?? "");
-    return { before: (key) => homes.get(key) ?? "", after: (key) => made.get(key) };
+    const instance = make(all);
+    const owners = new Map(keys.map((key) => [key, instance.get(key)]));
+    instance.remove(all.at(-1) ?? "");
+    return { before: (key) => owners.get(key) ?? "", after: (key) => instance.get(key) };
   };
   return { name: "consistent-hash", keys: KEYS, build, withoutLast };
 }

@@ -13,18 +13,18 @@
 import { parseArgs } from "node:util";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
 import { missing, versionOf } from "../test/support/programs.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
-import { EmbeddedAmongThree } from "./recipes/embedded-subject.ts";
+import { EmbeddedLeaderCluster } from "./recipes/embedded-subject.ts";
 import { etcd3Subject } from "./recipes/etcd3-subject.ts";
-import { type Measure, measures, UNCONTENDED, WARMING } from "./recipes/measures.ts";
+import { UNCONTENDED, WARM_UP_WORKLOAD, type Workload, workloads } from "./recipes/measures.ts";
 import { quorateSubject } from "./recipes/quorate-subject.ts";
 import { REDIS, RedisServer, redisSubject } from "./recipes/redis-subject.ts";
 import type { Subject } from "./recipes/subject.ts";
 import type { Sample } from "./sample.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
-const PROMISED_RATIO = 2;
+const TARGET_RATIO = 2;
 
 const { values } = parseArgs({
   options: {
@@ -35,14 +35,16 @@ const { values } = parseArgs({
     check: { type: "boolean", default: false },
   },
 });
-const seconds = wholeNumber("seconds", values.seconds);
-const repeat = wholeNumber("repeat", values.repeat);
-const warmUp = wholeNumber("warm-up", values["warm-up"]);
+const seconds = parseIntegerOption("seconds", values.seconds);
+const repeat = parseIntegerOption("repeat", values.repeat);
+const warmUp = parseIntegerOption("warm-up", values["warm-up"]);
 // Names have commas of their own, with a space behind.
-const kinds = values.only.split(/,(?! )/);
-const wanted = measures.filter(({ name }) => kinds.some((kind) => name.startsWith(kind)));
-if (wanted.length === 0) {
-  refuse(`--only is "${values.only}": use beginnings of ${measures.map(({ name }) => `"${name}"`).join(", ")}`);
+const prefixes = values.only.split(/,(?! )/);
+const selected = workloads.filter(({ name }) => prefixes.some((kind) => name.startsWith(kind)));
+if (selected.length === 0) {
+  exitWithUsageError(
+    `--only is "${values.only}": use beginnings of ${workloads.map(({ name }) => `"${name}"`).join(", ")}`,
+  );
 }
 
 console.log(`${describeEnvironment()}; Redis: ${versionOf(REDIS)}`);
@@ -50,11 +52,11 @@ console.log(`${describeEnvironment()}; Redis: ${versionOf(REDIS)}`);
 const servers: { stop(): Promise<void> }[] = [];
 try {
   const { etcd3, quorate, subjects } = await startAll();
-  for (const subject of subjects) await WARMING.run(subject, warmUp);
-  for (const measure of wanted) {
-    const medians = await inTurns(measure, subjects);
-    report(measure, subjects, medians, etcd3);
-    if (measure.name === UNCONTENDED) promise(medians.get(quorate), medians.get(etcd3));
+  for (const subject of subjects) await WARM_UP_WORKLOAD.run(subject, warmUp);
+  for (const workload of selected) {
+    const medians = await runAlternating(workload, subjects);
+    report(workload, subjects, medians, etcd3);
+    if (workload.name === UNCONTENDED) checkTarget(medians.get(quorate), medians.get(etcd3));
   }
 } finally {
   for (const server of servers) await server.stop();
@@ -69,7 +71,7 @@ async function startAll(): Promise<{ etcd3: Subject; quorate: Subject; subjects:
   const etcd = await leaderOf("etcd");
   const etcd3 = await etcd3Subject(etcd);
   const quorate = quorateSubject("Quorate on Quorate", await leaderOf("quorate"));
-  const embedded = await EmbeddedAmongThree.start();
+  const embedded = await EmbeddedLeaderCluster.start();
   servers.push(embedded);
   const subjects = [etcd3, quorateSubject("Quorate on etcd", etcd), quorate, embedded.subject()];
   if (missing(REDIS) === false) {
@@ -81,14 +83,16 @@ async function startAll(): Promise<{ etcd3: Subject; quorate: Subject; subjects:
 }
 
 /** The run in the middle of each subject, by its rate. */
-async function inTurns(measure: Measure, subjects: readonly Subject[]): Promise<Map<Subject, Sample>> {
+async function runAlternating(workload: Workload, subjects: readonly Subject[]): Promise<Map<Subject, Sample>> {
   const runs = new Map<Subject, Sample[]>();
-  for (let turn = 1; turn <= repeat; turn++) {
+  for (let repetition = 1; repetition <= repeat; repetition++) {
     for (const subject of subjects) {
-      const sample = await measure.run(subject, seconds);
+      const sample = await workload.run(subject, seconds);
       if (sample === null) continue;
       runs.set(subject, [...(runs.get(subject) ?? []), sample]);
-      console.error(`${measure.name}, turn ${turn}, ${subject.name}: ${figure(sample.perSecond)} a second`);
+      console.error(
+        `${workload.name}, turn ${repetition}, ${subject.name}: ${formatNumber(sample.perSecond)} a second`,
+      );
     }
   }
   return new Map(
@@ -100,26 +104,32 @@ async function inTurns(measure: Measure, subjects: readonly Subject[]): Promise<
 }
 
 function report(
-  { name }: Measure,
+  { name }: Workload,
   subjects: readonly Subject[],
   medians: ReadonlyMap<Subject, Sample>,
-  yardstick: Subject,
+  baseline: Subject,
 ): void {
   const rows = subjects.map((subject) => {
     const sample = medians.get(subject);
     if (sample === undefined) return [subject.name, "does not have it"];
-    const base = medians.get(yardstick);
-    const ratio = base === undefined ? "" : figure(sample.perSecond / base.perSecond);
-    return [subject.name, figure(sample.perSecond), figure(sample.p50Ms), figure(sample.p99Ms), ratio];
+    const base = medians.get(baseline);
+    const ratio = base === undefined ? "" : formatNumber(sample.perSecond / base.perSecond);
+    return [
+      subject.name,
+      formatNumber(sample.perSecond),
+      formatNumber(sample.p50Ms),
+      formatNumber(sample.p99Ms),
+      ratio,
+    ];
   });
-  console.log(`\n${table([[name, "a second", "50 %, ms", "99 %, ms", `of ${yardstick.name}`], ...rows])}`);
+  console.log(`\n${table([[name, "a second", "50 %, ms", "99 %, ms", `of ${baseline.name}`], ...rows])}`);
 }
 
-function promise(ours: Sample | undefined, theirs: Sample | undefined): void {
+function checkTarget(ours: Sample | undefined, theirs: Sample | undefined): void {
   if (ours === undefined || theirs === undefined) return;
   const ratio = ours.perSecond / theirs.perSecond;
-  const kept = ratio >= PROMISED_RATIO;
-  const what = `lock without contention: at least ${PROMISED_RATIO} times etcd3's rate; it is ${ratio.toFixed(2)}`;
-  console.log(`${kept ? "kept  " : "BROKEN"}  ${what}`);
-  if (!kept && values.check) process.exitCode = 1;
+  const met = ratio >= TARGET_RATIO;
+  const description = `lock without contention: at least ${TARGET_RATIO} times etcd3's rate; it is ${ratio.toFixed(2)}`;
+  console.log(`${met ? "kept  " : "BROKEN"}  ${description}`);
+  if (!met && values.check) process.exitCode = 1;
 }

@@ -9,12 +9,12 @@ import { connect } from "../src/client/backends/redis/index.ts";
 import { Redlock } from "../test/backends/redis/redlock.ts";
 import { REDIS, RedisServer } from "../test/backends/redis/server.ts";
 import { missing } from "../test/support/programs.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { median } from "./median.ts";
-import { timed } from "./recipes/measures.ts";
+import { measureLoops } from "./recipes/measures.ts";
 import { RETRY_JITTER_MS, RETRY_MS } from "./recipes/subject.ts";
 import type { Sample } from "./sample.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
 const TTL_MS = 30_000;
 const RUN_SECONDS = 1;
@@ -56,7 +56,7 @@ async function measure(clients: readonly Client[], contenders: number): Promise<
     }),
   );
   const before = process.cpuUsage();
-  const sample = await timed(loops, RUN_SECONDS);
+  const sample = await measureLoops(loops, RUN_SECONDS);
   const { user, system } = process.cpuUsage(before);
   return { ...sample, cpuMicros: (user + system) / cycles };
 }
@@ -87,23 +87,23 @@ const { values } = parseArgs({
     only: { type: "string", default: "" },
   },
 });
-const runs = wholeNumber("runs", values.runs);
+const runs = parseIntegerOption("runs", values.runs);
 const selected = WORKLOADS.filter(({ name }) => name.includes(values.only));
 if (selected.length === 0)
-  refuse(`--only "${values.only}" matches none of: ${WORKLOADS.map(({ name }) => name).join("; ")}`);
-const absent = missing(REDIS);
-if (absent) refuse(absent);
+  exitWithUsageError(`--only "${values.only}" matches none of: ${WORKLOADS.map(({ name }) => name).join("; ")}`);
+const missingProgram = missing(REDIS);
+if (missingProgram) exitWithUsageError(missingProgram);
 
 await using server = await RedisServer.start({ config: values["no-fsync"] ? ["appendonly no"] : [] });
 const cells = (result: Result): string[] =>
-  [result.perSecond, result.p50Ms, result.p99Ms, result.cpuMicros].map(figure);
+  [result.perSecond, result.p50Ms, result.p99Ms, result.cpuMicros].map(formatNumber);
 const rows = [["", "library", "ops/s", "p50 ms", "p99 ms", "client CPU µs/op", "ratio", "target"]];
 for (const workload of selected) {
   const [ours, theirs] = await compare(server.url, workload, runs);
   const ratio = ours.perSecond / theirs.perSecond;
   const met = ratio >= workload.target && (workload.contenders === 1 || ours.p99Ms < theirs.p99Ms);
   rows.push(
-    [workload.name, "quorate", ...cells(ours), figure(ratio), met ? "met" : "missed"],
+    [workload.name, "quorate", ...cells(ours), formatNumber(ratio), met ? "met" : "missed"],
     ["", "redlock", ...cells(theirs)],
   );
   if (values.check && !met) process.exitCode = 1;

@@ -3,7 +3,7 @@
  *
  *   npm run bench -- ladder --only put          npm run bench -- --engines
  */
-import { refuse } from "./command-line.ts";
+import { exitWithUsageError } from "./command-line.ts";
 
 const programs = [
   "compare",
@@ -30,7 +30,7 @@ const [first = "", ...rest] = process.argv.slice(2);
 const name = first.replace(/^--/, "");
 if (!programs.includes(name)) {
   const problem = first === "" ? "say which benchmark" : `there is no benchmark "${name}"`;
-  refuse(`${problem}: ${programs.join(", ")} (bench/README.md says what each answers)`);
+  exitWithUsageError(`${problem}: ${programs.join(", ")} (bench/README.md says what each answers)`);
 }
 process.argv.splice(2, process.argv.length - 2, ...rest);
 await import(`./${name}.ts`);

@@ -7,7 +7,7 @@
 import { parseArgs } from "node:util";
 import { runSeed, type SeedOptions } from "../src/simulator/cluster/run-seed.ts";
 import { describeEnvironment } from "./environment.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
 const { values } = parseArgs({ options: { seeds: { type: "string", default: "10" } } });
 const seeds = Number(values.seeds);
@@ -15,13 +15,13 @@ if (!Number.isInteger(seeds) || seeds < 1)
   throw new Error(`--seeds is "${values.seeds}": use a whole number from 1 up`);
 
 /** Runs seeds, and says what a second of processor time brought. */
-async function measure(name: string, given: Omit<SeedOptions, "seed">): Promise<string[]> {
+async function measure(name: string, options: Omit<SeedOptions, "seed">): Promise<string[]> {
   let virtualMs = 0;
   let events = 0;
   let calls = 0;
   const before = process.cpuUsage();
   for (let seed = 1; seed <= seeds; seed++) {
-    const result = await runSeed({ ...given, members: 3, seed });
+    const result = await runSeed({ ...options, members: 3, seed });
     if (result.failure !== null) throw new Error(`seed ${seed} broke ${result.failure.property}`);
     virtualMs += result.virtualMs;
     events += result.events;
@@ -32,11 +32,11 @@ async function measure(name: string, given: Omit<SeedOptions, "seed">): Promise<
   const virtualSeconds = virtualMs / 1_000;
   return [
     name,
-    figure(virtualMs / cpuMs),
-    figure((1_000 * seeds) / cpuMs),
-    figure(calls / virtualSeconds),
-    figure(events / virtualSeconds),
-    figure((1_000 * cpuMs) / events),
+    formatNumber(virtualMs / cpuMs),
+    formatNumber((1_000 * seeds) / cpuMs),
+    formatNumber(calls / virtualSeconds),
+    formatNumber(events / virtualSeconds),
+    formatNumber((1_000 * cpuMs) / events),
   ];
 }
 

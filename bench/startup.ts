@@ -13,10 +13,10 @@ import { join } from "node:path";
 import { parseArgs, promisify } from "node:util";
 import { start } from "../src/index.ts";
 import { freeUrl } from "../test/support/ports.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { median } from "./median.ts";
 import { installPacked } from "./packed.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
 interface Program {
   readonly name: string;
@@ -28,8 +28,9 @@ const run = promisify(execFile);
 const { values } = parseArgs({
   options: { rounds: { type: "string", default: "21" }, check: { type: "boolean" }, tarball: { type: "string" } },
 });
-const rounds = wholeNumber("rounds", values.rounds);
-if (values.tarball !== undefined && !existsSync(values.tarball)) refuse(`--tarball ${values.tarball} does not exist`);
+const rounds = parseIntegerOption("rounds", values.rounds);
+if (values.tarball !== undefined && !existsSync(values.tarball))
+  exitWithUsageError(`--tarball ${values.tarball} does not exist`);
 
 const project = mkdtempSync(join(tmpdir(), "quorate-startup-"));
 try {
@@ -67,9 +68,9 @@ async function compare(): Promise<void> {
     const isMet = ratio <= target;
     if (!isMet && values.check === true) process.exitCode = 1;
     const verdict = `${target}: ${isMet ? "met" : "MISSED"}`;
-    return [ours.name, oursMs.toFixed(0), baseline.name, baselineMs.toFixed(0), figure(ratio), verdict];
+    return [ours.name, oursMs.toFixed(0), baseline.name, baselineMs.toFixed(0), formatNumber(ratio), verdict];
   });
-  const machine = `${availableParallelism()} cores, load ${figure(loadavg()[0] ?? 0)}, Node ${process.version}`;
+  const machine = `${availableParallelism()} cores, load ${formatNumber(loadavg()[0] ?? 0)}, Node ${process.version}`;
   console.log(`${machine}; medians of ${rounds} rounds`);
   console.log(table([["program", "CPU ms", "baseline", "CPU ms", "ratio", "target"], ...rows]));
 }

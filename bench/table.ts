@@ -15,6 +15,6 @@ export function table(rows: readonly (readonly string[])[]): string {
 }
 
 /** `11,227` or, below 100, `0.62`. */
-export function figure(value: number): string {
+export function formatNumber(value: number): string {
   return value >= 100 ? Math.round(value).toLocaleString("en-US") : value.toFixed(2);
 }

@@ -14,12 +14,20 @@ import { ClusterUnderTest } from "../test/support/cluster.ts";
 import { MARIADB, MariadbServer } from "../test/support/mariadb-server.ts";
 import { POSTGRES, PostgresServer } from "../test/support/postgres-server.ts";
 import { versionOf } from "../test/support/programs.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
-import { timed } from "./recipes/measures.ts";
+import { measureLoops } from "./recipes/measures.ts";
 import type { Sample } from "./sample.ts";
-import { figure, table } from "./table.ts";
-import { coordinated, type Place, placesOf, ROWS, type Servers, WAYS, type Way } from "./transactions/methods.ts";
+import { formatNumber, table } from "./table.ts";
+import {
+  BASELINE_METHODS,
+  coordinated,
+  ROWS,
+  type Servers,
+  storesOf,
+  type TargetStore,
+  type WriteMethod,
+} from "./transactions/methods.ts";
 
 /** Of each pool: each under way has one, and a few are left. */
 const CONNECTIONS = ROWS + 8;
@@ -37,53 +45,54 @@ const { values } = parseArgs({
     check: { type: "boolean", default: false },
   },
 });
-const seconds = wholeNumber("seconds", values.seconds ?? (values.protocols ? "2" : "5"));
+const seconds = parseIntegerOption("seconds", values.seconds ?? (values.protocols ? "2" : "5"));
 const only = values.only ?? (values.protocols ? ALL_THREE : "");
-const repeat = wholeNumber("repeat", values.repeat);
-const inFlight = values["in-flight"].split(",").map((text) => wholeNumber("in-flight", text));
-if (Math.max(...inFlight) > ROWS) refuse(`--in-flight is "${values["in-flight"]}": use numbers up to ${ROWS}`);
+const repeat = parseIntegerOption("repeat", values.repeat);
+const inFlight = values["in-flight"].split(",").map((text) => parseIntegerOption("in-flight", text));
+if (Math.max(...inFlight) > ROWS)
+  exitWithUsageError(`--in-flight is "${values["in-flight"]}": use numbers up to ${ROWS}`);
 
 console.log(`${describeEnvironment()}\n${versionOf(POSTGRES)}; ${versionOf(MARIADB)}`);
 /** To be ended, the last one first. */
-const started: (() => Promise<unknown>)[] = [];
+const cleanups: (() => Promise<unknown>)[] = [];
 try {
   const servers = await startAll();
-  const [postgres, mariadb, quorate] = placesOf(servers) as [Place, Place, Place];
+  const [postgres, mariadb, quorate] = storesOf(servers) as [TargetStore, TargetStore, TargetStore];
   const groups = [
     [postgres, mariadb],
     [postgres, quorate],
     [mariadb, quorate],
     [postgres, mariadb, quorate],
   ];
-  const wanted = groups.filter((places) => nameOf(places).includes(only));
-  if (wanted.length === 0) refuse(`--only is "${only}": use parts of ${groups.map(nameOf).join(", ")}`);
+  const selected = groups.filter((stores) => nameOf(stores).includes(only));
+  if (selected.length === 0) exitWithUsageError(`--only is "${only}": use parts of ${groups.map(nameOf).join(", ")}`);
   const [twoPhase, threePhase] = [coordinated(servers.q, "2pc"), coordinated(servers.q, "3pc")];
-  const ways = [...(values.protocols ? [] : WAYS), twoPhase, threePhase];
-  for (const places of wanted) {
+  const methods = [...(values.protocols ? [] : BASELINE_METHODS), twoPhase, threePhase];
+  for (const stores of selected) {
     for (const count of inFlight) {
-      const samples = await inTurns(places, ways, count);
-      report(places, count, samples);
+      const samples = await runAlternating(stores, methods, count);
+      report(stores, count, samples);
       const ratio = (samples.get(threePhase) as Sample).perSecond / (samples.get(twoPhase) as Sample).perSecond;
       const met = ratio >= TARGET;
-      console.log(`3PC / 2PC: ${figure(ratio)}, target at least ${TARGET}: ${met ? "met" : "MISSED"}`);
+      console.log(`3PC / 2PC: ${formatNumber(ratio)}, target at least ${TARGET}: ${met ? "met" : "MISSED"}`);
       if (values.check && !met) process.exitCode = 1;
     }
   }
 } finally {
-  for (const stop of started.reverse()) await stop();
+  for (const stop of cleanups.reverse()) await stop();
 }
 
 async function startAll(): Promise<Servers> {
   const cluster = await ClusterUnderTest.start({ target: "quorate" });
-  started.push(() => cluster.stop());
+  cleanups.push(() => cluster.stop());
   const postgresServer = await PostgresServer.start({ preparedTransactions: 2 * ROWS });
-  started.push(() => postgresServer.stop());
+  cleanups.push(() => postgresServer.stop());
   const mariadbServer = await MariadbServer.start({ flags: [`--max-connections=${2 * ROWS}`] });
-  started.push(() => mariadbServer.stop());
+  cleanups.push(() => mariadbServer.stop());
   const postgres = postgresServer.pool({ max: CONNECTIONS });
-  started.push(() => postgres.end());
+  cleanups.push(() => postgres.end());
   const mariadb = mariadbServer.pool({ connectionLimit: CONNECTIONS });
-  started.push(() => mariadb.end());
+  cleanups.push(() => mariadb.end());
   const rows = Array.from({ length: ROWS }, (_, row) => `(${row}, 0)`).join(", ");
   for (const statement of [
     "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)",
@@ -93,49 +102,51 @@ async function startAll(): Promise<Servers> {
     await mariadb.query(statement);
   }
   const q = await connect((await cluster.leader()).endpoint);
-  started.push(() => q.close());
+  cleanups.push(() => q.close());
   return { q, postgres, mariadb };
 }
 
 /** The run in the middle of each way, by its rate. */
-async function inTurns(
-  places: readonly Place[],
-  ways: readonly Way[],
+async function runAlternating(
+  stores: readonly TargetStore[],
+  methods: readonly WriteMethod[],
   count: number,
-): Promise<ReadonlyMap<Way, Sample>> {
-  const runs = new Map<Way, Sample[]>();
-  for (let turn = 1; turn <= repeat; turn++) {
-    for (const way of ways) {
-      const act = way.of(places);
-      if (act === null) continue;
-      const loops = Array.from({ length: count }, (_, row) => async () => void (await act(row)));
-      const sample = await timed(loops, seconds);
-      runs.set(way, [...(runs.get(way) ?? []), sample]);
-      console.error(`${nameOf(places)}, ${count} at once, turn ${turn}, ${way.name}: ${figure(sample.perSecond)}`);
+): Promise<ReadonlyMap<WriteMethod, Sample>> {
+  const runs = new Map<WriteMethod, Sample[]>();
+  for (let repetition = 1; repetition <= repeat; repetition++) {
+    for (const method of methods) {
+      const write = method.of(stores);
+      if (write === null) continue;
+      const loops = Array.from({ length: count }, (_, row) => async () => void (await write(row)));
+      const sample = await measureLoops(loops, seconds);
+      runs.set(method, [...(runs.get(method) ?? []), sample]);
+      console.error(
+        `${nameOf(stores)}, ${count} at once, turn ${repetition}, ${method.name}: ${formatNumber(sample.perSecond)}`,
+      );
     }
   }
   return new Map(
-    [...runs].map(([way, samples]) => {
+    [...runs].map(([method, samples]) => {
       const sorted = samples.toSorted((a, b) => a.perSecond - b.perSecond);
-      return [way, sorted[sorted.length >> 1] as Sample];
+      return [method, sorted[sorted.length >> 1] as Sample];
     }),
   );
 }
 
-function report(places: readonly Place[], count: number, samples: ReadonlyMap<Way, Sample>): void {
+function report(stores: readonly TargetStore[], count: number, samples: ReadonlyMap<WriteMethod, Sample>): void {
   const [base] = samples.values();
   const rows = [...samples].map(([{ name }, sample]) => [
     name,
-    figure(sample.perSecond),
-    figure(sample.p50Ms),
-    figure(sample.p99Ms),
-    base === undefined ? "" : figure(sample.perSecond / base.perSecond),
+    formatNumber(sample.perSecond),
+    formatNumber(sample.p50Ms),
+    formatNumber(sample.p99Ms),
+    base === undefined ? "" : formatNumber(sample.perSecond / base.perSecond),
   ]);
   console.log(
-    `\n${table([[`${nameOf(places)}, ${count} at once`, "a second", "50 %, ms", "99 %, ms", "ratio"], ...rows])}`,
+    `\n${table([[`${nameOf(stores)}, ${count} at once`, "a second", "50 %, ms", "99 %, ms", "ratio"], ...rows])}`,
   );
 }
 
-function nameOf(places: readonly Place[]): string {
-  return places.length === 3 ? ALL_THREE : places.map(({ name }) => name).join(" and ");
+function nameOf(stores: readonly TargetStore[]): string {
+  return stores.length === 3 ? ALL_THREE : stores.map(({ name }) => name).join(" and ");
 }

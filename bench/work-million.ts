@@ -16,37 +16,40 @@ import { encodeStored } from "../src/client/work/queue/envelope.ts";
 import * as library from "../src/index.ts";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
 import { metric } from "../test/support/metrics.ts";
-import { wholeNumber } from "./command-line.ts";
+import { parseIntegerOption } from "./command-line.ts";
 import { cpuMs } from "./cpu-time.ts";
 import { diskBytes } from "./disk-bytes.ts";
 import { describeEnvironment } from "./environment.ts";
 import { median } from "./median.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 import { queueSubject } from "./work/quorate-subjects.ts";
-import { type Sender, type Subject, TEXT, type Work } from "./work/subject.ts";
+import { type Payload, type Sender, type Subject, TEXT } from "./work/subject.ts";
 
 const QUEUE = "bench/million";
 const BATCH = 500;
 const SENDERS = 8;
 /** In a transaction. */
-const PUTS = 100;
+const PUTS_PER_TXN = 100;
 const CONCURRENCY = 32;
-const LEAST_RATIO = 0.8;
-const PATIENCE_MS = 600_000;
+const MIN_RATIO = 0.8;
+const RESTART_TIMEOUT_MS = 600_000;
 
 const { values } = parseArgs({
   options: {
     messages: { type: "string", default: "1000000" },
     beside: { type: "string", default: "10000" },
-    turn: { type: "string", default: "3000" },
+    messagesPerRun: { type: "string", default: "3000" },
     repeat: { type: "string", default: "5" },
     check: { type: "boolean", default: false },
   },
 });
-const turn = wholeNumber("turn", values.turn, 2);
-const depths = [wholeNumber("beside", values.beside, 2), wholeNumber("messages", values.messages, 2)] as const;
+const messagesPerRun = parseIntegerOption("turn", values.messagesPerRun, 2);
+const depths = [
+  parseIntegerOption("beside", values.beside, 2),
+  parseIntegerOption("messages", values.messages, 2),
+] as const;
 
-interface Filled {
+interface FilledQueue {
   readonly depth: number;
   readonly cluster: ClusterUnderTest;
   readonly subject: Subject;
@@ -57,15 +60,15 @@ interface Filled {
 }
 
 console.log(`${describeEnvironment()}\n`);
-const filled: Filled[] = [];
+const filled: FilledQueue[] = [];
 try {
   for (const depth of depths) await fill(depth);
-  for (let nth = 1; nth <= wholeNumber("repeat", values.repeat, 2); nth++) {
-    for (const one of filled) await takeTurn(one, nth);
+  for (let repetition = 1; repetition <= parseIntegerOption("repeat", values.repeat, 2); repetition++) {
+    for (const queue of filled) await measureRun(queue, repetition);
   }
-  rates();
+  reportRates();
   await footprint();
-  for (const one of filled) await restart(one);
+  for (const queue of filled) await restart(queue);
 } finally {
   for (const { cluster } of filled) await cluster.stop();
 }
@@ -83,102 +86,107 @@ async function fill(depth: number): Promise<void> {
     dequeued: [],
     cpuUs: [],
   });
-  const { store, ...q } = await connected(endpoint);
+  const { store, ...q } = await connectToQueue(endpoint);
   const { layout } = q.queue;
   const orderedIds = new OrderedIds(store);
-  const began = performance.now();
+  const startedAt = performance.now();
   let sent = 0;
   const put = async (): Promise<void> => {
     while (sent < depth) {
-      const count = Math.min(PUTS, depth - sent);
-      const success = Array.from({ length: count }, (_, nth) => {
-        const n = sent + nth;
-        const [lane, priority] = [n % layout.lanes, 5];
-        const payload = byteStringOf(JSON.stringify({ n, text: TEXT } satisfies Work), "a payload");
-        const value = encodeStored({ envelope: { l: lane, p: priority, at: Date.now() }, payload });
-        return putOp(layout.message(lane, priority, orderedIds.next()), value);
+      const count = Math.min(PUTS_PER_TXN, depth - sent);
+      const success = Array.from({ length: count }, (_, index) => {
+        const n = sent + index;
+        const [partition, priority] = [n % layout.partitions, 5];
+        const payload = byteStringOf(JSON.stringify({ n, text: TEXT } satisfies Payload), "a payload");
+        const value = encodeStored({ envelope: { l: partition, p: priority, at: Date.now() }, payload });
+        return putOp(layout.message(partition, priority, orderedIds.next()), value);
       });
       sent += count;
       await store.txn({ compare: [], success, failure: [] }, { timeoutMs: 60_000 });
     }
   };
   await Promise.all(Array.from({ length: SENDERS }, put));
-  console.error(`${figure(depth)} put in ${((performance.now() - began) / 1_000).toFixed(0)} s`);
+  console.error(`${formatNumber(depth)} put in ${((performance.now() - startedAt) / 1_000).toFixed(0)} s`);
   await q.close();
 }
 
-async function connected(endpoint: string) {
+async function connectToQueue(endpoint: string) {
   const q = await connect(endpoint, { connectTimeoutMs: 60_000 });
   return { store: q.store, queue: q.queue(QUEUE), close: () => q.close() };
 }
 
 /** As many as it takes out again. */
-async function takeTurn({ depth, cluster, subject, enqueued, dequeued, cpuUs }: Filled, nth: number): Promise<void> {
+async function measureRun(
+  { depth, cluster, subject, enqueued, dequeued, cpuUs }: FilledQueue,
+  repetition: number,
+): Promise<void> {
   const before = cpuMs(cluster.members);
   const sender = await subject.sender(QUEUE);
-  const sent = await send([sender], turn);
+  const sent = await send([sender], messagesPerRun);
   await sender.close();
-  const received = await receive(subject, turn);
+  const received = await receive(subject, messagesPerRun);
   enqueued.push(sent);
   dequeued.push(received);
-  cpuUs.push((1_000 * (cpuMs(cluster.members) - before)) / turn);
-  console.error(`turn ${nth}, ${figure(depth)}: enqueue ${figure(sent)}, dequeue ${figure(received)} a second`);
+  cpuUs.push((1_000 * (cpuMs(cluster.members) - before)) / messagesPerRun);
+  console.error(
+    `turn ${repetition}, ${formatNumber(depth)}: enqueue ${formatNumber(sent)}, dequeue ${formatNumber(received)} a second`,
+  );
 }
 
 async function send(senders: readonly Sender[], count: number): Promise<number> {
-  const works = Array.from({ length: BATCH }, (_, n): Work => ({ n, text: TEXT }));
+  const payloads = Array.from({ length: BATCH }, (_, n): Payload => ({ n, text: TEXT }));
   let left = count;
-  const began = performance.now();
+  const startedAt = performance.now();
   await Promise.all(
     senders.map(async (sender) => {
       while (left > 0) {
-        const batch = works.slice(0, Math.min(BATCH, left));
+        const batch = payloads.slice(0, Math.min(BATCH, left));
         left -= batch.length;
         await sender.sendAll(batch);
       }
     }),
   );
-  return (1_000 * count) / (performance.now() - began);
+  return (1_000 * count) / (performance.now() - startedAt);
 }
 
 /** From the first that is handled to the last. */
 async function receive(subject: Subject, count: number): Promise<number> {
   const { promise: done, resolve } = Promise.withResolvers<void>();
-  let began = 0;
-  let ended = 0;
+  let startedAt = 0;
+  let endedAt = 0;
   let seen = 0;
   const worker = await subject.worker(QUEUE, CONCURRENCY, async () => {
     seen += 1;
-    if (seen === 1) began = performance.now();
+    if (seen === 1) startedAt = performance.now();
     if (seen !== count) return;
-    ended = performance.now();
+    endedAt = performance.now();
     resolve();
   });
   await done;
   await worker.close();
-  return (1_000 * (count - 1)) / (ended - began);
+  return (1_000 * (count - 1)) / (endedAt - startedAt);
 }
 
-function rates(): void {
+function reportRates(): void {
   const rows = filled.map(({ depth, enqueued, dequeued, cpuUs }) => [
-    figure(depth),
-    figure(median(enqueued)),
-    figure(median(dequeued)),
-    figure(median(cpuUs)),
+    formatNumber(depth),
+    formatNumber(median(enqueued)),
+    formatNumber(median(dequeued)),
+    formatNumber(median(cpuUs)),
   ]);
   console.log(`${table([["messages", "enqueue /s", "dequeue /s", "members' CPU, µs"], ...rows])}\n`);
-  const [few, many] = filled as [Filled, Filled];
-  judge("enqueue", few.enqueued, many.enqueued);
-  judge("dequeue", few.dequeued, many.dequeued);
+  const [few, many] = filled as [FilledQueue, FilledQueue];
+  checkTarget("enqueue", few.enqueued, many.enqueued);
+  checkTarget("dequeue", few.dequeued, many.dequeued);
 }
 
 /** Each turn beside the one before it: what the machine does otherwise changes more from turn to turn. */
-function judge(what: string, few: readonly number[], many: readonly number[]): void {
-  const ratio = median(many.map((rate, nth) => rate / (few[nth] ?? rate)));
-  const kept = ratio >= LEAST_RATIO;
-  const limit = figure(depths[1]);
-  console.log(`${kept ? "kept  " : "BROKEN"}  ${what} with ${limit}: within 20 %; it is ${ratio.toFixed(2)}`);
-  if (!kept && values.check) process.exitCode = 1;
+function checkTarget(description: string, few: readonly number[], many: readonly number[]): void {
+  const ratio = median(many.map((rate, index) => rate / (few[index] ?? rate)));
+  const met = ratio >= MIN_RATIO;
+  const limit = formatNumber(depths[1]);
+  console.log(`${met ? "kept  " : "BROKEN"}  ${description} with ${limit}: within 20 %; it is ${ratio.toFixed(2)}`);
+  if (!met && values.check) process.exitCode = 1;
 }
 
 async function footprint(): Promise<void> {
@@ -186,7 +194,7 @@ async function footprint(): Promise<void> {
   for (const { depth, cluster } of filled) {
     for (const member of cluster.members) {
       rows.push([
-        `${figure(depth)}, ${member.name}`,
+        `${formatNumber(depth)}, ${member.name}`,
         mebibytes(member.residentBytes()),
         mebibytes(await metric(member, "nodejs_heap_size_used_bytes")),
         mebibytes(diskBytes(member.settings.dataDir)),
@@ -197,22 +205,22 @@ async function footprint(): Promise<void> {
 }
 
 /** A member that was killed, until it answers a linearizable read; then that messages come as before. */
-async function restart({ depth, cluster, subject }: Filled): Promise<void> {
+async function restart({ depth, cluster, subject }: FilledQueue): Promise<void> {
   const [follower] = cluster.others(await cluster.leader());
   if (follower === undefined) throw new Error("there is no follower");
   await follower.end("SIGKILL");
   const started = performance.now();
   follower.start();
-  await cluster.ready([follower], PATIENCE_MS);
+  await cluster.ready([follower], RESTART_TIMEOUT_MS);
   const seconds = ((performance.now() - started) / 1_000).toFixed(1);
   const first = performance.now();
   await receive(subject, 1);
   const ms = (performance.now() - first).toFixed(0);
   console.log(
-    `${figure(depth)}: a killed member serves again after ${seconds} s; a new consumer connects, receives one and closes in ${ms} ms`,
+    `${formatNumber(depth)}: a killed member serves again after ${seconds} s; a new consumer connects, receives one and closes in ${ms} ms`,
   );
 }
 
 function mebibytes(bytes: number): string {
-  return figure(bytes / 2 ** 20);
+  return formatNumber(bytes / 2 ** 20);
 }

@@ -7,11 +7,11 @@
 import { parseArgs } from "node:util";
 import { connect, type DistributedLock } from "../src/client/backends/zookeeper/index.ts";
 import { KAZOO, startNativeClient } from "../test/backends/zookeeper/native/client.ts";
-import { PATIENT, ZOOKEEPER, ZooKeeperServer } from "../test/backends/zookeeper/server.ts";
+import { LONG_TIMEOUTS, ZOOKEEPER, ZooKeeperServer } from "../test/backends/zookeeper/server.ts";
 import { missing } from "../test/support/programs.ts";
-import { refuse, wholeNumber } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { median } from "./median.ts";
-import { figure, table } from "./table.ts";
+import { formatNumber, table } from "./table.ts";
 
 async function rate(lock: DistributedLock, contenders: number): Promise<number> {
   const start = performance.now();
@@ -24,14 +24,14 @@ async function rate(lock: DistributedLock, contenders: number): Promise<number> 
 }
 
 const { values } = parseArgs({ options: { rounds: { type: "string", default: "7" }, check: { type: "boolean" } } });
-const rounds = wholeNumber("rounds", values.rounds);
-const absent = missing(ZOOKEEPER) || missing(KAZOO);
-if (absent) refuse(absent);
+const rounds = parseIntegerOption("rounds", values.rounds);
+const missingProgram = missing(ZOOKEEPER) || missing(KAZOO);
+if (missingProgram) exitWithUsageError(missingProgram);
 
 const server = await ZooKeeperServer.standalone();
 const kazoo = startNativeClient("kazoo", server.address);
 try {
-  await using q = await connect(server.url, { ...PATIENT, dialect: "kazoo" });
+  await using q = await connect(server.url, { ...LONG_TIMEOUTS, dialect: "kazoo" });
   const rows = [["contenders", "Quorate/s", "kazoo/s", "ratio", "target: 1"]];
   for (const contenders of [1, 8, 64]) {
     const ours: number[] = [];
@@ -43,7 +43,11 @@ try {
     // Round 0 is the warm-up.
     const [ourRate, theirRate] = [median(ours.slice(1)), median(theirs.slice(1))];
     const met = ourRate >= theirRate;
-    rows.push([String(contenders), ...[ourRate, theirRate, ourRate / theirRate].map(figure), met ? "met" : "MISSED"]);
+    rows.push([
+      String(contenders),
+      ...[ourRate, theirRate, ourRate / theirRate].map(formatNumber),
+      met ? "met" : "MISSED",
+    ]);
     if (values.check && !met) process.exitCode = 1;
   }
   console.log(table(rows));

@@ -17,7 +17,7 @@ const UNITS = [
 ] as const;
 
 export function formatDuration(ms: number): string {
-  const [size, unit] = UNITS.find(([least]) => ms >= least) ?? [1, "ms"];
+  const [size, unit] = UNITS.find(([unitMs]) => ms >= unitMs) ?? [1, "ms"];
   const amount = ms / size;
   return `${formatCount(amount < 10 ? amount : Math.round(amount))} ${unit}`;
 }

@@ -76,6 +76,6 @@ export function assert(condition: boolean, message: string): asserts condition {
 }
 
 /** For the default branch of an exhaustive switch: a new variant fails to compile here. */
-export function unreachable(value: never, what: string): never {
-  throw new InvariantViolation(`unexpected ${what}: ${String(value)}`);
+export function unreachable(value: never, description: string): never {
+  throw new InvariantViolation(`unexpected ${description}: ${String(value)}`);
 }

@@ -15,7 +15,7 @@ const entryPoints = Object.values(exports)
 const check = process.argv.includes("--check");
 
 /** Parameters of constructors that only the library calls, and what only it needs of what it gives. */
-const MADE_BY_THE_LIBRARY = [
+const INTERNAL_TYPES = [
   "Entrance",
   "GroupReplica",
   "KeyRange",
@@ -40,7 +40,7 @@ const application = await Application.bootstrap({
   excludeInternal: true,
   excludePrivate: true,
   excludeProtected: true,
-  intentionallyNotExported: MADE_BY_THE_LIBRARY,
+  intentionallyNotExported: INTERNAL_TYPES,
   validation: { notDocumented: false, notExported: true, invalidLink: true, invalidPath: true },
   // tsc has done that, with the TypeScript of the project.
   skipErrorChecking: true,

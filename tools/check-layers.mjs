@@ -2,16 +2,16 @@
 // to check.
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
-import { checkArrows } from "./imports.mjs";
+import { checkImports } from "./imports.mjs";
 import { checkPurity } from "./purity.mjs";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const arrows = await checkArrows(root);
+const imports = await checkImports(root);
 const purity = checkPurity(root);
-const problems = [...arrows.problems, ...purity.problems];
+const problems = [...imports.problems, ...purity.problems];
 if (purity.files === 0) problems.push("no pure modules were found");
 for (const problem of problems) console.error(problem);
 console.log(
-  `layer check: ${arrows.modules} files, ${arrows.arrows} imports, ${purity.files} pure files, ${problems.length} problems`,
+  `layer check: ${imports.modules} files, ${imports.imports} imports, ${purity.files} pure files, ${problems.length} problems`,
 );
 process.exitCode = problems.length > 0 ? 1 : 0;

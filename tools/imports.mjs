@@ -13,7 +13,7 @@ const NPM = ["npm", "npm-dev", "npm-optional", "npm-peer", "npm-bundled", "npm-n
  * @param {string} root folder that holds src/
  * @returns {Promise<{ problems: string[], modules: number, arrows: number }>} each problem is one line
  */
-export async function checkArrows(root) {
+export async function checkImports(root) {
   const files = globSync("src/**/*.ts", { cwd: root }).map((file) => file.replaceAll("\\", "/"));
   const { output } = await cruise(
     ["src"],
@@ -42,17 +42,17 @@ export async function checkArrows(root) {
     }
   }
   if (files.length === 0) problems.push(`there are no sources in ${join(root, "src")}`);
-  const arrows = read.reduce((sum, module) => sum + module.dependencies.length, 0);
-  if (files.length > 1 && arrows === 0) problems.push("no imports were found: the parser is not working");
-  return { problems, modules: read.length, arrows };
+  const imports = read.reduce((sum, module) => sum + module.dependencies.length, 0);
+  if (files.length > 1 && imports === 0) problems.push("no imports were found: the parser is not working");
+  return { problems, modules: read.length, imports };
 }
 
 function describe({ rule, from, to, cycle }) {
-  const way = cycle === undefined ? to : cycle.map((step) => step.name ?? step).join(" -> ");
-  return `${from} -> ${way}: ${rule.name} (${EXPLAINED[rule.name] ?? "import only from lower layers; see tools/layers.mjs"})`;
+  const target = cycle === undefined ? to : cycle.map((step) => step.name ?? step).join(" -> ");
+  return `${from} -> ${target}: ${rule.name} (${RULE_DESCRIPTIONS[rule.name] ?? "import only from lower layers; see tools/layers.mjs"})`;
 }
 
-const EXPLAINED = {
+const RULE_DESCRIPTIONS = {
   cycle: "imports must not form a cycle, type imports included",
   "pure-node": "pure modules must not import Node built-ins",
   "pure-npm": "pure modules must not import npm packages",
@@ -111,8 +111,10 @@ function rules() {
   ];
   for (const name of names) {
     const { layer, beside = [], npm = [] } = MODULES[name];
-    const open = names.filter((other) => other === name || MODULES[other].layer < layer || beside.includes(other));
-    const allowed = [`^src/(${open.join("|")})/`, layerZero];
+    const importable = names.filter(
+      (other) => other === name || MODULES[other].layer < layer || beside.includes(other),
+    );
+    const allowed = [`^src/(${importable.join("|")})/`, layerZero];
     if (MODULES[name].usesEntryPoints) allowed.push(...ENTRY_POINTS.map((file) => `^src/${file}$`));
     list.push(forbidden(`layer ${layer}`, { path: `^src/${name}/` }, { path: "^src/", pathNot: allowed }));
     if (MODULES[name].pure) {

@@ -4,12 +4,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
-import { checkArrows } from "./imports.mjs";
+import { checkImports } from "./imports.mjs";
 import { MODULES } from "./layers.mjs";
 
-const made = [];
+const tempDirs = [];
 after(() => {
-  for (const folder of made) rmSync(folder, { recursive: true });
+  for (const folder of tempDirs) rmSync(folder, { recursive: true });
 });
 
 const CLEAN = {
@@ -41,19 +41,19 @@ const CLEAN = {
 /** @returns {Promise<string[]>} the problems of the clean tree with `changes` laid over it */
 async function problemsWith(changes) {
   const root = mkdtempSync(join(tmpdir(), "quorate-arrows-"));
-  made.push(root);
+  tempDirs.push(root);
   for (const [path, text] of Object.entries({ ...CLEAN, ...changes })) {
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), text);
   }
-  return (await checkArrows(root)).problems;
+  return (await checkImports(root)).problems;
 }
 
 test("a tree that keeps the rules has no problems", async () => {
   assert.deepEqual(await problemsWith({}), []);
 });
 
-const OFFENCES = [
+const VIOLATIONS = [
   ["an import to a higher layer", "src/server/persistence/a.ts", 'import "../replica/replica.ts";', "layer 2"],
   [
     "a type import to a higher layer",
@@ -101,7 +101,7 @@ const OFFENCES = [
   ],
   ["a file that is not there", "src/server/persistence/a.ts", 'import "./gone.ts";', "unresolved"],
 ];
-for (const [name, path, text, rule] of OFFENCES) {
+for (const [name, path, text, rule] of VIOLATIONS) {
   test(`${name} is found`, async () => {
     const problems = await problemsWith({ [path]: text });
     assert.equal(problems.length, 1, problems.join("\n"));
@@ -125,9 +125,9 @@ test("a module without a layer is found", async () => {
 
 test("a tree without sources is no success", async () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-arrows-"));
-  made.push(root);
+  tempDirs.push(root);
   mkdirSync(join(root, "src"));
-  assert.match((await checkArrows(root)).problems.join(), /there are no sources/);
+  assert.match((await checkImports(root)).problems.join(), /there are no sources/);
 });
 
 test("the table itself has no cycle of neighbours and names only modules of one layer", () => {

@@ -38,9 +38,9 @@ export async function buildForBrowsers(root, source) {
  * @param {string} root folder that holds src/
  * @returns {string} a module that imports every file of the pure floors
  */
-export function allOfThePureFloors(root) {
-  const rooms = Object.keys(MODULES).filter((room) => MODULES[room].pure);
-  const files = globSync(`src/{${rooms.join(",")}}/**/*.ts`, { cwd: root }).filter((file) => !isTestCode(file));
+export function pureModulesEntry(root) {
+  const modules = Object.keys(MODULES).filter((name) => MODULES[name].pure);
+  const files = globSync(`src/{${modules.join(",")}}/**/*.ts`, { cwd: root }).filter((file) => !isTestCode(file));
   return files
     .sort()
     .map((file) => `import "./${join(file).replaceAll("\\", "/")}";`)

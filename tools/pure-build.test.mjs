@@ -3,12 +3,12 @@ import { dirname } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { createContext, runInContext } from "node:vm";
-import { allOfThePureFloors, buildForBrowsers } from "./pure-build.mjs";
+import { buildForBrowsers, pureModulesEntry } from "./pure-build.mjs";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 test("the pure floors import nothing of Node, however deep", async () => {
-  const source = allOfThePureFloors(root);
+  const source = pureModulesEntry(root);
   assert.ok(source.split("\n").length > 100, "most of the pure floors were not found");
   const { problems, code } = await buildForBrowsers(root, source);
   assert.deepEqual(problems, []);

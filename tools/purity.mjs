@@ -14,7 +14,7 @@ const FORBIDDEN = new Set(
   SharedArrayBuffer Atomics eval Function`.split(/\s+/),
 );
 /** Of these, what modules behind the ports may use: to wait for the world is not to reach for it. */
-const WAITING = new Set(["Promise", "AsyncIterator"]);
+const ASYNC_GLOBALS = new Set(["Promise", "AsyncIterator"]);
 // A type needs no global at run time, so only those that bring time or asynchrony into a signature count.
 const FORBIDDEN_TYPES = new Set([
   "Promise",
@@ -36,8 +36,8 @@ export function checkPurity(root) {
   const ported = files.filter(isThroughPorts).sort();
   const text = (file) => readFileSync(join(root, file), "utf8");
   const problems = [
-    ...pure.flatMap((file) => impurities(file, text(file))),
-    ...ported.flatMap((file) => bypasses(file, text(file))),
+    ...pure.flatMap((file) => findImpurities(file, text(file))),
+    ...ported.flatMap((file) => findBypasses(file, text(file))),
   ];
   return { problems, files: pure.length };
 }
@@ -49,15 +49,20 @@ export function checkPurity(root) {
  * @param {string} text TypeScript source
  * @returns {string[]} one line for each offence
  */
-export function bypasses(file, text) {
+export function findBypasses(file, text) {
   const source = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true);
   const problems = [];
-  const own = declaredIn(source);
+  const declared = declaredIn(source);
   const visit = (node) => {
-    const what = globalOf(node, source);
-    if (what !== null && !WAITING.has(what) && !own.has(what) && !(EXCEPTIONS[file] ?? []).includes(what)) {
-      const place = placeOf(node, source);
-      problems.push(`${file}:${place}: ${what} bypasses the simulator: use the interfaces of environment.ts`);
+    const construct = globalOf(node, source);
+    if (
+      construct !== null &&
+      !ASYNC_GLOBALS.has(construct) &&
+      !declared.has(construct) &&
+      !(EXCEPTIONS[file] ?? []).includes(construct)
+    ) {
+      const position = positionOf(node, source);
+      problems.push(`${file}:${position}: ${construct} bypasses the simulator: use the interfaces of environment.ts`);
     }
     ts.forEachChild(node, visit);
   };
@@ -81,7 +86,7 @@ function declaredIn(source) {
 function globalOf(node, source) {
   if (ts.isIdentifier(node)) {
     if (ts.isTypeReferenceNode(node.parent) || ts.isExpressionWithTypeArguments(node.parent)) return null;
-    return FORBIDDEN.has(node.text) && !isJustAName(node) ? node.text : null;
+    return FORBIDDEN.has(node.text) && !isMemberName(node) ? node.text : null;
   }
   if (ts.isPropertyAccessExpression(node)) {
     return node.expression.getText(source) === "Math" && node.name.text === "random" ? "Math.random" : null;
@@ -91,7 +96,7 @@ function globalOf(node, source) {
   return null;
 }
 
-function placeOf(node, source) {
+function positionOf(node, source) {
   const { line, character } = source.getLineAndCharacterOfPosition(node.getStart(source));
   return `${line + 1}:${character + 1}`;
 }
@@ -101,20 +106,22 @@ function placeOf(node, source) {
  * @param {string} text TypeScript source
  * @returns {string[]} one line for each offence
  */
-export function impurities(file, text) {
+export function findImpurities(file, text) {
   const source = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true);
   const problems = [];
   const excepted = EXCEPTIONS[file] ?? [];
   const used = new Set();
-  const report = (node, what) => {
-    const place = placeOf(node, source);
-    problems.push(`${file}:${place}: ${what} is not allowed in a pure module: pass the value in as an argument`);
+  const report = (node, construct) => {
+    const position = positionOf(node, source);
+    problems.push(
+      `${file}:${position}: ${construct} is not allowed in a pure module: pass the value in as an argument`,
+    );
   };
   const visit = (node) => {
-    const what = globalOf(node, source);
-    if (what !== null) {
-      if (excepted.includes(what)) used.add(what);
-      else report(node, what);
+    const construct = globalOf(node, source);
+    if (construct !== null) {
+      if (excepted.includes(construct)) used.add(construct);
+      else report(node, construct);
     } else if (ts.isIdentifier(node)) {
       const isType = ts.isTypeReferenceNode(node.parent) || ts.isExpressionWithTypeArguments(node.parent);
       if (isType && FORBIDDEN_TYPES.has(node.text) && file !== PORTS) report(node, node.text);
@@ -137,7 +144,7 @@ export function impurities(file, text) {
 }
 
 /** Whether the identifier names a member, a label or the like and so does not reach for a global. */
-function isJustAName(node) {
+function isMemberName(node) {
   const parent = node.parent;
   if (ts.isPropertyAccessExpression(parent) || ts.isMetaProperty(parent)) return parent.name === node;
   if (ts.isQualifiedName(parent)) return parent.right === node;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isPure } from "./layers.mjs";
-import { bypasses, impurities } from "./purity.mjs";
+import { findBypasses, findImpurities } from "./purity.mjs";
 
-const OFFENCES = {
+const VIOLATIONS = {
   Date: "export const t: number = Date.now();",
   "new Date": "export const t = new Date();",
   "Math.random": "export const r: number = Math.random();",
@@ -28,9 +28,9 @@ const OFFENCES = {
   "a default value": "export function f(now: number = Date.now()): number { return now; }",
   "inside a template": "export const s = `at ${Date.now()}`;",
 };
-for (const [name, text] of Object.entries(OFFENCES)) {
+for (const [name, text] of Object.entries(VIOLATIONS)) {
   test(`${name} is found`, () => {
-    const problems = impurities("src/server/consensus/a.ts", text);
+    const problems = findImpurities("src/server/consensus/a.ts", text);
     assert.ok(problems.length > 0);
     assert.match(problems[0], /^src\/server\/consensus\/a\.ts:1:\d+: .* is not allowed in a pure module/);
   });
@@ -49,20 +49,20 @@ test("words that only look alike are no offence", () => {
     export const big: number = Math.max(1, 2);
     export const pattern: RegExp = /await Promise/;
   `;
-  assert.deepEqual(impurities("src/server/consensus/a.ts", text), []);
+  assert.deepEqual(findImpurities("src/server/consensus/a.ts", text), []);
 });
 
 test("the ports may speak of promises, but not make one", () => {
-  assert.deepEqual(impurities("src/environment.ts", "export interface Disk { sync(): Promise<void> }"), []);
-  assert.equal(impurities("src/environment.ts", "export const p = Promise.resolve();").length, 1);
+  assert.deepEqual(findImpurities("src/environment.ts", "export interface Disk { sync(): Promise<void> }"), []);
+  assert.equal(findImpurities("src/environment.ts", "export const p = Promise.resolve();").length, 1);
 });
 
 test("an exception holds for its file and its name alone, and must be needed", () => {
   const text = "export const g: unknown = globalThis;";
-  assert.deepEqual(impurities("src/shared/wire/byte-string.ts", text), []);
-  assert.equal(impurities("src/shared/wire/other.ts", text).length, 1);
-  assert.equal(impurities("src/shared/wire/byte-string.ts", `${text} Date.now();`).length, 1);
-  assert.match(impurities("src/shared/wire/byte-string.ts", "export {};")[0], /no longer uses globalThis/);
+  assert.deepEqual(findImpurities("src/shared/wire/byte-string.ts", text), []);
+  assert.equal(findImpurities("src/shared/wire/other.ts", text).length, 1);
+  assert.equal(findImpurities("src/shared/wire/byte-string.ts", `${text} Date.now();`).length, 1);
+  assert.match(findImpurities("src/shared/wire/byte-string.ts", "export {};")[0], /no longer uses globalThis/);
 });
 
 test("pure are layers 0 and 1 without their tests", () => {
@@ -81,13 +81,13 @@ test("pure are layers 0 and 1 without their tests", () => {
 
 test("behind the ports one may wait, but not know the time, draw or start a timer", () => {
   const waiting = "export async function f(): Promise<void> { await Promise.resolve(); }";
-  assert.deepEqual(bypasses("src/simulator/virtual/a.ts", waiting), []);
+  assert.deepEqual(findBypasses("src/simulator/virtual/a.ts", waiting), []);
   assert.deepEqual(
-    bypasses("src/simulator/virtual/a.ts", "export const f = (process: Life): void => process.end();"),
+    findBypasses("src/simulator/virtual/a.ts", "export const f = (process: Life): void => process.end();"),
     [],
   );
   for (const name of ["Date", "setTimeout", "Math.random", "process", "Buffer", "globalThis"]) {
-    const [problem = "nothing"] = bypasses("src/simulator/virtual/a.ts", OFFENCES[name]);
+    const [problem = "nothing"] = findBypasses("src/simulator/virtual/a.ts", VIOLATIONS[name]);
     assert.match(problem, /^src\/simulator\/virtual\/a\.ts:1:\d+: .* bypasses the simulator/, name);
   }
 });

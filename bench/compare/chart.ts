@@ -17,8 +17,8 @@ export function chart(results: readonly Result[]): string {
         met: meetsTarget(result),
       };
     });
-  const most = Math.max(1, ...bars.flatMap(({ ratio, goal }) => [ratio, goal]));
-  const length = (ratio: number): number => Math.round((BARS * ratio) / most);
+  const maxRatio = Math.max(1, ...bars.flatMap(({ ratio, goal }) => [ratio, goal]));
+  const length = (ratio: number): number => Math.round((BARS * ratio) / maxRatio);
   const bottom = TOP + ROW * bars.length;
   const rows = bars.map(({ label, ratio, goal, met }, index) =>
     [

@@ -1,6 +1,6 @@
 /** Medians, ratios and verdicts of alternating runs. */
 import { isPrecise, median, medianInterval } from "../median.ts";
-import { figure } from "../table.ts";
+import { formatNumber } from "../table.ts";
 import type { Run, Workload } from "./workload.ts";
 
 /** The most that the CPU time per operation may grow at ten times the size. */
@@ -37,7 +37,7 @@ export function comparisonRow(result: Result, other: string = result.workload.pe
   const { name, peer, unit, target } = result.workload;
   const slowTail = peer === "etcd" && medianOf(result.ours, "p99Ms") > medianOf(result.theirs, "p99Ms");
   const value = (runs: readonly Run[]): string =>
-    `${figure(medianOf(runs, "value"))}${unit === "/s" ? "" : " "}${unit}`;
+    `${formatNumber(medianOf(runs, "value"))}${unit === "/s" ? "" : " "}${unit}`;
   const goal = `${unit === "/s" ? "≥" : "≤"} ${target}${unit === "MiB" ? " MiB" : ""}`;
   const verdict = `${goal}${meetsTarget(result) ? "" : ", **missed**"}${slowTail ? ", **p99 missed**" : ""}`;
   const cells = {
@@ -80,10 +80,12 @@ export function markdown(rows: readonly Row[]): string {
 }
 
 function both({ ours, theirs }: Result, field: keyof Run): string {
-  return ours[0]?.[field] === undefined ? "" : `${figure(medianOf(ours, field))} / ${figure(medianOf(theirs, field))}`;
+  return ours[0]?.[field] === undefined
+    ? ""
+    : `${formatNumber(medianOf(ours, field))} / ${formatNumber(medianOf(theirs, field))}`;
 }
 
 function withInterval(values: readonly number[]): string {
   const [low, high] = medianInterval(values);
-  return `${figure(median(values))} (${figure(low)}–${figure(high)}${isPrecise(values) ? "" : ", imprecise"})`;
+  return `${formatNumber(median(values))} (${formatNumber(low)}–${formatNumber(high)}${isPrecise(values) ? "" : ", imprecise"})`;
 }

@@ -11,28 +11,28 @@ import { freePorts } from "../../test/support/ports.ts";
 import { clientOf } from "./quorate-subject.ts";
 import { type Subject, TTL_SECONDS } from "./subject.ts";
 
-const OWN = "own";
+const EMBEDDED = "own";
 const READY_WITHIN_MS = 60_000;
 
 /** Three members: one within this process, which leads, and two processes of their own. */
-export class EmbeddedAmongThree {
+export class EmbeddedLeaderCluster {
   readonly #folder: string;
   readonly #others: readonly MemberProcess[];
-  readonly #own: MemberClient;
+  readonly #embeddedClient: MemberClient;
   readonly #q: Quorate;
 
-  private constructor(folder: string, others: readonly MemberProcess[], own: MemberClient, q: Quorate) {
+  private constructor(folder: string, others: readonly MemberProcess[], embeddedClient: MemberClient, q: Quorate) {
     this.#folder = folder;
     this.#others = others;
-    this.#own = own;
+    this.#embeddedClient = embeddedClient;
     this.#q = q;
   }
 
-  static async start(): Promise<EmbeddedAmongThree> {
+  static async start(): Promise<EmbeddedLeaderCluster> {
     const folder = mkdtempSync(join(tmpdir(), "quorate-embedded-"));
     const token = `embedded-${process.pid}`;
     const members: { readonly name: string; readonly clientUrl: string; readonly peerUrl: string }[] = [];
-    for (const name of [OWN, "m2", "m3"]) {
+    for (const name of [EMBEDDED, "m2", "m3"]) {
       const [client, peer] = (await freePorts(2)) as [number, number];
       members.push({ name, clientUrl: `http://127.0.0.1:${client}`, peerUrl: `http://127.0.0.1:${peer}` });
     }
@@ -54,19 +54,19 @@ export class EmbeddedAmongThree {
     for (const other of others) other.start();
     const clientUrl = members[0]?.clientUrl ?? "";
     const q = await start({
-      name: OWN,
-      dataDir: join(folder, OWN),
+      name: EMBEDDED,
+      dataDir: join(folder, EMBEDDED),
       listenClientUrls: [clientUrl],
       initialCluster: members.map(({ name, peerUrl }) => ({ name, peerUrls: [peerUrl] })),
       initialClusterToken: token,
     });
-    const cluster = new EmbeddedAmongThree(folder, others, new MemberClient(new URL(clientUrl).host), q);
-    await cluster.#lead();
+    const cluster = new EmbeddedLeaderCluster(folder, others, new MemberClient(new URL(clientUrl).host), q);
+    await cluster.#moveLeadershipToEmbedded();
     return cluster;
   }
 
   subject(): Subject {
-    const store = leftOpen(this.#q.store);
+    const store = withoutClose(this.#q.store);
     return {
       name: "Quorate embedded",
       client: async () => clientOf(new Quorate(store, { sessionTtlMs: 1_000 * TTL_SECONDS })),
@@ -74,7 +74,7 @@ export class EmbeddedAmongThree {
   }
 
   async stop(): Promise<void> {
-    this.#own.close();
+    this.#embeddedClient.close();
     for (const { client } of this.#others) client.close();
     await this.#q.close();
     await Promise.all(this.#others.map((other) => other.end("SIGKILL")));
@@ -82,10 +82,10 @@ export class EmbeddedAmongThree {
   }
 
   /** A leader that is told to end hands over; until our own has it. */
-  async #lead(): Promise<void> {
+  async #moveLeadershipToEmbedded(): Promise<void> {
     for (;;) {
       const leader = await eventually("somebody leads", () => this.#leader(), { withinMs: READY_WITHIN_MS });
-      if (leader === OWN) return;
+      if (leader === EMBEDDED) return;
       await leader.end("SIGTERM");
       await eventually("somebody else leads", () => this.#leader(), { withinMs: READY_WITHIN_MS });
       leader.start();
@@ -93,19 +93,19 @@ export class EmbeddedAmongThree {
     }
   }
 
-  async #leader(): Promise<MemberProcess | typeof OWN> {
-    const leads = async (client: MemberClient): Promise<boolean> => {
+  async #leader(): Promise<MemberProcess | typeof EMBEDDED> {
+    const isLeader = async (client: MemberClient): Promise<boolean> => {
       const { leader, header } = await client.status();
       return leader !== 0n && leader === header?.memberId;
     };
-    if (await leads(this.#own)) return OWN;
-    for (const other of this.#others) if (other.isRunning && (await leads(other.client))) return other;
+    if (await isLeader(this.#embeddedClient)) return EMBEDDED;
+    for (const other of this.#others) if (other.isRunning && (await isLeader(other.client))) return other;
     throw new Error("nobody leads");
   }
 }
 
 /** A store that several clients share, of which none may close it. */
-function leftOpen(store: Store): Store {
+function withoutClose(store: Store): Store {
   return new Proxy(store, {
     get: (target, name) => {
       if (name === "close") return () => Promise.resolve();

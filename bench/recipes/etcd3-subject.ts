@@ -1,5 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
-import { type Client, type GiveUp, packageBeside, retryDelayMs, type Subject, TTL_SECONDS } from "./subject.ts";
+import { type Client, importBenchPackage, type Release, retryDelayMs, type Subject, TTL_SECONDS } from "./subject.ts";
 
 /** Of the package `etcd3`, what is used here. */
 interface Etcd3Package {
@@ -34,7 +34,7 @@ interface Etcd3Campaign {
 
 /** The npm package `etcd3`, on etcd. */
 export async function etcd3Subject(endpoint: string): Promise<Subject> {
-  const library = await packageBeside<Etcd3Package>("etcd3");
+  const library = await importBenchPackage<Etcd3Package>("etcd3");
   return {
     name: "etcd3 on etcd",
     client: async () => clientOf(library, new library.Etcd3({ hosts: `http://${endpoint}` })),
@@ -44,7 +44,7 @@ export async function etcd3Subject(endpoint: string): Promise<Subject> {
 function clientOf(library: Etcd3Package, client: Etcd3): Client {
   return {
     // Its lock does not wait: it fails when it is taken.
-    lock: async (name): Promise<GiveUp> => {
+    lock: async (name): Promise<Release> => {
       for (;;) {
         const lock = client.lock(name).ttl(TTL_SECONDS);
         try {
@@ -63,14 +63,14 @@ function clientOf(library: Etcd3Package, client: Etcd3): Client {
         const value = (await tx.get(name).number()) ?? 0;
         await tx.put(name).value(value + 1);
       }),
-    addAmongMany: null,
+    addHighRate: null,
     election: {
       campaign: async (name) => {
         const campaign = client.election(name, TTL_SECONDS).campaign("");
         await campaign.wait();
         return () => campaign.resign();
       },
-      standing: (name) => client.namespace(`election/${name}/`).getAll().count(),
+      candidateCount: (name) => client.namespace(`election/${name}/`).getAll().count(),
     },
     close: async () => client.close(),
   };

@@ -2,9 +2,9 @@
 
 import { setTimeout as delay } from "node:timers/promises";
 import { type Sample, sample } from "../sample.ts";
-import type { Client, GiveUp, Subject } from "./subject.ts";
+import type { Client, Release, Subject } from "./subject.ts";
 
-export interface Measure {
+export interface Workload {
   readonly name: string;
   /** Null: the subject does not have it. */
   run(subject: Subject, seconds: number): Promise<Sample | null>;
@@ -15,23 +15,27 @@ const WARM_UP = 5;
 /** For a candidate that waits to begin to watch. */
 const SETTLE_MS = 20;
 
-type Act = () => Promise<void>;
+type Operation = () => Promise<void>;
 
 /** Each of a number of clients does something over and over. @param acts what one client does at once, by its number */
-function together(name: string, clients: number, acts: (client: Client) => readonly Act[] | null): Measure {
+function concurrentWorkload(
+  name: string,
+  clients: number,
+  operationsOf: (client: Client) => readonly Operation[] | null,
+): Workload {
   return {
     name,
     run: async (subject, seconds) => {
       const all: Client[] = [];
       try {
         for (let n = 0; n < clients; n++) all.push(await subject.client());
-        const loops: Act[] = [];
+        const loops: Operation[] = [];
         for (const client of all) {
-          const those = acts(client);
-          if (those === null) return null;
-          loops.push(...those);
+          const operations = operationsOf(client);
+          if (operations === null) return null;
+          loops.push(...operations);
         }
-        return await timed(loops, seconds);
+        return await measureLoops(loops, seconds);
       } finally {
         await Promise.all(all.map((client) => client.close()));
       }
@@ -40,39 +44,42 @@ function together(name: string, clients: number, acts: (client: Client) => reado
 }
 
 /** Does all of them over and over. */
-export async function timed(loops: readonly Act[], seconds: number): Promise<Sample> {
+export async function measureLoops(loops: readonly Operation[], seconds: number): Promise<Sample> {
   await Promise.all(
-    loops.map(async (act) => {
-      for (let n = 0; n < WARM_UP; n++) await act();
+    loops.map(async (operation) => {
+      for (let n = 0; n < WARM_UP; n++) await operation();
     }),
   );
   const times: number[] = [];
-  const began = performance.now();
-  const end = began + 1_000 * seconds;
+  const startedAt = performance.now();
+  const end = startedAt + 1_000 * seconds;
   await Promise.all(
-    loops.map(async (act) => {
+    loops.map(async (operation) => {
       while (performance.now() < end) {
         const started = performance.now();
-        await act();
+        await operation();
         times.push(performance.now() - started);
       }
     }),
   );
-  return sample(times, performance.now() - began);
+  return sample(times, performance.now() - startedAt);
 }
 
-function gotAndGivenUp(get: ((name: string) => Promise<GiveUp>) | null, name: string): readonly Act[] | null {
-  if (get === null) return null;
+function acquireAndRelease(
+  acquire: ((name: string) => Promise<Release>) | null,
+  name: string,
+): readonly Operation[] | null {
+  if (acquire === null) return null;
   return [
     async () => {
-      const giveUp = await get(name);
-      await giveUp();
+      const release = await acquire(name);
+      await release();
     },
   ];
 }
 
 /** One resigns while another waits: how long until that one leads. */
-const handOver: Measure = {
+const leadershipTransfer: Workload = {
   name: "election, hand-over",
   run: async (subject, seconds) => {
     const [one, other] = [await subject.client(), await subject.client()];
@@ -82,10 +89,10 @@ const handOver: Measure = {
       const times: number[] = [];
       const end = performance.now() + 1_000 * seconds;
       let resign = await elections[0].campaign("bench");
-      for (let turn = 1; times.length <= WARM_UP || performance.now() < end; turn++) {
-        const next = elections[turn % 2 === 1 ? 1 : 0];
+      for (let round = 1; times.length <= WARM_UP || performance.now() < end; round++) {
+        const next = elections[round % 2 === 1 ? 1 : 0];
         const elected = next.campaign("bench");
-        while ((await next.standing("bench")) < 2) await delay(1);
+        while ((await next.candidateCount("bench")) < 2) await delay(1);
         await delay(SETTLE_MS);
         const started = performance.now();
         const resigned = resign();
@@ -108,19 +115,21 @@ const handOver: Measure = {
 export const UNCONTENDED = "lock, 1 client";
 
 /** Every client has a lock of its own: many calls at once, so that all that runs is soon compiled. */
-let warmers = 0;
-export const WARMING: Measure = together("warm-up", 8, ({ lock }) => gotAndGivenUp(lock, `warm-up ${warmers++}`));
+let warmUpLocks = 0;
+export const WARM_UP_WORKLOAD: Workload = concurrentWorkload("warm-up", 8, ({ lock }) =>
+  acquireAndRelease(lock, `warm-up ${warmUpLocks++}`),
+);
 
-export const measures: readonly Measure[] = [
-  together(UNCONTENDED, 1, ({ lock }) => gotAndGivenUp(lock, "alone")),
-  together("lock, 8 clients", 8, ({ lock }) => gotAndGivenUp(lock, "among 8")),
-  together("lock, 64 clients", 64, ({ lock }) => gotAndGivenUp(lock, "among 64")),
-  together("semaphore, 1 client", 1, ({ permit }) => gotAndGivenUp(permit, "alone")),
-  together("semaphore, 8 clients", 8, ({ permit }) => gotAndGivenUp(permit, "among 8")),
-  together("counter, 1 client", 1, ({ add }) => (add === null ? null : [() => add("alone")])),
-  together("counter, 8 clients", 8, ({ add }) => (add === null ? null : [() => add("among 8")])),
-  together("counter, 64 adds at once", 1, ({ addAmongMany: add }) =>
+export const workloads: readonly Workload[] = [
+  concurrentWorkload(UNCONTENDED, 1, ({ lock }) => acquireAndRelease(lock, "alone")),
+  concurrentWorkload("lock, 8 clients", 8, ({ lock }) => acquireAndRelease(lock, "among 8")),
+  concurrentWorkload("lock, 64 clients", 64, ({ lock }) => acquireAndRelease(lock, "among 64")),
+  concurrentWorkload("semaphore, 1 client", 1, ({ permit }) => acquireAndRelease(permit, "alone")),
+  concurrentWorkload("semaphore, 8 clients", 8, ({ permit }) => acquireAndRelease(permit, "among 8")),
+  concurrentWorkload("counter, 1 client", 1, ({ add }) => (add === null ? null : [() => add("alone")])),
+  concurrentWorkload("counter, 8 clients", 8, ({ add }) => (add === null ? null : [() => add("among 8")])),
+  concurrentWorkload("counter, 64 adds at once", 1, ({ addHighRate: add }) =>
     add === null ? null : Array.from({ length: 64 }, () => () => add("high rate")),
   ),
-  handOver,
+  leadershipTransfer,
 ];

@@ -16,35 +16,35 @@ export function clientOf(q: Quorate): Client {
   const highRate = new Map<string, ReturnType<Quorate["highRateCounter"]>>();
   return {
     lock: async (name) => {
-      const lock = await q.lock(name).acquire({ timeoutMs: CALL_MS });
+      const lock = await q.lock(name).acquire({ timeoutMs: ACQUIRE_TIMEOUT_MS });
       return () => lock.release();
     },
     permit: async (name) => {
-      const permit = await q.semaphore(name, { permits: PERMITS }).acquire({ timeoutMs: CALL_MS });
+      const permit = await q.semaphore(name, { permits: PERMITS }).acquire({ timeoutMs: ACQUIRE_TIMEOUT_MS });
       return () => permit.release();
     },
     add: async (name) => {
-      await kept(counters, name, () => q.counter(name)).add(1);
+      await getOrCreate(counters, name, () => q.counter(name)).add(1);
     },
-    addAmongMany: async (name) => {
-      await kept(highRate, name, () => q.highRateCounter(name)).add(1);
+    addHighRate: async (name) => {
+      await getOrCreate(highRate, name, () => q.highRateCounter(name)).add(1);
     },
     election: {
       campaign: async (name) => {
-        const office = await q.election(name).campaign("", { timeoutMs: CALL_MS });
-        return () => office.resign();
+        const leadership = await q.election(name).campaign("", { timeoutMs: ACQUIRE_TIMEOUT_MS });
+        return () => leadership.resign();
       },
-      standing: async (name) => (await q.election(name).status()).length,
+      candidateCount: async (name) => (await q.election(name).status()).length,
     },
     close: () => q.close(),
   };
 }
 
 /** Nobody who is in his right mind waits for ever. */
-const CALL_MS = 60_000;
+const ACQUIRE_TIMEOUT_MS = 60_000;
 
-function kept<T>(made: Map<string, T>, name: string, make: () => T): T {
-  const one = made.get(name) ?? make();
-  made.set(name, one);
-  return one;
+function getOrCreate<T>(cache: Map<string, T>, name: string, make: () => T): T {
+  const value = cache.get(name) ?? make();
+  cache.set(name, value);
+  return value;
 }

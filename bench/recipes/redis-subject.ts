@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { eventually } from "../../test/support/eventually.ts";
 import { freePorts } from "../../test/support/ports.ts";
 import type { Program } from "../../test/support/programs.ts";
-import { type Client, packageBeside, RETRY_JITTER_MS, RETRY_MS, type Subject, TTL_SECONDS } from "./subject.ts";
+import { type Client, importBenchPackage, RETRY_JITTER_MS, RETRY_MS, type Subject, TTL_SECONDS } from "./subject.ts";
 
 export const REDIS: Program = {
   name: "redis-server",
@@ -46,7 +46,7 @@ export class RedisServer {
   static async start(): Promise<RedisServer> {
     const [port] = (await freePorts(1)) as [number];
     const server = new RedisServer(port);
-    const Redis = await packageBeside<IoRedis>("ioredis");
+    const Redis = await importBenchPackage<IoRedis>("ioredis");
     const client = new Redis({ port });
     try {
       await eventually("Redis answers", () => client.ping(), { withinMs: 20_000 });
@@ -66,16 +66,16 @@ export class RedisServer {
 
 /** The npm packages `redlock` (locks) and `ioredis` (INCR), on one Redis. */
 export async function redisSubject(port: number): Promise<Subject> {
-  const Redis = await packageBeside<IoRedis>("ioredis");
-  const RedlockOf = await packageBeside<Redlock>("redlock");
+  const Redis = await importBenchPackage<IoRedis>("ioredis");
+  const RedlockOf = await importBenchPackage<Redlock>("redlock");
   return {
     name: "redlock, ioredis on Redis",
     client: async (): Promise<Client> => {
       const client = new Redis({ port });
       const pipelined = new Redis({ port, enableAutoPipelining: true });
-      const forEver = -1;
+      const unlimited = -1;
       const redlock = new RedlockOf([client], {
-        retryCount: forEver,
+        retryCount: unlimited,
         retryDelay: RETRY_MS,
         retryJitter: RETRY_JITTER_MS,
       });
@@ -86,7 +86,7 @@ export async function redisSubject(port: number): Promise<Subject> {
         },
         permit: null,
         add: async (name) => void (await client.incr(name)),
-        addAmongMany: async (name) => void (await pipelined.incr(name)),
+        addHighRate: async (name) => void (await pipelined.incr(name)),
         election: null,
         close: async () => void (await Promise.all([client.quit(), pipelined.quit()])),
       };

@@ -1,27 +1,27 @@
 /** What is measured: a library with the server that it talks to, behind what all of them can be asked for. */
 
 /** Gives up what was got. */
-export type GiveUp = () => Promise<void>;
+export type Release = () => Promise<void>;
 
 /** A client with a connection of its own. What its library does not have is null. */
 export interface Client {
   /** Waits for a lock. */
-  readonly lock: ((name: string) => Promise<GiveUp>) | null;
+  readonly lock: ((name: string) => Promise<Release>) | null;
   /** Waits for one of `PERMITS`. */
-  readonly permit: ((name: string) => Promise<GiveUp>) | null;
+  readonly permit: ((name: string) => Promise<Release>) | null;
   /** Adds 1. */
   readonly add: ((name: string) => Promise<void>) | null;
   /** Adds 1, in the way that is made for many adds at once. */
-  readonly addAmongMany: ((name: string) => Promise<void>) | null;
+  readonly addHighRate: ((name: string) => Promise<void>) | null;
   readonly election: ElectionClient | null;
   close(): Promise<void>;
 }
 
 export interface ElectionClient {
   /** Waits until it leads. */
-  campaign(name: string): Promise<GiveUp>;
+  campaign(name: string): Promise<Release>;
   /** How many lead or wait. */
-  standing(name: string): Promise<number>;
+  candidateCount(name: string): Promise<number>;
 }
 
 export interface Subject {
@@ -42,7 +42,7 @@ export function retryDelayMs(): number {
 }
 
 /** A package of `bench/package.json`, which nothing but the benchmarks needs. */
-export async function packageBeside<T>(name: string): Promise<T> {
+export async function importBenchPackage<T>(name: string): Promise<T> {
   try {
     const { default: main } = (await import(name)) as { readonly default: T };
     return main;

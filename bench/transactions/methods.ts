@@ -20,29 +20,29 @@ export interface Servers {
 }
 
 /** One store. @param row below `ROWS` */
-export interface Place {
+export interface TargetStore {
   readonly name: string;
   /** By itself: durable when it is answered. */
   write(row: number): Promise<unknown>;
   writeIn(tx: GlobalTransaction, row: number): Promise<unknown>;
   /** A branch with the write in it, without a coordinator; null: such a place has none to show. */
-  readonly branch: ((transaction: string, row: number) => Promise<Prepared>) | null;
+  readonly branch: ((transaction: string, row: number) => Promise<ManualBranch>) | null;
 }
 
 /** What a branch is, once its work is done. */
-export interface Prepared {
+export interface ManualBranch {
   prepare(): Promise<unknown>;
   commit(): Promise<void>;
 }
 
 /** How the writes are made. */
-export interface Way {
+export interface WriteMethod {
   readonly name: string;
   /** Null: these stores do not support it. */
-  of(places: readonly Place[]): ((row: number) => Promise<unknown>) | null;
+  of(stores: readonly TargetStore[]): ((row: number) => Promise<unknown>) | null;
 }
 
-export function placesOf(servers: Servers): readonly Place[] {
+export function storesOf(servers: Servers): readonly TargetStore[] {
   const { q } = servers;
   const orders = postgres("postgres", servers.postgres);
   const stock = mariadb("mariadb", servers.mariadb);
@@ -70,21 +70,21 @@ export function placesOf(servers: Servers): readonly Place[] {
 
 let transactions = 0;
 
-export const WAYS: readonly Way[] = [
+export const BASELINE_METHODS: readonly WriteMethod[] = [
   {
     name: "plain writes, no transaction",
-    of: (places) => async (row) => {
-      for (const place of places) await place.write(row);
+    of: (stores) => async (row) => {
+      for (const store of stores) await store.write(row);
     },
   },
   {
     name: "prepared and committed by hand",
-    of: (places) => {
-      const begins = places.flatMap(({ branch }) => branch ?? []);
-      if (begins.length < places.length) return null;
+    of: (stores) => {
+      const begins = stores.flatMap(({ branch }) => branch ?? []);
+      if (begins.length < stores.length) return null;
       return async (row) => {
         const name = `quorate-bench-${process.pid}-${++transactions}`;
-        const branches: Prepared[] = [];
+        const branches: ManualBranch[] = [];
         for (const begin of begins) branches.push(await begin(name, row));
         await Promise.all(branches.map((branch) => branch.prepare()));
         await Promise.all(branches.map((branch) => branch.commit()));
@@ -94,13 +94,13 @@ export const WAYS: readonly Way[] = [
 ];
 
 /** What is measured. */
-export function coordinated(q: Quorate, protocol: "2pc" | "3pc"): Way {
+export function coordinated(q: Quorate, protocol: "2pc" | "3pc"): WriteMethod {
   return {
     name: `q.transaction, ${protocol.toUpperCase()}`,
-    of: (places) => (row) =>
+    of: (stores) => (row) =>
       q.transaction(
         async (tx) => {
-          for (const place of places) await place.writeIn(tx, row);
+          for (const store of stores) await store.writeIn(tx, row);
         },
         { ...CALL, protocol },
       ),
@@ -111,7 +111,7 @@ async function branchOf<Handle>(
   participant: Participant<Handle>,
   transaction: string,
   work: (branch: Branch<Handle>) => Promise<unknown>,
-): Promise<Prepared> {
+): Promise<ManualBranch> {
   const branch = await participant.begin(transaction, CALL);
   await work(branch);
   return { prepare: () => branch.prepare(CALL), commit: () => participant.commit(transaction, CALL) };

@@ -1,11 +1,11 @@
-import type { Subject, Work } from "./subject.ts";
+import type { Payload, Subject } from "./subject.ts";
 
 /** Of the package `bullmq`, what is used here. */
 interface BullMq {
   readonly Queue: new (name: string, options: Options) => BullQueue;
   readonly Worker: new (
     name: string,
-    handle: (job: { readonly data: Work }) => Promise<void>,
+    handle: (job: { readonly data: Payload }) => Promise<void>,
     options: Options & { readonly concurrency: number },
   ) => BullWorker;
 }
@@ -16,8 +16,8 @@ interface Options {
 }
 
 interface BullQueue {
-  add(name: string, data: Work): Promise<unknown>;
-  addBulk(jobs: readonly { readonly name: string; readonly data: Work }[]): Promise<unknown>;
+  add(name: string, data: Payload): Promise<unknown>;
+  addBulk(jobs: readonly { readonly name: string; readonly data: Payload }[]): Promise<unknown>;
   waitUntilReady(): Promise<unknown>;
   close(): Promise<void>;
 }
@@ -32,9 +32,9 @@ interface BullWorker {
  * BullMQ on one Redis.
  * @param keeps whether what came of a job is kept, as with tasks, or forgotten, as with messages
  */
-export async function bullSubject(name: string, port: number, keeps: boolean): Promise<Subject> {
+export async function bullSubject(name: string, port: number, keepResults: boolean): Promise<Subject> {
   const { Queue, Worker } = await bullMq();
-  const options = { connection: { host: "127.0.0.1", port }, defaultJobOptions: { removeOnComplete: !keeps } };
+  const options = { connection: { host: "127.0.0.1", port }, defaultJobOptions: { removeOnComplete: !keepResults } };
   return {
     name,
     sender: async (queue) => {
@@ -42,7 +42,7 @@ export async function bullSubject(name: string, port: number, keeps: boolean): P
       await jobs.waitUntilReady();
       return {
         send: async (work) => void (await jobs.add("job", work)),
-        sendAll: async (works) => void (await jobs.addBulk(works.map((data) => ({ name: "job", data })))),
+        sendAll: async (payloads) => void (await jobs.addBulk(payloads.map((data) => ({ name: "job", data })))),
         close: () => jobs.close(),
       };
     },

@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from "node:timers/promises";
 import { sample } from "../sample.ts";
-import { type Sender, type Subject, TEXT, type Work, type Worker } from "./subject.ts";
+import { type Payload, type Sender, type Subject, TEXT, type Worker } from "./subject.ts";
 
 /** A rate, or times; what is not measured is null. */
 export interface Sample {
@@ -11,7 +11,7 @@ export interface Sample {
   readonly p99Ms: number | null;
 }
 
-export interface Measure {
+export interface Workload {
   readonly name: string;
   /** @param messages how many; measures of single ones take fewer */
   run(subject: Subject, messages: number): Promise<Sample>;
@@ -22,7 +22,7 @@ const WARM_UP = 200;
 /** In one call of `sendAll`. */
 const BATCH = 100;
 const PAUSE_MS = 10;
-const SINGLE_SHARE = 20;
+const SEQUENTIAL_DIVISOR = 20;
 
 let queues = 0;
 
@@ -37,20 +37,20 @@ async function withQueue(subject: Subject, run: (queue: string, sender: Sender) 
   }
 }
 
-function works(count: number): readonly Work[] {
+function createPayloads(count: number): readonly Payload[] {
   return Array.from({ length: count }, (_, n) => ({ n, text: TEXT }));
 }
 
 /** @param senders number of concurrent senders of single messages */
-function enqueue(senders: number): Measure {
+function enqueue(senders: number): Workload {
   return {
     name: senders === 1 ? "enqueue, one after the other" : `enqueue, ${senders} at once`,
     run: (subject, messages) =>
       withQueue(subject, async (_queue, sender) => {
-        for (const work of works(Math.min(WARM_UP, messages))) await sender.send(work);
-        const left = [...works(senders === 1 ? Math.ceil(messages / SINGLE_SHARE) : messages)];
+        for (const work of createPayloads(Math.min(WARM_UP, messages))) await sender.send(work);
+        const left = [...createPayloads(senders === 1 ? Math.ceil(messages / SEQUENTIAL_DIVISOR) : messages)];
         const times: number[] = [];
-        const began = performance.now();
+        const startedAt = performance.now();
         await Promise.all(
           Array.from({ length: senders }, async () => {
             for (let work = left.pop(); work !== undefined; work = left.pop()) {
@@ -60,64 +60,64 @@ function enqueue(senders: number): Measure {
             }
           }),
         );
-        return sample(times, performance.now() - began);
+        return sample(times, performance.now() - startedAt);
       }),
   };
 }
 
-const enqueueInBatches: Measure = {
+const enqueueInBatches: Workload = {
   name: `enqueue, ${BATCH} in a call`,
   run: (subject, messages) =>
     withQueue(subject, async (_queue, sender) => {
-      await sender.sendAll(works(WARM_UP));
-      const began = performance.now();
+      await sender.sendAll(createPayloads(WARM_UP));
+      const startedAt = performance.now();
       await sendInBatches(sender, messages);
-      return { perSecond: (1_000 * messages) / (performance.now() - began), p50Ms: null, p99Ms: null };
+      return { perSecond: (1_000 * messages) / (performance.now() - startedAt), p50Ms: null, p99Ms: null };
     }),
 };
 
 /** Drains a backlog. The time runs from `onStart`, before the workers start, until all messages are acknowledged. */
-export function processing(workers: number, concurrency: number, onStart?: () => void): Measure {
+export function processing(workers: number, concurrency: number, onStart?: () => void): Workload {
   const each = workers === 1 ? `${concurrency} at a time` : `${concurrency} each`;
   return {
     name: `process, ${workers} ${workers === 1 ? "worker" : "workers"}, ${each}`,
     run: (subject, messages) =>
       withQueue(subject, async (queue, sender) => {
-        const total = concurrency === 1 ? Math.ceil((4 * messages) / SINGLE_SHARE) : messages;
+        const total = concurrency === 1 ? Math.ceil((4 * messages) / SEQUENTIAL_DIVISOR) : messages;
         await sendInBatches(sender, total);
         const seen = new Set<number>();
         const { promise: done, resolve } = Promise.withResolvers<void>();
-        const handle = async ({ n }: Work): Promise<void> => {
+        const handle = async ({ n }: Payload): Promise<void> => {
           seen.add(n);
           if (seen.size === total) resolve();
         };
         onStart?.();
-        const began = performance.now();
+        const startedAt = performance.now();
         const started: Worker[] = await Promise.all(
           Array.from({ length: workers }, () => subject.worker(queue, concurrency, handle)),
         );
         await done;
         await Promise.all(started.map((worker) => worker.close()));
-        const tookMs = performance.now() - began;
+        const tookMs = performance.now() - startedAt;
         return { perSecond: (1_000 * total) / tookMs, p50Ms: null, p99Ms: null };
       }),
   };
 }
 
 /** From the call of `send` until its handler begins, with a worker that idles. */
-export const latency: Measure = {
+export const latency: Workload = {
   name: "submit to start",
   run: (subject, messages) =>
     withQueue(subject, async (queue, sender) => {
-      let began = Promise.withResolvers<number>();
-      const worker = await subject.worker(queue, 4, async () => began.resolve(performance.now()));
+      let handlerStart = Promise.withResolvers<number>();
+      const worker = await subject.worker(queue, 4, async () => handlerStart.resolve(performance.now()));
       const times: number[] = [];
-      const rounds = Math.max(60, Math.ceil(messages / SINGLE_SHARE));
-      for (const work of works(rounds)) {
-        began = Promise.withResolvers<number>();
+      const rounds = Math.max(60, Math.ceil(messages / SEQUENTIAL_DIVISOR));
+      for (const work of createPayloads(rounds)) {
+        handlerStart = Promise.withResolvers<number>();
         const sent = performance.now();
         const sending = sender.send(work);
-        const started = await began.promise;
+        const started = await handlerStart.promise;
         await sending;
         if (work.n >= 20) times.push(started - sent);
         await delay(PAUSE_MS);
@@ -128,11 +128,11 @@ export const latency: Measure = {
 };
 
 async function sendInBatches(sender: Sender, count: number): Promise<void> {
-  const all = works(count);
+  const all = createPayloads(count);
   for (let at = 0; at < all.length; at += BATCH) await sender.sendAll(all.slice(at, at + BATCH));
 }
 
-export const measures: readonly Measure[] = [
+export const workloads: readonly Workload[] = [
   enqueue(1),
   enqueue(64),
   enqueueInBatches,

@@ -1,34 +1,34 @@
 import type * as library from "../../src/index.ts";
-import type { Subject, Work } from "./subject.ts";
+import type { Payload, Subject } from "./subject.ts";
 
 type Endpoints = string | readonly string[];
 
 /** For machines that do much else. */
-const PATIENT = { connectTimeoutMs: 60_000 };
+const CONNECT_OPTIONS = { connectTimeoutMs: 60_000 };
 
 /** Our queues. */
 export function queueSubject(name: string, endpoint: Endpoints, { connect, json }: typeof library): Subject {
-  const codec = json<Work>();
+  const codec = json<Payload>();
   return {
     name,
     sender: async (queue) => {
-      const q = await connect(endpoint, PATIENT);
+      const q = await connect(endpoint, CONNECT_OPTIONS);
       const messages = q.queue(queue, { codec });
       return {
         send: async (work) => void (await messages.send(work)),
-        sendAll: async (works) => void (await messages.sendAll(works)),
+        sendAll: async (payloads) => void (await messages.sendAll(payloads)),
         close: () => q.close(),
       };
     },
     worker: async (queue, concurrency, handle) => {
-      const q = await connect(endpoint, PATIENT);
+      const q = await connect(endpoint, CONNECT_OPTIONS);
       const worker = q.queue(queue, { codec }).process(({ value }) => handle(value), { concurrency });
-      return { close: () => drained(worker, q) };
+      return { close: () => drainAndClose(worker, q) };
     },
   };
 }
 
-async function drained(worker: { drain(): Promise<void> }, q: library.Quorate): Promise<void> {
+async function drainAndClose(worker: { drain(): Promise<void> }, q: library.Quorate): Promise<void> {
   await worker.drain();
   await q.close();
 }
@@ -38,17 +38,17 @@ export function taskSubject(name: string, endpoint: Endpoints, { connect }: type
   return {
     name,
     sender: async (queue) => {
-      const q = await connect(endpoint, PATIENT);
-      const type = q.tasks.type<Work, null>(queue);
+      const q = await connect(endpoint, CONNECT_OPTIONS);
+      const type = q.tasks.type<Payload, null>(queue);
       return {
         send: async (work) => void (await type.submit(work)),
-        sendAll: async (works) => void (await Promise.all(works.map((work) => type.submit(work)))),
+        sendAll: async (payloads) => void (await Promise.all(payloads.map((work) => type.submit(work)))),
         close: () => q.close(),
       };
     },
     worker: async (queue, concurrency, handle) => {
-      const q = await connect(endpoint, PATIENT);
-      const type = q.tasks.type<Work, null>(queue);
+      const q = await connect(endpoint, CONNECT_OPTIONS);
+      const type = q.tasks.type<Payload, null>(queue);
       const worker = type.work(
         async (work) => {
           await handle(work);
@@ -56,7 +56,7 @@ export function taskSubject(name: string, endpoint: Endpoints, { connect }: type
         },
         { concurrency },
       );
-      return { close: () => drained(worker, q) };
+      return { close: () => drainAndClose(worker, q) };
     },
   };
 }

@@ -1,7 +1,7 @@
 /** What is measured: something that takes work and hands it out, behind what all of them can be asked for. */
 
 /** What a message says: of about a hundred bytes as JSON. */
-export interface Work {
+export interface Payload {
   readonly n: number;
   readonly text: string;
 }
@@ -10,9 +10,9 @@ export const TEXT: string = "x".repeat(80);
 
 /** Puts work in, on a connection of its own. */
 export interface Sender {
-  send(work: Work): Promise<void>;
+  send(work: Payload): Promise<void>;
   /** Many in one call. */
-  sendAll(works: readonly Work[]): Promise<void>;
+  sendAll(payloads: readonly Payload[]): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -25,5 +25,5 @@ export interface Subject {
   readonly name: string;
   sender(queue: string): Promise<Sender>;
   /** @param concurrency so many at once */
-  worker(queue: string, concurrency: number, handle: (work: Work) => Promise<void>): Promise<Worker>;
+  worker(queue: string, concurrency: number, handle: (work: Payload) => Promise<void>): Promise<Worker>;
 }

@@ -22,7 +22,7 @@ interface ActionProps<T> {
 /** A button that changes something. A read-only dashboard does not show it. */
 export function Action<T>(props: ActionProps<T>): ReactNode {
   // The props at the time of the click: polling must not change what the user is confirming.
-  const [asked, setAsked] = useState<ActionProps<T>>();
+  const [pending, setPending] = useState<ActionProps<T>>();
   const [busy, setBusy] = useState(false);
   const showToast = use(ShowToast);
   if (useReadOnly()) return null;
@@ -41,7 +41,7 @@ export function Action<T>(props: ActionProps<T>): ReactNode {
   const click = (): void => {
     if (busy) return;
     if (props.confirm === undefined) void perform(props);
-    else setAsked({ ...props });
+    else setPending({ ...props });
   };
   return (
     <>
@@ -55,8 +55,8 @@ export function Action<T>(props: ActionProps<T>): ReactNode {
       >
         {props.label}
       </button>
-      {asked && (
-        <Confirmation action={asked} onConfirm={() => void perform(asked)} onClose={() => setAsked(undefined)} />
+      {pending && (
+        <Confirmation action={pending} onConfirm={() => void perform(pending)} onClose={() => setPending(undefined)} />
       )}
     </>
   );
@@ -73,17 +73,17 @@ function Confirmation<T>({
   onClose: () => void;
 }): ReactNode {
   const dialog = useRef<HTMLDialogElement>(null);
-  const question = useId();
+  const questionId = useId();
   useEffect(() => dialog.current?.showModal(), [action]);
   return (
     <dialog
       ref={dialog}
       aria-label={action.label}
-      aria-describedby={question}
+      aria-describedby={questionId}
       onClose={() => dialog.current?.open || onClose()}
     >
       <h2>{action.label}</h2>
-      <p id={question}>{action.confirm}</p>
+      <p id={questionId}>{action.confirm}</p>
       <div className="row">
         <button type="button" onClick={() => dialog.current?.close()}>
           Cancel

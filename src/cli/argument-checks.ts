@@ -10,7 +10,7 @@ import { type Terminal, warn } from "./terminal.ts";
  * it (Linux), and otherwise a warning: the character may be intended, or a launcher such as npx may have inserted it.
  * Values are not printed, because they may be passwords.
  */
-export function checkArgumentEncoding(words: readonly string[], terminal: Terminal): void {
+export function checkArgumentEncoding(args: readonly string[], terminal: Terminal): void {
   const check = (name: string, text: string, file: "cmdline" | "environ"): void => {
     if (!text.includes("\ufffd")) return;
     const remedy = "convert it to UTF-8, or pass binary values on standard input";
@@ -18,7 +18,7 @@ export function checkArgumentEncoding(words: readonly string[], terminal: Termin
       throw usageError(`${name} is not valid UTF-8; ${remedy}`);
     warn(terminal, `${name} contains U+FFFD; if the original was in another encoding, ${remedy}`);
   };
-  for (const [index, word] of words.entries()) check(`argument ${index + 1}`, word, "cmdline");
+  for (const [index, word] of args.entries()) check(`argument ${index + 1}`, word, "cmdline");
   for (const [name, value] of Object.entries(terminal.env)) {
     if (name.startsWith("QUORATE_")) check(name, `${name}=${value}`, "environ");
   }
@@ -40,8 +40,8 @@ export function warnOnReplacedOptions(command: Command, terminal: Terminal): voi
     command.on(`option:${option.name()}`, (text: unknown) => given.add(text));
     command.hook("preAction", () => {
       const value: unknown = command.getOptionValue(option.attributeName());
-      const kept = typeof value === "object" && value !== null ? Object.keys(value).length : 1;
-      if (given.size > Math.max(1, kept))
+      const valueCount = typeof value === "object" && value !== null ? Object.keys(value).length : 1;
+      if (given.size > Math.max(1, valueCount))
         warn(terminal, `--${option.name()} is repeated; the later value replaces the earlier one`);
     });
   }

@@ -11,7 +11,7 @@ import {
   type Connection,
   connectionOf,
   formatOf,
-  isOn,
+  isSwitchEnabled,
   type OutputFormat,
   storeOptions,
 } from "./client-settings.ts";
@@ -29,7 +29,7 @@ export interface Output {
 }
 
 /** What every verb with output has. */
-export interface Surroundings {
+export interface CommandContext {
   readonly format: OutputFormat;
   readonly hex: boolean;
   readonly terminal: Terminal;
@@ -38,14 +38,14 @@ export interface Surroundings {
 }
 
 /** What a verb that makes single calls works with. */
-export interface ClientContext extends Surroundings {
+export interface ClientContext extends CommandContext {
   readonly client: ClusterClient;
   /** Whether endpoints were named, rather than defaulted. */
   readonly endpointsGiven: boolean;
 }
 
 /** What a verb that uses the library works with. */
-export interface LibraryContext<Q = Quorate> extends Surroundings {
+export interface LibraryContext<Q = Quorate> extends CommandContext {
   readonly q: Q;
   /** Applies `--command-timeout` to a request, if the client does not do that itself. */
   readonly call?: CallOptions;
@@ -65,12 +65,12 @@ export async function withClient(
   command: Command,
   run: (context: ClientContext) => Promise<void>,
 ): Promise<void> {
-  const surroundings = surroundingsOf(terminal, command);
+  const context = createCommandContext(terminal, command);
   const connection = connectionOf(command, terminal);
   const runAt = async (endpoints: Connection["endpoints"]): Promise<void> => {
     const client = new ClusterClient({ ...connection, endpoints });
     try {
-      await run({ ...surroundings, client, endpointsGiven: connection.endpointsGiven });
+      await run({ ...context, client, endpointsGiven: connection.endpointsGiven });
     } finally {
       client.close();
     }
@@ -113,10 +113,10 @@ export async function withQuorate<T>(
   options: { readonly ttlMs?: number; readonly signal?: AbortSignal },
   run: (context: LibraryContext) => Promise<T>,
 ): Promise<T> {
-  const surroundings = surroundingsOf(terminal, command);
+  const context = createCommandContext(terminal, command);
   const q = await openQuorate(connectionOf(command, terminal), options);
   try {
-    return await run({ ...surroundings, q });
+    return await run({ ...context, q });
   } catch (error) {
     throw asUsageError(error);
   } finally {
@@ -130,11 +130,11 @@ export function asUsageError(error: unknown): unknown {
 }
 
 /** For a verb that may do without a connection. */
-export function surroundingsOf(terminal: Terminal, command: Command): Surroundings {
+export function createCommandContext(terminal: Terminal, command: Command): CommandContext {
   const format = formatOf(command, terminal);
   return {
     format,
-    hex: isOn(command, terminal, "hex"),
+    hex: isSwitchEnabled(command, terminal, "hex"),
     terminal,
     print: (output) => {
       switch (format) {

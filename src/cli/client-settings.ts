@@ -113,8 +113,8 @@ export const clientVariables: readonly string[] = [...clientOptions, ...clientSw
 /** Adds the options to a verb, or hidden to the program, so that they may stand before the verb too. */
 export function addClientOptions(command: Command, hidden = false): Command {
   const add = ({ flags, description, variable, fallback }: ClientOption, isSwitch: boolean): void => {
-    const otherwise = fallback === undefined ? "" : `default: ${fallback}, `;
-    const option = new Option(flags, `${description} (${otherwise}env: ${variable}${isSwitch ? "=true" : ""})`);
+    const defaultText = fallback === undefined ? "" : `default: ${fallback}, `;
+    const option = new Option(flags, `${description} (${defaultText}env: ${variable}${isSwitch ? "=true" : ""})`);
     command.addOption(hidden ? option.hideHelp() : option.helpGroup("Client options:"));
   };
   for (const option of clientOptions) add(option, false);
@@ -206,15 +206,15 @@ export function connectionOf(command: Command, terminal: Terminal): Connection {
   if (backend !== null) throw unsupportedOn(backend, fullName(command));
   const endpoints = valueOf(command, terminal, "endpoints");
   const tls = tlsOf(command, terminal);
-  const read = parseEndpoints(endpoints.text, endpoints.source);
-  const plain = read.find(({ scheme }) => scheme === "http");
+  const parsed = parseEndpoints(endpoints.text, endpoints.source);
+  const plain = parsed.find(({ scheme }) => scheme === "http");
   if (tls !== null && plain !== undefined) {
     throw usageError(
       `${endpoints.source} ${JSON.stringify(plain.text)} is not encrypted, but TLS options are set: use https://, or remove --cacert, --cert and --insecure-skip-tls-verify`,
     );
   }
   return {
-    endpoints: read,
+    endpoints: parsed,
     endpointsGiven: endpoints.source !== "default",
     tls,
     ...callSettingsOf(command, terminal),
@@ -251,11 +251,11 @@ export function formatOf(command: Command, terminal: Terminal): OutputFormat {
   throw usageError(`${source} ${JSON.stringify(text)} is not an output format: use table, json or plain`);
 }
 
-export function isOn(command: Command, terminal: Terminal, key: ClientSwitchKey): boolean {
-  for (let at: Command | null = command; at !== null; at = at.parent) {
-    if (at.getOptionValue(key) === true) return true;
+export function isSwitchEnabled(command: Command, terminal: Terminal, key: ClientSwitchKey): boolean {
+  for (let current: Command | null = command; current !== null; current = current.parent) {
+    if (current.getOptionValue(key) === true) return true;
   }
-  const variable = clientSwitches.find((one) => one.key === key)?.variable ?? "";
+  const variable = clientSwitches.find((option) => option.key === key)?.variable ?? "";
   const value = terminal.env[variable] ?? "";
   if (!["", "true", "false", "0"].includes(value))
     warn(terminal, `${variable}=${JSON.stringify(value)} is ignored; use true or false`);
@@ -270,16 +270,16 @@ interface SourcedText {
 
 export function valueOf(command: Command, terminal: Terminal, key: ClientOptionKey): SourcedText {
   const given = givenValue(command, terminal, key);
-  const option: ClientOption | undefined = clientOptions.find((one) => one.key === key);
+  const option: ClientOption | undefined = clientOptions.find((candidate) => candidate.key === key);
   return given ?? { text: option?.fallback ?? "", source: "default" };
 }
 
 /** Null: neither on the command line nor in the environment; an empty variable counts as not set. */
 export function givenValue(command: Command, terminal: Terminal, key: ClientOptionKey): SourcedText | null {
-  const option = clientOptions.find((one) => one.key === key);
+  const option = clientOptions.find((candidate) => candidate.key === key);
   if (option === undefined) throw new Error(`no client option ${key}`);
-  for (let at: Command | null = command; at !== null; at = at.parent) {
-    const value: unknown = at.getOptionValue(key);
+  for (let current: Command | null = command; current !== null; current = current.parent) {
+    const value: unknown = current.getOptionValue(key);
     if (typeof value === "string")
       return { text: value, source: option.flags.split(" ").find((part) => part.startsWith("--")) ?? key };
   }
@@ -291,10 +291,10 @@ export function givenValue(command: Command, terminal: Terminal, key: ClientOpti
 
 export function tlsOf(command: Command, terminal: Terminal): TlsOptions | null {
   const [ca, cert, key] = (["cacert", "cert", "key"] as const).map((name) => givenValue(command, terminal, name));
-  const insecureSkipVerify = isOn(command, terminal, "insecureSkipTlsVerify");
+  const insecureSkipVerify = isSwitchEnabled(command, terminal, "insecureSkipTlsVerify");
   if ((cert === null) !== (key === null)) {
-    const [has, lacks] = cert === null ? ["--key", "--cert"] : ["--cert", "--key"];
-    throw usageError(`${has} requires ${lacks}: set both or neither`);
+    const [given, missing] = cert === null ? ["--key", "--cert"] : ["--cert", "--key"];
+    throw usageError(`${given} requires ${missing}: set both or neither`);
   }
   if (insecureSkipVerify && ca) {
     throw usageError(`${ca.source} and --insecure-skip-tls-verify are mutually exclusive: use only one`);
@@ -308,7 +308,7 @@ export function tlsOf(command: Command, terminal: Terminal): TlsOptions | null {
   try {
     createSecureContext(pems);
   } catch (error) {
-    const files = [ca, cert, key].flatMap((one) => (one ? [`${one.source} ${JSON.stringify(one.text)}`] : []));
+    const files = [ca, cert, key].flatMap((file) => (file ? [`${file.source} ${JSON.stringify(file.text)}`] : []));
     throw usageError(`${files.join(", ")} cannot be used: ${oneLine(error)}`);
   }
   return { ...pems, ...(insecureSkipVerify ? { insecureSkipVerify } : {}) };

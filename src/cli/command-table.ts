@@ -5,7 +5,7 @@
 import type { Command } from "commander";
 import type { Terminal } from "./terminal.ts";
 
-export interface Verb {
+export interface Subcommand {
   readonly name: string;
   readonly summary: string;
   /** The heading it stands under in the help. */
@@ -13,7 +13,7 @@ export interface Verb {
   readonly load: () => Promise<(program: Command, terminal: Terminal) => void>;
 }
 
-type Row = readonly [name: string, summary: string, load: Verb["load"]];
+type Row = readonly [name: string, summary: string, load: Subcommand["load"]];
 
 const groups: Readonly<Record<string, readonly Row[]>> = {
   "Server:": [
@@ -29,7 +29,7 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
     ["get", "read a key or a range of keys", async () => (await import("./commands/kv.ts")).addGet],
     ["put", "write a key", async () => (await import("./commands/kv.ts")).addPut],
     ["del", "delete a key or a range of keys", async () => (await import("./commands/kv.ts")).addDel],
-    ["txn", "run a key-value transaction, or manage distributed transactions", addTxnVerbs],
+    ["txn", "run a key-value transaction, or manage distributed transactions", loadTxnCommands],
     ["watch", "watch a key or a range of keys for changes", async () => (await import("./commands/watch.ts")).addWatch],
     ["lease", "manage leases, which give keys a TTL", async () => (await import("./commands/lease.ts")).addLease],
     [
@@ -128,7 +128,7 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
 };
 
 /** `txn` itself is the text form of etcdctl; beneath it stand the transactions over several participants. */
-async function addTxnVerbs(): Promise<(program: Command, terminal: Terminal) => void> {
+async function loadTxnCommands(): Promise<(program: Command, terminal: Terminal) => void> {
   const [{ addTxn }, { addTransactions }] = await Promise.all([
     import("./commands/kv.ts"),
     import("./commands/transactions.ts"),
@@ -139,6 +139,6 @@ async function addTxnVerbs(): Promise<(program: Command, terminal: Terminal) => 
   };
 }
 
-export const verbs: readonly Verb[] = Object.entries(groups).flatMap(([group, rows]) =>
+export const subcommands: readonly Subcommand[] = Object.entries(groups).flatMap(([group, rows]) =>
   rows.map(([name, summary, load]) => ({ name, summary, group, load })),
 );

@@ -26,7 +26,7 @@ export const ExitCode = {
   /** What was held was lost, and the command was ended. EX_IOERR. */
   lost: 74,
   /** It could not be had in time; the command was not run. EX_TEMPFAIL. */
-  notInTime: 75,
+  timedOut: 75,
   /** The command is there, but cannot be run. */
   cannotRun: 126,
   /** There is no such command. */
@@ -44,8 +44,8 @@ export class ExitWith extends Error {
   override readonly name = "ExitWith";
   readonly code: number;
 
-  constructor(code: number, line = "") {
-    super(line);
+  constructor(code: number, message = "") {
+    super(message);
     this.code = code;
   }
 }
@@ -114,10 +114,12 @@ export function oneLine(error: unknown): string {
 }
 
 /** Messages may quote input of any size. The start names the problem and the end the remedy, so both are kept. */
-const KEPT_AT_EACH_END = 2_000;
+const MAX_CHARS_AT_EACH_END = 2_000;
 
 function flatten(text: string): string {
   const short =
-    text.length > 2 * KEPT_AT_EACH_END ? `${text.slice(0, KEPT_AT_EACH_END)} … ${text.slice(-KEPT_AT_EACH_END)}` : text;
+    text.length > 2 * MAX_CHARS_AT_EACH_END
+      ? `${text.slice(0, MAX_CHARS_AT_EACH_END)} … ${text.slice(-MAX_CHARS_AT_EACH_END)}`
+      : text;
   return escapeControls(short.trim().replace(/\s*[\r\n]+\s*/g, " "));
 }

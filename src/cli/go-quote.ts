@@ -29,13 +29,13 @@ export function unquoteGo(literal: string): ByteString {
   let from = 0;
   for (const match of inner.matchAll(escape)) {
     bytes += byteStringOfText(inner.slice(from, match.index));
-    bytes += escaped(match);
+    bytes += decodeEscape(match);
     from = match.index + match[0].length;
   }
   return bytes + byteStringOfText(inner.slice(from));
 }
 
-function escaped([whole, hex, octal, unicode4, unicode8, simple]: RegExpExecArray): ByteString {
+function decodeEscape([whole, hex, octal, unicode4, unicode8, simple]: RegExpExecArray): ByteString {
   if (hex !== undefined) return String.fromCharCode(Number.parseInt(hex, 16));
   if (octal !== undefined) return String.fromCharCode(Number.parseInt(octal, 8));
   const unicode = unicode4 ?? unicode8;

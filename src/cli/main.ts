@@ -8,21 +8,21 @@
  * Imported by `bin/quorate`; importing it runs the command line of this process.
  */
 
-let words: readonly string[] = process.argv.slice(2);
-if (words[0]?.startsWith("-")) {
+let args: readonly string[] = process.argv.slice(2);
+if (args[0]?.startsWith("-")) {
   const { withImpliedServe } = await import("./serve/command-line.ts");
-  const { verbs } = await import("./command-table.ts");
-  words = withImpliedServe(
-    words,
-    verbs.map(({ name }) => name),
+  const { subcommands } = await import("./command-table.ts");
+  args = withImpliedServe(
+    args,
+    subcommands.map(({ name }) => name),
   );
 }
 // Before all the rest is loaded: the process that takes over would load it again.
-if (words.includes("serve")) await (await import("./serve/launch.ts")).prepareServerProcess();
+if (args.includes("serve")) await (await import("./serve/launch.ts")).prepareServerProcess();
 const { run } = await import("./program.ts");
 const { processTerminal } = await import("./terminal.ts");
 const { hasRunUserCode } = await import("./user-module.ts");
 // Not process.exit: output to a pipe may still be on its way.
-process.exitCode = await run(words, processTerminal());
+process.exitCode = await run(args, processTerminal());
 // Connections or handlers that user code has left open must not keep the process alive.
 if (hasRunUserCode()) process.stdout.write("", () => process.stderr.write("", () => process.exit()));

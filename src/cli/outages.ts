@@ -2,12 +2,15 @@ import type { Quorate } from "../client/api/quorate.ts";
 import type { ConsulLibrary } from "./template/backend.ts";
 
 /** Reports the cause when an outage starts, and null when it ends. Watches resume silently, so users would not notice. */
-export async function followOutages(q: Quorate | ConsulLibrary, tell: (why: string | null) => void): Promise<void> {
+export async function followOutages(
+  q: Quorate | ConsulLibrary,
+  report: (reason: string | null) => void,
+): Promise<void> {
   let isOut = false;
   for await (const why of "store" in q ? clusterOutages(q) : q.services.catalog.outages()) {
     if (isOut === (why !== null)) continue;
     isOut = !isOut;
-    tell(why);
+    report(why);
   }
 }
 

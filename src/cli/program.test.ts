@@ -5,12 +5,12 @@ import type { Command } from "commander";
 import { createProgram, run } from "./program.ts";
 import type { Terminal } from "./terminal.ts";
 
-interface Captured extends Terminal {
+interface CapturingTerminal extends Terminal {
   readonly stdout: () => string;
   readonly stderr: () => string;
 }
 
-function captured(env: Readonly<Record<string, string>> = {}): Captured {
+function capturingTerminal(env: Readonly<Record<string, string>> = {}): CapturingTerminal {
   let out = "";
   let err = "";
   return {
@@ -28,40 +28,41 @@ function captured(env: Readonly<Record<string, string>> = {}): Captured {
   };
 }
 
-const program = await createProgram(captured());
+const program = await createProgram(capturingTerminal());
 
 /** Every verb with its own action: `get`, `lease grant`, … */
-function verbs(command: Command = program, path: readonly string[] = []): (readonly string[])[] {
+function subcommandPaths(command: Command = program, path: readonly string[] = []): (readonly string[])[] {
   if (command.commands.length === 0) return [path];
-  return command.commands.flatMap((child) => verbs(child, [...path, child.name()]));
+  return command.commands.flatMap((child) => subcommandPaths(child, [...path, child.name()]));
 }
 
 describe("help", () => {
-  for (const verb of verbs()) {
-    test(`of ${verb.join(" ")} says what it does, and has an example that begins with it`, async () => {
-      const terminal = captured();
-      assert.equal(await run([...verb, "--help"], terminal), 0);
-      assert.match(terminal.stdout(), new RegExp(`^Usage: quorate ${verb.join(" ")} `));
-      assert.match(terminal.stdout(), new RegExp(`\nExamples?:\n  .*quorate ${verb.join(" ")}`));
+  for (const subcommand of subcommandPaths()) {
+    test(`of ${subcommand.join(" ")} says what it does, and has an example that begins with it`, async () => {
+      const terminal = capturingTerminal();
+      assert.equal(await run([...subcommand, "--help"], terminal), 0);
+      assert.match(terminal.stdout(), new RegExp(`^Usage: quorate ${subcommand.join(" ")} `));
+      assert.match(terminal.stdout(), new RegExp(`\nExamples?:\n  .*quorate ${subcommand.join(" ")}`));
       assert.equal(terminal.stderr(), "");
     });
   }
 
   test("of the program names every verb", async () => {
-    const terminal = captured();
+    const terminal = capturingTerminal();
     assert.equal(await run(["--help"], terminal), 0);
-    for (const [first] of verbs()) assert.match(terminal.stdout(), new RegExp(`\n  ${first} `));
+    for (const [first] of subcommandPaths()) assert.match(terminal.stdout(), new RegExp(`\n  ${first} `));
   });
 
   test("of the program needs none of what the verbs do", async () => {
-    const listed = await createProgram(captured(), (verb) => verb === "get");
-    const options = (verb: string) => listed.commands.find((one) => one.name() === verb)?.options.length;
+    const listed = await createProgram(capturingTerminal(), (subcommand) => subcommand === "get");
+    const options = (subcommand: string) =>
+      listed.commands.find((command) => command.name() === subcommand)?.options.length;
     assert.ok((options("get") ?? 0) > 10);
     assert.equal(options("serve"), 0);
   });
 
   test("is what one gets without a verb, as wrong use", async () => {
-    const terminal = captured();
+    const terminal = capturingTerminal();
     assert.equal(await run([], terminal), 2);
     assert.match(terminal.stderr(), /^Usage: quorate /);
   });
@@ -83,19 +84,20 @@ test("the environment gives what the command line does not, and is named when it
     ],
   ];
   for (const [env, line] of cases) {
-    const terminal = captured(env);
+    const terminal = capturingTerminal(env);
     assert.equal(await run(["get", "k"], terminal), 2);
     assert.equal(terminal.stderr(), line);
   }
-  const overruled = captured({ QUORATE_WRITE_OUT: "xml" });
-  assert.equal(await run(["version", "-w", "json"], overruled), 0);
-  assert.match(overruled.stdout(), /^\{"version":"\d/);
+  const overridden = capturingTerminal({ QUORATE_WRITE_OUT: "xml" });
+  assert.equal(await run(["version", "-w", "json"], overridden), 0);
+  assert.match(overridden.stdout(), /^\{"version":"\d/);
 });
 
 describe("the reference page does not drift from the command", () => {
   const page = readFileSync(new URL("../../docs/reference/cli.md", import.meta.url), "utf8");
 
   test("it has every verb", () => {
-    for (const verb of verbs()) assert.ok(page.includes(`\`${verb.join(" ")}`), `${verb.join(" ")} is missing`);
+    for (const subcommand of subcommandPaths())
+      assert.ok(page.includes(`\`${subcommand.join(" ")}`), `${subcommand.join(" ")} is missing`);
   });
 });

@@ -4,14 +4,14 @@ import { redactUrl } from "../client/drivers/url.ts";
 import { QUORATE_VERSION } from "../server/member/version.ts";
 import { checkArgumentEncoding, warnOnReplacedOptions } from "./argument-checks.ts";
 import { addClientOptions } from "./client-settings.ts";
-import { verbs } from "./command-table.ts";
+import { subcommands } from "./command-table.ts";
 import { ExitCode, ExitWith, exitCodeOf, oneLine } from "./failure.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** @param isWanted which verbs are there with all they have; the others can only be listed */
 export async function createProgram(
   terminal: Terminal,
-  isWanted: (verb: string) => boolean = () => true,
+  shouldLoad: (subcommand: string) => boolean = () => true,
 ): Promise<Command> {
   const program = new Command("quorate")
     .description(
@@ -23,14 +23,14 @@ export async function createProgram(
     .enablePositionalOptions()
     .showSuggestionAfterError(true);
   addClientOptions(program, true);
-  for (const { name, summary, group, load } of verbs) {
-    if (isWanted(name)) (await load())(program, terminal);
+  for (const { name, summary, group, load } of subcommands) {
+    if (shouldLoad(name)) (await load())(program, terminal);
     else program.command(name);
     program.commands.at(-1)?.summary(summary).helpGroup(group);
   }
   const help = new Command("help").argument("[command]").summary("show help and examples for a command");
-  program.addHelpCommand(help.helpGroup(verbs.at(-1)?.group ?? ""));
-  inherit(program, (command) =>
+  program.addHelpCommand(help.helpGroup(subcommands.at(-1)?.group ?? ""));
+  forEachCommand(program, (command) =>
     command.exitOverride().configureOutput({
       writeOut: (text) => terminal.out(text),
       writeErr: (text) => terminal.err(text),
@@ -38,27 +38,27 @@ export async function createProgram(
       outputError: () => undefined,
     }),
   );
-  inherit(program, (command) => warnOnReplacedOptions(command, terminal));
+  forEachCommand(program, (command) => warnOnReplacedOptions(command, terminal));
   return program;
 }
 
-function inherit(command: Command, apply: (command: Command) => void): void {
+function forEachCommand(command: Command, apply: (command: Command) => void): void {
   apply(command);
-  for (const child of command.commands) inherit(child, apply);
+  for (const child of command.commands) forEachCommand(child, apply);
 }
 
 /**
  * Runs a command line (without program and script) to its end.
  * @returns the exit code; everything that went wrong was said on one line
  */
-export async function run(words: readonly string[], terminal: Terminal): Promise<number> {
-  const program = await createProgram(terminal, (verb) => words.includes(verb));
+export async function run(args: readonly string[], terminal: Terminal): Promise<number> {
+  const program = await createProgram(terminal, (subcommand) => args.includes(subcommand));
   try {
-    checkArgumentEncoding(words, terminal);
-    await program.parseAsync(words, { from: "user" });
+    checkArgumentEncoding(args, terminal);
+    await program.parseAsync(args, { from: "user" });
     return ExitCode.ok;
   } catch (error) {
-    if (error instanceof CommanderError) return fromCommander(error, words, program, terminal);
+    if (error instanceof CommanderError) return handleCommanderError(error, args, program, terminal);
     if (error instanceof ExitWith) {
       if (error.message !== "") terminal.err(`${error.message}\n`);
       return error.code;
@@ -69,11 +69,16 @@ export async function run(words: readonly string[], terminal: Terminal): Promise
   }
 }
 
-function fromCommander(error: CommanderError, words: readonly string[], program: Command, terminal: Terminal): number {
+function handleCommanderError(
+  error: CommanderError,
+  args: readonly string[],
+  program: Command,
+  terminal: Terminal,
+): number {
   // Help and version were asked for; help is also shown, as an error, for a verb that is incomplete.
   if (error.exitCode === 0) return ExitCode.ok;
   if (error.code === "commander.help") return ExitCode.usage;
-  const help = ["quorate", ...verbIn(words, program), "--help"].join(" ");
+  const help = ["quorate", ...findSubcommandPath(args, program), "--help"].join(" ");
   const message = error.message
     .replace(/^error: /, "")
     .replace(/\s*\n\s*/g, " ")
@@ -83,14 +88,14 @@ function fromCommander(error: CommanderError, words: readonly string[], program:
 }
 
 /** The verb a command line means, as far as it exists: `lease grant`. */
-function verbIn(words: readonly string[], program: Command): string[] {
-  const verb: string[] = [];
-  let at: Command = program;
-  for (const word of words) {
-    const child = at.commands.find((command) => command.name() === word);
+function findSubcommandPath(args: readonly string[], program: Command): string[] {
+  const subcommand: string[] = [];
+  let current: Command = program;
+  for (const word of args) {
+    const child = current.commands.find((command) => command.name() === word);
     if (child === undefined) continue;
-    verb.push(word);
-    at = child;
+    subcommand.push(word);
+    current = child;
   }
-  return verb;
+  return subcommand;
 }

@@ -16,28 +16,28 @@ import { join } from "node:path";
 import { after, beforeEach, describe, test } from "node:test";
 import { replaceFile, updateFile } from "./replace-file.ts";
 
-const whole = mkdtempSync(join(tmpdir(), "quorate-replace-"));
-after(() => rmSync(whole, { recursive: true }));
+const rootDir = mkdtempSync(join(tmpdir(), "quorate-replace-"));
+after(() => rmSync(rootDir, { recursive: true }));
 let folder: string;
-let number = 0;
+let testCount = 0;
 beforeEach(() => {
-  folder = join(whole, String(++number));
+  folder = join(rootDir, String(++testCount));
   mkdirSync(folder);
 });
 
-const at = (name: string): string => join(folder, name);
-const fine = async (): Promise<void> => undefined;
+const pathOf = (name: string): string => join(folder, name);
+const accept = async (): Promise<void> => undefined;
 
 describe("a file is replaced", () => {
   test("as a whole, once for each content, with the mode it had", async () => {
-    assert.equal(await updateFile(at("a.conf"), "one", fine), true);
-    assert.equal(statSync(at("a.conf")).mode & 0o777, 0o666 & ~process.umask());
-    chmodSync(at("a.conf"), 0o640);
-    const before = statSync(at("a.conf"));
-    assert.equal(await updateFile(at("a.conf"), "one", () => Promise.reject(new Error("asked"))), false);
-    assert.equal(await updateFile(at("a.conf"), "öne", fine), true);
-    const later = statSync(at("a.conf"));
-    assert.equal(readFileSync(at("a.conf"), "utf8"), "öne");
+    assert.equal(await updateFile(pathOf("a.conf"), "one", accept), true);
+    assert.equal(statSync(pathOf("a.conf")).mode & 0o777, 0o666 & ~process.umask());
+    chmodSync(pathOf("a.conf"), 0o640);
+    const before = statSync(pathOf("a.conf"));
+    assert.equal(await updateFile(pathOf("a.conf"), "one", () => Promise.reject(new Error("asked"))), false);
+    assert.equal(await updateFile(pathOf("a.conf"), "öne", accept), true);
+    const later = statSync(pathOf("a.conf"));
+    assert.equal(readFileSync(pathOf("a.conf"), "utf8"), "öne");
     assert.deepEqual([later.mode, later.uid, later.gid], [before.mode, before.uid, before.gid]);
     assert.notEqual(later.ino, before.ino);
     assert.deepEqual(readdirSync(folder), ["a.conf"]);
@@ -45,53 +45,53 @@ describe("a file is replaced", () => {
 
   test("with the owner it had", { skip: process.getuid?.() !== 0 }, async () => {
     const { chownSync } = await import("node:fs");
-    writeFileSync(at("a"), "one");
-    chownSync(at("a"), 12_345, 23_456);
-    chmodSync(at("a"), 0o4750);
-    await updateFile(at("a"), "two", fine);
-    const { uid, gid, mode } = statSync(at("a"));
+    writeFileSync(pathOf("a"), "one");
+    chownSync(pathOf("a"), 12_345, 23_456);
+    chmodSync(pathOf("a"), 0o4750);
+    await updateFile(pathOf("a"), "two", accept);
+    const { uid, gid, mode } = statSync(pathOf("a"));
     assert.deepEqual([uid, gid, mode & 0o7777], [12_345, 23_456, 0o4750]);
   });
 
   test("not before the new one was verified beside it; if it is refused, nothing is left of it", async () => {
-    writeFileSync(at("a.conf"), "old");
+    writeFileSync(pathOf("a.conf"), "old");
     const seen: string[] = [];
     const refuse = async (path: string): Promise<void> => {
-      seen.push(readFileSync(path, "utf8"), readFileSync(at("a.conf"), "utf8"), path);
+      seen.push(readFileSync(path, "utf8"), readFileSync(pathOf("a.conf"), "utf8"), path);
       throw new Error("no");
     };
-    await assert.rejects(updateFile(at("a.conf"), "new", refuse), /^Error: no$/);
+    await assert.rejects(updateFile(pathOf("a.conf"), "new", refuse), /^Error: no$/);
     assert.deepEqual(seen.slice(0, 2), ["new", "old"]);
     assert.match(seen[2] ?? "", /\.conf$/);
-    assert.deepEqual([readdirSync(folder), readFileSync(at("a.conf"), "utf8")], [["a.conf"], "old"]);
+    assert.deepEqual([readdirSync(folder), readFileSync(pathOf("a.conf"), "utf8")], [["a.conf"], "old"]);
   });
 
   test("where a link points to", async () => {
-    writeFileSync(at("real"), "old");
-    symlinkSync("real", at("link"));
-    assert.equal(await updateFile(at("link"), "new", fine), true);
-    assert.equal(lstatSync(at("link")).isSymbolicLink(), true);
-    assert.equal(readFileSync(at("real"), "utf8"), "new");
+    writeFileSync(pathOf("real"), "old");
+    symlinkSync("real", pathOf("link"));
+    assert.equal(await updateFile(pathOf("link"), "new", accept), true);
+    assert.equal(lstatSync(pathOf("link")).isSymbolicLink(), true);
+    assert.equal(readFileSync(pathOf("real"), "utf8"), "new");
   });
 
   test("where a link points to, also when nothing is there yet", async () => {
-    mkdirSync(at("run"));
-    symlinkSync("run/real", at("link"));
-    symlinkSync(at("link"), at("link to it"));
-    assert.equal(await updateFile(at("link to it"), "new", fine), true);
-    assert.equal(readFileSync(at("run/real"), "utf8"), "new");
+    mkdirSync(pathOf("run"));
+    symlinkSync("run/real", pathOf("link"));
+    symlinkSync(pathOf("link"), pathOf("link to it"));
+    assert.equal(await updateFile(pathOf("link to it"), "new", accept), true);
+    assert.equal(readFileSync(pathOf("run/real"), "utf8"), "new");
     assert.deepEqual(
-      [lstatSync(at("link")).isSymbolicLink(), lstatSync(at("link to it")).isSymbolicLink()],
+      [lstatSync(pathOf("link")).isSymbolicLink(), lstatSync(pathOf("link to it")).isSymbolicLink()],
       [true, true],
     );
-    symlinkSync("circle", at("circle"));
-    await assert.rejects(updateFile(at("circle"), "new", fine));
-    assert.equal(lstatSync(at("circle")).isSymbolicLink(), true);
+    symlinkSync("circle", pathOf("circle"));
+    await assert.rejects(updateFile(pathOf("circle"), "new", accept));
+    assert.equal(lstatSync(pathOf("circle")).isSymbolicLink(), true);
   });
 
   test("but no folder, and not in a folder that is not there", async () => {
-    await assert.rejects(updateFile(folder, "x", fine), /is not a regular file: specify a file path/);
-    await assert.rejects(updateFile(at("no/such"), "x", fine), {
+    await assert.rejects(updateFile(folder, "x", accept), /is not a regular file: specify a file path/);
+    await assert.rejects(updateFile(pathOf("no/such"), "x", accept), {
       code: "USAGE",
       message: /no\/such cannot be written: .* does not exist/,
     });
@@ -100,7 +100,7 @@ describe("a file is replaced", () => {
   test("by several at once, each with a whole one of its own", async () => {
     const texts = ["a", "b", "c"].map((letter) => letter.repeat(100_000));
     const write = async (text: string): Promise<void> => {
-      await replaceFile(at("a"), {
+      await replaceFile(pathOf("a"), {
         mode: 0o600,
         async write(file) {
           for (let from = 0; from < text.length; from += 10_000) await file.writeFile(text.slice(from, from + 10_000));
@@ -108,8 +108,8 @@ describe("a file is replaced", () => {
       });
     };
     await Promise.all(texts.map(write));
-    assert.ok(texts.includes(readFileSync(at("a"), "utf8")));
-    assert.equal(statSync(at("a")).mode & 0o777, 0o600);
+    assert.ok(texts.includes(readFileSync(pathOf("a"), "utf8")));
+    assert.equal(statSync(pathOf("a")).mode & 0o777, 0o600);
     assert.deepEqual(readdirSync(folder), ["a"]);
   });
 });

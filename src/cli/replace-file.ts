@@ -6,7 +6,7 @@ import { oneLine, usageError } from "./failure.ts";
 import { removeOnExit } from "./remove-on-exit.ts";
 
 /** As many as Linux follows. */
-const MOST_LINKS = 40;
+const MAX_SYMLINKS = 40;
 
 export interface Replacement {
   /** Writes the new content. */
@@ -27,18 +27,18 @@ export interface Replacement {
  * @throws QuorateError USAGE if there is something else than a file, or no folder for it
  */
 export async function replaceFile(path: string, { write, verify, mode = 0o666 }: Replacement): Promise<void> {
-  const { target, before } = await look(path);
+  const { target, existing } = await statTarget(path);
   // The end of its name stays: programs that check a file may want to know by that what it is.
   const temporary = join(dirname(target), `.quorate-${randomUUID().slice(0, 8)}-${basename(target)}`);
   // Of a file that others must not read, nothing may be read before its mode is right.
-  const file = await open(temporary, "wx", before === null ? mode : 0o600).catch((error: unknown) => {
+  const file = await open(temporary, "wx", existing === null ? mode : 0o600).catch((error: unknown) => {
     throw usageError(`${path} cannot be written: ${oneLine(error)}`);
   });
   using _cleanup = removeOnExit(temporary);
   try {
     try {
       await write(file);
-      if (before !== null) await liken(file, before);
+      if (existing !== null) await copyOwnerAndMode(file, existing);
       await file.sync();
     } finally {
       await file.close();
@@ -49,7 +49,7 @@ export async function replaceFile(path: string, { write, verify, mode = 0o666 }:
     await rm(temporary, { force: true });
     throw error;
   }
-  await syncFolder(dirname(target));
+  await syncDirectory(dirname(target));
 }
 
 /** Replaces a file unless it has this content already. @returns whether it was replaced */
@@ -58,40 +58,40 @@ export async function updateFile(
   content: string,
   verify: (temporary: string) => Promise<void>,
 ): Promise<boolean> {
-  const { target, before } = await look(path);
+  const { target, existing } = await statTarget(path);
   const bytes = Buffer.from(content);
-  if (before?.size === bytes.length && bytes.equals(await readFile(target))) return false;
+  if (existing?.size === bytes.length && bytes.equals(await readFile(target))) return false;
   await replaceFile(path, { write: (file) => file.writeFile(bytes), verify });
   return true;
 }
 
-async function look(path: string): Promise<{ readonly target: string; readonly before: Stats | null }> {
-  const target = await targetOf(path);
-  const before: Stats | null = await stat(target).catch(unlessMissing(null));
-  if (before !== null && !before.isFile()) throw usageError(`${path} is not a regular file: specify a file path`);
-  return { target, before };
+async function statTarget(path: string): Promise<{ readonly target: string; readonly existing: Stats | null }> {
+  const target = await resolveTarget(path);
+  const existing: Stats | null = await stat(target).catch(defaultIfMissing(null));
+  if (existing !== null && !existing.isFile()) throw usageError(`${path} is not a regular file: specify a file path`);
+  return { target, existing };
 }
 
 /** Where a file is, or is going to be: a link may be there before it, as to a folder that is made anew at each start. */
-export async function targetOf(path: string, links = 0): Promise<string> {
+export async function resolveTarget(path: string, links = 0): Promise<string> {
   try {
     return await realpath(path);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "ENOENT" || links === MOST_LINKS) throw error;
+    if ((error as NodeJS.ErrnoException).code !== "ENOENT" || links === MAX_SYMLINKS) throw error;
     const next = await readlink(path).catch(() => null);
-    return next === null ? path : await targetOf(resolve(dirname(path), next), links + 1);
+    return next === null ? path : await resolveTarget(resolve(dirname(path), next), links + 1);
   }
 }
 
-async function liken(file: FileHandle, like: Stats): Promise<void> {
+async function copyOwnerAndMode(file: FileHandle, source: Stats): Promise<void> {
   const { uid, gid } = await file.stat();
-  if (uid !== like.uid || gid !== like.gid) await file.chown(like.uid, like.gid);
+  if (uid !== source.uid || gid !== source.gid) await file.chown(source.uid, source.gid);
   // After the owner: a change of that takes bits away.
-  await file.chmod(like.mode & 0o7777);
+  await file.chmod(source.mode & 0o7777);
 }
 
 /** So that a crash does not bring the old name back. */
-async function syncFolder(path: string): Promise<void> {
+async function syncDirectory(path: string): Promise<void> {
   // Windows opens no folders.
   if (process.platform === "win32") return;
   const folder = await open(path, "r");
@@ -102,9 +102,9 @@ async function syncFolder(path: string): Promise<void> {
   }
 }
 
-function unlessMissing<T>(otherwise: T): (error: NodeJS.ErrnoException) => T {
+function defaultIfMissing<T>(fallback: T): (error: NodeJS.ErrnoException) => T {
   return (error) => {
-    if (error.code === "ENOENT") return otherwise;
+    if (error.code === "ENOENT") return fallback;
     throw error;
   };
 }

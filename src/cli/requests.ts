@@ -9,7 +9,7 @@ import type { ByteString, DeleteRangeRequest, PutRequest, RangeRequest } from ".
 import { SortOrder, SortTarget } from "../shared/wire/kv.ts";
 import { usageError } from "./failure.ts";
 import type { PlainOptions } from "./format/plain.ts";
-import { leaseNumber, wholeNumber } from "./parse-arguments.ts";
+import { parseLeaseId, wholeNumber } from "./parse-arguments.ts";
 
 interface KeysOptions {
   readonly prefix?: boolean;
@@ -68,7 +68,7 @@ export function addPutOptions(command: Command): Command {
   command
     .argument("<key>", "key to write")
     .argument("[value]", "value to write (default: read from standard input)")
-    .option("--lease <id>", "attach the key to this lease (hexadecimal ID)", leaseNumber)
+    .option("--lease <id>", "attach the key to this lease (hexadecimal ID)", parseLeaseId)
     .option("--prev-kv", "also print the previous key-value pair")
     .option("--ignore-value", "keep the key's current value")
     .option("--ignore-lease", "keep the key's current lease");
@@ -83,12 +83,12 @@ export function addDeleteOptions(command: Command): Command {
 
 /** @throws usageError on more than one way to say where the range ends */
 export function keyRange(key: ByteString, rangeEnd: ByteString | undefined, options: KeysOptions): KeyRange {
-  const ways = [
+  const rangeOptions = [
     rangeEnd !== undefined ? "range_end" : "",
     options.prefix === true ? "--prefix" : "",
     options.fromKey === true ? "--from-key" : "",
   ];
-  const used = ways.filter((way) => way !== "");
+  const used = rangeOptions.filter((option) => option !== "");
   if (used.length > 1) throw usageError(`${used.join(" and ")} are mutually exclusive: use only one`);
   // The first possible key is "\0": the protocol has no empty key.
   if (options.fromKey === true) return { key: key === "" ? NO_END : key, rangeEnd: NO_END };
@@ -106,7 +106,7 @@ const sortTargets: Readonly<Record<string, SortTarget>> = {
   VALUE: SortTarget.value,
 };
 
-function choice<T>(flag: string, text: string, values: Readonly<Record<string, T>>): T {
+function parseChoice<T>(flag: string, text: string, values: Readonly<Record<string, T>>): T {
   const value = values[text.toUpperCase()];
   if (value === undefined)
     throw usageError(`${flag} ${JSON.stringify(text)} is unknown: use ${Object.keys(values).join(", ")}`);
@@ -122,8 +122,9 @@ export function getRequest(key: ByteString, rangeEnd: ByteString | undefined, op
       `--print-value-only and ${keysOnly ? "--keys-only" : "--count-only"} are mutually exclusive: use only one`,
     );
   }
-  const sortTarget = options.sortBy === undefined ? SortTarget.key : choice("--sort-by", options.sortBy, sortTargets);
-  const order = options.order === undefined ? SortOrder.ascend : choice("--order", options.order, sortOrders);
+  const sortTarget =
+    options.sortBy === undefined ? SortTarget.key : parseChoice("--sort-by", options.sortBy, sortTargets);
+  const order = options.order === undefined ? SortOrder.ascend : parseChoice("--order", options.order, sortOrders);
   return {
     ...keyRange(key, rangeEnd, options),
     limit: options.limit ?? 0,

@@ -6,27 +6,27 @@
  */
 import { exitCodeOfSignal } from "./failure.ts";
 
-const ECHO_MS = 500;
+const DUPLICATE_WINDOW_MS = 500;
 
-export class SignalGate {
-  #first: number | null = null;
-  #handle: (signal: NodeJS.Signals) => void = () => undefined;
+export class ShutdownSignals {
+  #firstSignalAt: number | null = null;
+  #handler: (signal: NodeJS.Signals) => void = () => undefined;
 
   constructor(signals: readonly NodeJS.Signals[]) {
-    for (const signal of signals) process.on(signal, () => this.#arrived(signal));
+    for (const signal of signals) process.on(signal, () => this.#onSignal(signal));
   }
 
   /** Sets what the first signal does, in place of what was set before. */
-  onFirst(handle: (signal: NodeJS.Signals) => void): void {
-    this.#handle = handle;
+  onFirst(handler: (signal: NodeJS.Signals) => void): void {
+    this.#handler = handler;
   }
 
-  #arrived(signal: NodeJS.Signals): void {
+  #onSignal(signal: NodeJS.Signals): void {
     const now = performance.now();
-    if (this.#first === null) {
-      this.#first = now;
-      this.#handle(signal);
-    } else if (now - this.#first > ECHO_MS) {
+    if (this.#firstSignalAt === null) {
+      this.#firstSignalAt = now;
+      this.#handler(signal);
+    } else if (now - this.#firstSignalAt > DUPLICATE_WINDOW_MS) {
       process.exit(exitCodeOfSignal(signal));
     }
   }

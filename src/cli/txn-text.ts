@@ -54,24 +54,24 @@ export function parseTxn(text: string, hex = false): ParsedTxn {
     throw usageError(
       `the transaction is over the limit of ${MAX_LINES} lines; split it (servers accept 128 operations by default: --max-txn-ops)`,
     );
-  let at = 0;
-  const part = <T>(parse: (line: string) => T): T[] => {
+  let position = 0;
+  const parseSection = <T>(parse: (line: string) => T): T[] => {
     const parsed: T[] = [];
-    for (; at < lines.length; at++) {
-      const line = (lines[at] ?? "").trim();
+    for (; position < lines.length; position++) {
+      const line = (lines[position] ?? "").trim();
       if (line === "") {
-        at++;
+        position++;
         break;
       }
-      parsed.push(withLine(at + 1, () => parse(line)));
+      parsed.push(withLineNumber(position + 1, () => parse(line)));
     }
     return parsed;
   };
   const parseOperation = operationParser(hex);
-  const compare = part(parseCompare);
-  const success = part(parseOperation);
-  const failure = part(parseOperation);
-  const rest = lines.findIndex((line, index) => index >= at && line.trim() !== "");
+  const compare = parseSection(parseCompare);
+  const success = parseSection(parseOperation);
+  const failure = parseSection(parseOperation);
+  const rest = lines.findIndex((line, index) => index >= position && line.trim() !== "");
   if (rest >= 0) {
     throw usageError(
       `line ${rest + 1} ${JSON.stringify(lines[rest])} is past the end of the transaction: expected three sections, separated by single blank lines`,
@@ -84,7 +84,7 @@ export function parseTxn(text: string, hex = false): ParsedTxn {
   };
 }
 
-function withLine<T>(line: number, parse: () => T): T {
+function withLineNumber<T>(line: number, parse: () => T): T {
   try {
     return parse();
   } catch (error) {
@@ -161,18 +161,18 @@ function leaseOf(value: ByteString): bigint {
 export function operationParser(hex: boolean): (line: string) => ParsedOperation {
   let parsed: ParsedOperation | null = null;
   const root = new Command().exitOverride().configureOutput({ writeErr: () => undefined, writeOut: () => undefined });
-  const verb = (name: string): Command => root.command(name).helpOption(false).allowExcessArguments(false);
+  const subcommand = (name: string): Command => root.command(name).helpOption(false).allowExcessArguments(false);
   root.helpCommand(false).helpOption(false);
-  addGetOptions(verb("get")).action((key: string, end: string | undefined, options: GetOptions) => {
+  addGetOptions(subcommand("get")).action((key: string, end: string | undefined, options: GetOptions) => {
     parsed = { op: { type: "range", request: getRequest(key, end, options) }, display: getDisplay(options, hex) };
   });
-  addPutOptions(verb("put")).action((key: string, value: string | undefined, options: PutOptions) => {
+  addPutOptions(subcommand("put")).action((key: string, value: string | undefined, options: PutOptions) => {
     parsed = {
       op: { type: "put", request: putRequest(key, value ?? null, options) },
       display: { ...plainDefaults, hex },
     };
   });
-  addDeleteOptions(verb("del")).action((key: string, end: string | undefined, options: DeleteOptions) => {
+  addDeleteOptions(subcommand("del")).action((key: string, end: string | undefined, options: DeleteOptions) => {
     parsed = {
       op: { type: "deleteRange", request: deleteRequest(key, end, options) },
       display: { ...plainDefaults, hex },

@@ -11,23 +11,24 @@ import { usageError } from "./failure.ts";
  */
 export function parseUrls(source: string, list: string): string[] {
   const urls = list.split(",").map((text) => parseUrl(source, text.trim()));
-  const twice = urls.find((url, index) => urls.indexOf(url) !== index);
-  if (twice !== undefined) throw usageError(`${source} ${JSON.stringify(list)} lists ${twice} twice: remove one`);
+  const duplicate = urls.find((url, index) => urls.indexOf(url) !== index);
+  if (duplicate !== undefined)
+    throw usageError(`${source} ${JSON.stringify(list)} lists ${duplicate} twice: remove one`);
   return urls;
 }
 
 function parseUrl(source: string, text: string): string {
-  const shown = `${source} ${JSON.stringify(text)}`;
+  const label = `${source} ${JSON.stringify(text)}`;
   const scheme = /^([a-z][a-z0-9+.-]*):\/\//i.exec(text)?.[1]?.toLowerCase();
   const path = socketPathOf(text);
-  if (path === "") throw usageError(`${shown} has no socket path: use unix:///path/to/socket`);
+  if (path === "") throw usageError(`${label} has no socket path: use unix:///path/to/socket`);
   if (path !== null) return text.replace(/^unixs?/i, (word) => word.toLowerCase());
   const match = /^https?:\/\/(?:\[([0-9a-f:.]+)\]|([a-z0-9._-]+)):(\d{1,5})\/?$/i.exec(text);
   const host = (match?.[1] ?? match?.[2])?.toLowerCase();
   const port = Number(match?.[3]);
   const isBracketed = match?.[1] !== undefined;
   if (host === undefined || port > 65_535 || (isBracketed && isIP(host) !== 6)) {
-    throw usageError(`${shown} is not a URL of the form http://host:port, such as http://127.0.0.1:2379`);
+    throw usageError(`${label} is not a URL of the form http://host:port, such as http://127.0.0.1:2379`);
   }
   return `${scheme}://${isBracketed ? `[${host}]` : host}:${port}`;
 }

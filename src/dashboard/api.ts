@@ -44,7 +44,7 @@ export class Api {
       case "session":
         return this.#describe(await this.#identify(token));
       case "login": {
-        const identity = await this.#login(checked(name, body, LOGIN));
+        const identity = await this.#login(validateBody(name, body, LOGIN));
         void this.#sessions.end(token);
         response.appendHeader("set-cookie", sessionCookie(request, this.#sessions.add(identity)));
         return this.#describe(identity);
@@ -73,7 +73,7 @@ export class Api {
     const identity = await this.#identify(token);
     if (identity === undefined)
       throw new HttpError(401, "UNAUTHENTICATED", "the cluster requires authentication: log in");
-    const input = checked(name, body, route.input);
+    const input = validateBody(name, body, route.input);
     const q = await identity.client();
 
     const timeoutMs = TIMEOUT_MS[route.kind];
@@ -86,7 +86,7 @@ export class Api {
     try {
       return await route.run(input, { q, call: { signal, timeoutMs }, connection: identity.connection });
     } catch (error) {
-      if (isUnauthenticated(error)) identity.refused();
+      if (isUnauthenticated(error)) identity.markRefused();
       throw error;
     } finally {
       clearTimeout(timer);
@@ -132,6 +132,6 @@ export class Api {
 }
 
 /** Strict, because an ignored field could widen a bulk action, and would let a request write to the server's log. */
-function checked<In extends object>(name: string, body: unknown, spec: Spec<In>): In {
+function validateBody<In extends object>(name: string, body: unknown, spec: Spec<In>): In {
   return checkOptions(name, body as In, { ...spec, [STRICT]: true });
 }

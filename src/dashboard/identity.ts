@@ -50,7 +50,7 @@ export class Identity {
   }
 
   /** Records that the cluster refused the credentials. */
-  refused(): void {
+  markRefused(): void {
     this.#acceptedAt = undefined;
   }
 
@@ -66,7 +66,7 @@ export class Identity {
       await (await this.client()).kv.get("quorate-dashboard-probe", { consistency: "serializable", timeoutMs });
     } catch (error) {
       if (isUnauthenticated(error)) {
-        this.refused();
+        this.markRefused();
         return false;
       }
       // The cluster checks permissions only for users that it has authenticated.

@@ -34,7 +34,7 @@ export function checkOrigin(request: IncomingMessage, allowed: readonly string[]
   throw notAllowed(`Origin ${JSON.stringify(origin)}`);
 }
 
-function notAllowed(what: string): HttpError {
+function notAllowed(description: string): HttpError {
   const remedy = "if this is the dashboard's address, add it to allowedHosts (quorate ui --allowed-hosts)";
-  return new HttpError(403, "PERMISSION_DENIED", `${what} is not allowed: ${remedy}`);
+  return new HttpError(403, "PERMISSION_DENIED", `${description} is not allowed: ${remedy}`);
 }

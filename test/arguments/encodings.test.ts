@@ -6,7 +6,7 @@ import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { httpParticipant, json, participantHandler, storeParticipant } from "../../src/core.ts";
-import { join } from "../work/program.ts";
+import { addClient } from "../work/program.ts";
 import { assertInvalid, untyped } from "./support.ts";
 
 const LONE = "cut \ud83d";
@@ -31,7 +31,7 @@ const roundTrip = (value: unknown): unknown => decode(json().encode(value) as st
 
 test("lone surrogates are rejected wherever text is stored as UTF-8", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const calls: readonly (() => unknown)[] = [
     () => q.kv.put(LONE, "v"),
     () => q.kv.put("k", LONE),
@@ -53,25 +53,26 @@ test("lone surrogates are rejected wherever text is stored as UTF-8", async () =
     () => q.schedules.put(LONE, { task: "a", everyMs: 1_000 }),
     () => q.services.register({ service: "a", id: LONE, address: "a.test", port: 1 }),
   ];
-  for (const call of calls) await assertInvalid(() => world.play(Promise.resolve(call())), "lone surrogate at index 4");
-  await world.pass(1_000);
-  assert.equal(await world.play(q.kv.count({ prefix: "" })), 0);
+  for (const call of calls)
+    await assertInvalid(() => world.runUntil(Promise.resolve(call())), "lone surrogate at index 4");
+  await world.advance(1_000);
+  assert.equal(await world.runUntil(q.kv.count({ prefix: "" })), 0);
 });
 
 test("lone surrogates in headers and metadata arrive intact", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
-  await world.play(q.queue("a").send("v", { headers: { a: LONE } }));
-  assert.deepEqual((await world.play(q.queue("a").consumer().receive()))[0]?.headers, { a: LONE });
+  const { q } = addClient(world);
+  await world.runUntil(q.queue("a").send("v", { headers: { a: LONE } }));
+  assert.deepEqual((await world.runUntil(q.queue("a").consumer().receive()))[0]?.headers, { a: LONE });
   const instance = { service: "a", address: "a.test", port: 1, metadata: { a: LONE } };
-  const registration = await world.play(q.services.register(instance));
+  const registration = await world.runUntil(q.services.register(instance));
   await assertInvalid(() => registration.update({ metadata: untyped(new Map([["a", "b"]])) }), "metadata is a Map");
-  assert.deepEqual((await world.play(q.services.instances("a")))[0]?.metadata, { a: LONE });
+  assert.deepEqual((await world.runUntil(q.services.instances("a")))[0]?.metadata, { a: LONE });
 });
 
 test("what JSON cannot represent is rejected before anything is written", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const calls: readonly ((value: unknown) => Promise<unknown>)[] = [
     (value) => q.kv.of(json()).put("k", value),
     (value) => q.atomicValue("a", json()).set(value),
@@ -85,14 +86,14 @@ test("what JSON cannot represent is rejected before anything is written", async 
     (output) => q.sagas.type("a").operations.skip("s", "a", { by: "me", reason: "test", output }),
   ];
   for (const call of calls)
-    for (const value of NOT_JSON) await assertInvalid(() => world.play(call(value)), "is not a JSON value");
-  assert.equal(await world.play(q.kv.count({ prefix: "" })), 0);
+    for (const value of NOT_JSON) await assertInvalid(() => world.runUntil(call(value)), "is not a JSON value");
+  assert.equal(await world.runUntil(q.kv.count({ prefix: "" })), 0);
   await assertInvalid(() => json().encode({ items: [{ price: Number.NaN }] }), "NaN at .items[0].price");
 });
 
 test("HTTP participants reject a request body that JSON would empty, but no response", async () => {
   const secret = "0123456789abcdef";
-  const stock = storeParticipant("stock", join(new MemoryWorld()).q.kv);
+  const stock = storeParticipant("stock", addClient(new MemoryWorld()).q.kv);
   const handler = participantHandler(stock, {
     secret,
     work: (_handle, { body }) => (body === "map" ? { id: 1n, map: new Map([[1, 2]]) } : body),
@@ -129,32 +130,32 @@ test("a stored number that would be rounded is not read", () => {
 test("keys and values that are not UTF-8 are exact as bytes, and never silently changed as text", async (t) => {
   const warn = t.mock.method(process, "emitWarning", () => undefined);
   const world = new MemoryWorld();
-  const { kv } = join(world).q;
+  const { kv } = addClient(world).q;
   const binary = Uint8Array.of(0xff);
-  const { revision } = await world.play(kv.put(binary, binary));
-  const { value: change } = await world.play(kv.watch(binary, { from: revision }).next());
-  for (const read of [await world.play(kv.get(binary)), change]) {
+  const { revision } = await world.runUntil(kv.put(binary, binary));
+  const { value: change } = await world.runUntil(kv.watch(binary, { from: revision }).next());
+  for (const read of [await world.runUntil(kv.get(binary)), change]) {
     assert.equal(read?.key, "\ufffd");
     assert.equal(warn.mock.callCount(), 1);
     assert.throws(() => read?.value, { code: "NOT_TEXT" });
     assert.deepEqual([read?.keyBytes, read?.bytes()], [binary, binary]);
   }
-  await world.play(kv.put("\ufffd", ""));
-  assert.equal((await world.play(kv.get("\ufffd")))?.key, "\ufffd");
+  await world.runUntil(kv.put("\ufffd", ""));
+  assert.equal((await world.runUntil(kv.get("\ufffd")))?.key, "\ufffd");
 });
 
 test("tasks and dead letters are listed under names that are not ASCII, also after a compaction", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const name = "注文";
-  await world.play(
+  await world.runUntil(
     Promise.all([
       q.tasks.type(name).submit(null, { id: "order-1" }),
       q.queue(name).send("v"),
       q.topic(name).publish("v"),
     ]),
   );
-  assert.equal((await world.play(q.tasks.type(name).list().next())).value?.id, "order-1");
+  assert.equal((await world.runUntil(q.tasks.type(name).list().next())).value?.id, "order-1");
   for (const source of [q.queue(name), q.topic(name).group("g")]) {
     const reasonOfLetter = async (): Promise<string | undefined> => {
       const [message] = await source.consumer().receive();
@@ -162,6 +163,6 @@ test("tasks and dead letters are listed under names that are not ASCII, also aft
       await q.store.compact((await q.kv.put("later", "")).revision);
       return (await source.deadLetters.list().next()).value?.reason;
     };
-    assert.equal(await world.play(reasonOfLetter()), "Error: bad");
+    assert.equal(await world.runUntil(reasonOfLetter()), "Error: bad");
   }
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import * as api from "../../src/index.ts";
-import { join } from "../work/program.ts";
+import { addClient } from "../work/program.ts";
 import { assertInvalid, captureWarnings, untyped } from "./support.ts";
 
 const noop = async (): Promise<void> => undefined;
@@ -11,7 +11,7 @@ const HOUR_MS = 3_600_000;
 
 function setUp(): { world: MemoryWorld; q: api.Quorate } {
   const world = new MemoryWorld();
-  return { world, q: join(world).q };
+  return { world, q: addClient(world).q };
 }
 
 /** The new name, the older name, and both with equal values. */
@@ -23,8 +23,8 @@ for (const options of spellings("partitions", "lanes", 2)) {
   test(`${JSON.stringify(options)} sets a queue's partition count`, async (t) => {
     const warnings = captureWarnings(t);
     const { world, q } = setUp();
-    await world.play(q.queue("a", options).raw().send(new Uint8Array(1)));
-    await assert.rejects(world.play(q.queue("a").send("")), { code: "MISMATCH", message: /2 partitions, not 16/ });
+    await world.runUntil(q.queue("a", options).raw().send(new Uint8Array(1)));
+    await assert.rejects(world.runUntil(q.queue("a").send("")), { code: "MISMATCH", message: /2 partitions, not 16/ });
     assert.deepEqual(warnings, []);
   });
 }
@@ -37,8 +37,8 @@ for (const options of spellings("concurrency", "capacity", 3)) {
     const tasks = q.tasks.define<null, void>("a", run);
     const worker = tasks.start(options);
     const sagas = q.sagas.define("a", api.saga().step("a", { run }), options);
-    for (let count = 0; count < 5; count++) await world.play(Promise.all([tasks.submit(null), sagas.start(null)]));
-    await world.pass(2_000);
+    for (let count = 0; count < 5; count++) await world.runUntil(Promise.all([tasks.submit(null), sagas.start(null)]));
+    await world.advance(2_000);
     assert.deepEqual([worker.running.length, sagas.running.length], [3, 3]);
     assert.deepEqual(warnings, []);
   });
@@ -54,12 +54,12 @@ for (const options of spellings("maxMs", "mostMs", 10)) {
       if (++attempts[kind] === 1) throw new Error("first attempt");
     };
     q.queue("a").process(failOnce("queue"), { retry });
-    await world.play(q.queue("a").send(""));
+    await world.runUntil(q.queue("a").send(""));
     const tasks = q.tasks.define<null, void>("a", failOnce("task"), { retry });
     tasks.start();
-    await world.play(tasks.submit(null));
-    await world.play(q.sagas.define("a", api.saga().step("a", { run: failOnce("saga"), retry })).start(null));
-    await world.pass(10_000);
+    await world.runUntil(tasks.submit(null));
+    await world.runUntil(q.sagas.define("a", api.saga().step("a", { run: failOnce("saga"), retry })).start(null));
+    await world.advance(10_000);
     assert.deepEqual(attempts, { queue: 2, task: 2, saga: 2 });
     assert.deepEqual(warnings, []);
   });
@@ -109,30 +109,30 @@ test("status() and standing() return the same holders", async () => {
   const { world, q } = setUp();
   const [lock, readWrite, election] = [q.lock("a"), q.readWriteLock("a"), q.election("a")];
   const semaphore = q.semaphore("a", { permits: 1 });
-  await world.play(
+  await world.runUntil(
     Promise.all([lock.acquire(), readWrite.read.acquire(), semaphore.acquire(), election.campaign("v")]),
   );
-  const status: api.LockStatus = await world.play(lock.status());
-  const standing: api.Standing = await world.play(lock.standing());
+  const status: api.LockStatus = await world.runUntil(lock.status());
+  const standing: api.Standing = await world.runUntil(lock.standing());
   assert.notEqual(status.holder, null);
   assert.deepEqual(standing, status);
   for (const resource of [readWrite, semaphore, election]) {
-    const contenders = await world.play<readonly unknown[]>(resource.status());
+    const contenders = await world.runUntil<readonly unknown[]>(resource.status());
     assert.equal(contenders.length, 1);
-    assert.deepEqual(await world.play<readonly unknown[]>(resource.standing()), contenders);
+    assert.deepEqual(await world.runUntil<readonly unknown[]>(resource.standing()), contenders);
   }
 });
 
 test("results have the new fields, and still equal literals that have only the older ones", async () => {
   const { world, q } = setUp();
   const queue = q.queue("a");
-  const sent = await world.play(queue.send("one", { id: "1" }));
+  const sent = await world.runUntil(queue.send("one", { id: "1" }));
   const token: string = sent.messageId;
   assert.deepEqual(sent, { token, duplicate: false } satisfies api.Sent);
-  assert.equal((await world.play(queue.send("one", { id: "1" }))).messageId, token);
-  const batch = await world.play(queue.sendAll(["two", "three"], { key: "k" }));
+  assert.equal((await world.runUntil(queue.send("one", { id: "1" }))).messageId, token);
+  const batch = await world.runUntil(queue.sendAll(["two", "three"], { key: "k" }));
   for (const one of batch) assert.equal(one.messageId, one.token);
-  const length = await world.play(queue.length());
+  const length = await world.runUntil(queue.length());
   assert.equal(length.grouped, 2);
   assert.deepEqual(length, { ready: 1, inLines: 2, delayed: 0, held: 0, dead: 0 } satisfies api.QueueLength);
 });

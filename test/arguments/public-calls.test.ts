@@ -10,7 +10,7 @@ import * as api from "../../src/index.ts";
 import { memberOptions } from "../../src/server/member/thread/options.ts";
 import { testCluster } from "../../src/simulator/testkit/index.ts";
 import { freeUrl } from "../support/ports.ts";
-import { join } from "../work/program.ts";
+import { addClient } from "../work/program.ts";
 import { assertInvalid, captureWarnings, untyped } from "./support.ts";
 
 const noop = async (): Promise<void> => undefined;
@@ -21,15 +21,15 @@ const dataDir = mkdtempSync(joinPath(tmpdir(), "quorate-arguments-"));
 after(() => rmSync(dataDir, { recursive: true, force: true }));
 
 const world = new MemoryWorld();
-const { q } = join(world);
+const { q } = addClient(world);
 const [queue, topic, tasks, sagas] = [q.queue("a"), q.topic("a"), q.tasks.type("a"), q.sagas.type("a")];
 const group = topic.group("g");
 const caller = q.services.caller("a");
 const instance = { service: "a", address: url.hostname, port: Number(url.port) };
-const registration = await world.play(q.services.register(instance));
-const lock = await world.play(q.lock("held").acquire());
-await world.play(queue.send("first"));
-const [message] = await world.play(queue.consumer().receive());
+const registration = await world.runUntil(q.services.register(instance));
+const lock = await world.runUntil(q.lock("held").acquire());
+await world.runUntil(queue.send("first"));
+const [message] = await world.runUntil(queue.consumer().receive());
 
 type Call = (options: never) => unknown;
 
@@ -205,7 +205,7 @@ const CALLS: readonly (readonly [Call, string])[] = [
 for (const [call, names] of CALLS) {
   test(String(call), async () => {
     const run = (path: readonly string[], value: unknown): Promise<unknown> =>
-      world.play(Promise.resolve(call(untyped(path.reduceRight((inner, key) => ({ [key]: inner }), value)))));
+      world.runUntil(Promise.resolve(call(untyped(path.reduceRight((inner, key) => ({ [key]: inner }), value)))));
     for (const name of names.split(" ")) {
       const path = name.split(".");
       await assertInvalid(() => run(path, "5s"), `${name} is "5s": give`);
@@ -273,12 +273,12 @@ const MISTAKES: readonly (readonly [() => unknown, string])[] = [
 ];
 
 for (const [call, text] of MISTAKES) {
-  test(String(call), () => assertInvalid(() => world.play(Promise.resolve(call())), text));
+  test(String(call), () => assertInvalid(() => world.runUntil(Promise.resolve(call())), text));
 }
 
 test("another unknown option gets one warning, however often and through however many calls it passes", async (t) => {
   const warnings = captureWarnings(t);
-  for (let round = 0; round < 3; round++) await world.play(q.lock("free").run(noop, untyped({ traceId: round })));
+  for (let round = 0; round < 3; round++) await world.runUntil(q.lock("free").run(noop, untyped({ traceId: round })));
   assert.deepEqual(warnings, ['lock.run: unknown option "traceId" is ignored; the options are signal, timeoutMs']);
 });
 
@@ -286,24 +286,24 @@ test("undefined, null, Infinity, listed schedules and handler contexts are accep
   const warnings = captureWarnings(t);
   const write = async (_input: unknown, context: api.CallOptions): Promise<void> =>
     void (await q.kv.put("k", "v", context));
-  await world.play(write(null, lock));
-  await world.play(caller.call(write));
-  await world.play(q.kv.get("k", { timeoutMs: Infinity }));
-  await world.play(queue.send("v", untyped({ delayMs: undefined, delay: undefined, id: null })));
+  await world.runUntil(write(null, lock));
+  await world.runUntil(caller.call(write));
+  await world.runUntil(q.kv.get("k", { timeoutMs: Infinity }));
+  await world.runUntil(queue.send("v", untyped({ delayMs: undefined, delay: undefined, id: null })));
   const type = q.tasks.define("context", write, { attempts: Infinity, runMs: Infinity, maxLength: Infinity });
   type.start();
-  await world.play((await world.play(type.submit(null))).result());
+  await world.runUntil((await world.runUntil(type.submit(null))).result());
   const saga = q.sagas.define("context", api.saga().step("a", { run: write, timeoutMs: Infinity }));
-  await world.play((await world.play(saga.start(null))).result());
-  await world.play(q.schedules.put("s", { task: "a", everyMs: 1_000 }));
-  for (const schedule of await world.play(q.schedules.list())) await world.play(q.schedules.put("s", schedule));
+  await world.runUntil((await world.runUntil(saga.start(null))).result());
+  await world.runUntil(q.schedules.put("s", { task: "a", everyMs: 1_000 }));
+  for (const schedule of await world.runUntil(q.schedules.list())) await world.runUntil(q.schedules.put("s", schedule));
   assert.deepEqual(warnings, []);
 });
 
 test("a lock that is passed as options ends the wait when it is released", async () => {
-  const outer = await world.play(q.lock("outer").acquire());
+  const outer = await world.runUntil(q.lock("outer").acquire());
   const waiting = assert.rejects(q.lock("held").acquire(outer), { code: "RELEASED" });
-  await world.play(Promise.all([outer.release(), waiting]));
+  await world.runUntil(Promise.all([outer.release(), waiting]));
 });
 
 test("the methods of a TCC service keep their this", async (t) => {
@@ -318,7 +318,9 @@ test("the methods of a TCC service keep their this", async (t) => {
     }
   }
   const stock = new Stock();
-  await world.play((await world.play(q.tcc.define("t", api.tcc().service("stock", stock)).start(null))).result());
+  await world.runUntil(
+    (await world.runUntil(q.tcc.define("t", api.tcc().service("stock", stock)).start(null))).result(),
+  );
   assert.deepEqual([stock.confirmed, warnings], [1, []]);
 });
 

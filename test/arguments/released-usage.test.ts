@@ -4,19 +4,19 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { json } from "../../src/client/kv/codec.ts";
-import { join } from "../work/program.ts";
+import { addClient } from "../work/program.ts";
 import { assertInvalid, captureWarnings, untyped } from "./support.ts";
 
 const world = new MemoryWorld();
-const { q } = join(world);
+const { q } = addClient(world);
 
 test("one options object can configure a lock and its acquire()", async (t) => {
   const warnings = captureWarnings(t);
   const options = { label: "job", timeoutMs: 500 };
-  await world.play(q.lock("a", options).acquire(options));
-  await assert.rejects(world.play(q.lock("a", options).acquire(options)), { code: "TIMEOUT" });
+  await world.runUntil(q.lock("a", options).acquire(options));
+  await assert.rejects(world.runUntil(q.lock("a", options).acquire(options)), { code: "TIMEOUT" });
   assert.match(warnings.join("\n"), /^lock: unknown option "timeoutMs" is ignored here: pass timeoutMs/m);
-  await world.play(q.lock("b", untyped({ timeoutMs: 500 })).acquire({ timeoutMs: 500 }));
+  await world.runUntil(q.lock("b", untyped({ timeoutMs: 500 })).acquire({ timeoutMs: 500 }));
   await assertInvalid(() => q.lock("a", untyped({ label: "job", timeout: 500 })), "pass timeoutMs");
 });
 
@@ -26,9 +26,9 @@ test("one options object can configure a queue and its process()", async (t) => 
   const queue = q.queue("a", options);
   const { promise, resolve } = Promise.withResolvers<string>();
   const processor = queue.process(async ({ value }) => resolve(value), options);
-  await world.play(queue.send("v"));
-  assert.equal(await world.play(promise), "v");
-  await world.play(processor.drain());
+  await world.runUntil(queue.send("v"));
+  assert.equal(await world.runUntil(promise), "v");
+  await world.runUntil(processor.drain());
   assert.match(warnings.join("\n"), /"attempts" is ignored here: set attempts/);
 });
 
@@ -50,33 +50,33 @@ test("an instance with no fields set is stored, unless it may have private state
 });
 
 test("an entry is a condition on its revision", async () => {
-  await world.play(q.kv.put("k", "v"));
-  const entry = await world.play(q.kv.get("k"));
+  await world.runUntil(q.kv.put("k", "v"));
+  const entry = await world.runUntil(q.kv.get("k"));
   assert.ok(entry);
-  assert.equal((await world.play(q.kv.if(entry).commit())).succeeded, true);
-  await world.play(q.kv.put("k", "v"));
-  assert.equal((await world.play(q.kv.if(entry).commit())).succeeded, false);
+  assert.equal((await world.runUntil(q.kv.if(entry).commit())).succeeded, true);
+  await world.runUntil(q.kv.put("k", "v"));
+  assert.equal((await world.runUntil(q.kv.if(entry).commit())).succeeded, false);
 });
 
 test("a number in a string is converted, with one warning", async (t) => {
   const warnings = captureWarnings(t);
   const queue = q.queue("delayed");
-  for (const delayMs of ["5000", "6000"]) await world.play(queue.send("v", untyped({ delayMs })));
+  for (const delayMs of ["5000", "6000"]) await world.runUntil(queue.send("v", untyped({ delayMs })));
   const consumer = queue.consumer();
-  await assert.rejects(world.play(consumer.receive({ timeoutMs: 4_000 })), { code: "TIMEOUT" });
-  assert.equal((await world.play(consumer.receive({ timeoutMs: 4_000 }))).length, 1);
+  await assert.rejects(world.runUntil(consumer.receive({ timeoutMs: 4_000 })), { code: "TIMEOUT" });
+  assert.equal((await world.runUntil(consumer.receive({ timeoutMs: 4_000 }))).length, 1);
   assert.deepEqual(warnings, ['queue.send: delayMs is "5000" and is read as 5000: convert it before the call']);
 });
 
 test("submit can be the callback of Array.map", async () => {
   const type = q.tasks.type("mapped");
-  await world.play(Promise.all([1, 2].map(untyped(type.submit.bind(type)))));
-  assert.equal((await world.play(type.length())).waiting, 2);
+  await world.runUntil(Promise.all([1, 2].map(untyped(type.submit.bind(type)))));
+  assert.equal((await world.runUntil(type.length())).waiting, 2);
 });
 
 test("retry.attempts in process() is ignored with a warning", async (t) => {
   const warnings = captureWarnings(t);
-  await world.play(
+  await world.runUntil(
     q
       .queue("b")
       .process(async () => undefined, untyped({ retry: { attempts: 3 } }))
@@ -88,8 +88,8 @@ test("retry.attempts in process() is ignored with a warning", async (t) => {
 test("extra fields of a schedule are stored", async (t) => {
   const warnings = captureWarnings(t);
   const schedule = { task: "a", cron: "0 9 * * *", owner: { team: "ops" }, zone: "rack 1" };
-  await world.play(q.schedules.put("s", schedule));
-  assert.partialDeepStrictEqual(await world.play(q.schedules.list()), [schedule]);
+  await world.runUntil(q.schedules.put("s", schedule));
+  assert.partialDeepStrictEqual(await world.runUntil(q.schedules.list()), [schedule]);
   assert.equal(warnings.length, 2);
 });
 

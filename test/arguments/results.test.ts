@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { decodeBody } from "../../src/client/transactions/http/wire.ts";
 import { saga, storeBarrier, tcc } from "../../src/core.ts";
-import { join } from "../work/program.ts";
+import { addClient } from "../work/program.ts";
 import { captureWarnings } from "./support.ts";
 
 const fail = (): never => {
@@ -41,22 +41,25 @@ test("a task stores what JSON gives of its result, checkpoint and progress, with
   const warnings = captureWarnings(t);
   const world = new MemoryWorld();
   const states: unknown[] = [];
-  const type = join(world).q.tasks.define("lossy", async (at: number, { attempt, state, progress, checkpoint }) => {
-    const [given] = LOSSY[at] ?? [];
-    await progress(given);
-    if (attempt === 1) await checkpoint(given).then(fail);
-    states[at] = state;
-    return given;
-  });
+  const type = addClient(world).q.tasks.define(
+    "lossy",
+    async (at: number, { attempt, state, progress, checkpoint }) => {
+      const [given] = LOSSY[at] ?? [];
+      await progress(given);
+      if (attempt === 1) await checkpoint(given).then(fail);
+      states[at] = state;
+      return given;
+    },
+  );
   type.start();
   for (const [at, [, stored]] of LOSSY.entries()) {
-    assert.deepEqual(await world.play((await world.play(type.submit(at))).result()), stored);
+    assert.deepEqual(await world.runUntil((await world.runUntil(type.submit(at))).result()), stored);
     assert.deepEqual(states[at], stored);
   }
   assert.deepEqual(
     warnings,
     ["a progress value", "a checkpoint", "the result"].map(
-      (what) => `task "lossy": ${what} loses data as JSON (NaN at .mean): use plain data`,
+      (description) => `task "lossy": ${description} loses data as JSON (NaN at .mean): use plain data`,
     ),
   );
 });
@@ -64,17 +67,17 @@ test("a task stores what JSON gives of its result, checkpoint and progress, with
 test("saga steps, TCC services and barriers store what JSON gives, and nothing is undone", async (t) => {
   const warnings = captureWarnings(t);
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const cases = [...LOSSY, [LARGE, { id: 7, rows: null }] as const];
   const run = (at: number): unknown => cases[at]?.[0];
   const sagas = q.sagas.define("lossy", saga<number>().step("a", { run, compensate: fail }));
   const trips = q.tcc.define("lossy", tcc<number>().service("a", { try: run, confirm: run, cancel: fail }));
   const barrier = storeBarrier(q.kv, "lossy");
   for (const [at, [given, stored]] of cases.entries()) {
-    assert.deepEqual(await world.play((await world.play(sagas.start(at))).result()), { a: stored });
-    assert.deepEqual(await world.play((await world.play(trips.start(at))).result()), { a: stored });
-    assert.equal((await world.play(barrier.once(`${at}/run`, () => given))).did, "done");
-    assert.deepEqual(await world.play(barrier.once(`${at}/run`, fail)), { did: "duplicate", result: stored });
+    assert.deepEqual(await world.runUntil((await world.runUntil(sagas.start(at))).result()), { a: stored });
+    assert.deepEqual(await world.runUntil((await world.runUntil(trips.start(at))).result()), { a: stored });
+    assert.equal((await world.runUntil(barrier.once(`${at}/run`, () => given))).did, "done");
+    assert.deepEqual(await world.runUntil(barrier.once(`${at}/run`, fail)), { did: "duplicate", result: stored });
   }
   assert.equal(warnings.filter((text) => text.startsWith("saga/lossy: the output of step a ")).length, 2);
 });
@@ -82,7 +85,7 @@ test("saga steps, TCC services and barriers store what JSON gives, and nothing i
 test("a task with too large a result is done and commits its effects; too large a checkpoint is skipped", async (t) => {
   const warnings = captureWarnings(t);
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const type = q.tasks.define("large", async (isText: boolean, { attempt, state, checkpoint, progress, effect }) => {
     await progress(LARGE);
     await checkpoint("small");
@@ -92,9 +95,9 @@ test("a task with too large a result is done and commits its effects; too large 
     return isText ? LARGE.rows : LARGE;
   });
   type.start();
-  assert.deepEqual(await world.play((await world.play(type.submit(false))).result()), { id: 7, rows: null });
-  assert.equal(await world.play((await world.play(type.submit(true))).result()), null);
-  assert.equal((await world.play(q.kv.get("state")))?.value, "small");
+  assert.deepEqual(await world.runUntil((await world.runUntil(type.submit(false))).result()), { id: 7, rows: null });
+  assert.equal(await world.runUntil((await world.runUntil(type.submit(true))).result()), null);
+  assert.equal((await world.runUntil(q.kv.get("state")))?.value, "small");
   assert.equal(warnings.length, 3);
   for (const warning of warnings) assert.match(warning, /has 1800018 bytes as JSON, limit is \d+, so/);
 });
@@ -108,9 +111,11 @@ test("a step that throws something unprintable is compensated like any other", a
     new Error("x".repeat(2_000_000)),
   ];
   const run = (at: number): Promise<never> => Promise.reject(thrown[at]);
-  const sagas = join(world).q.sagas.define("throws", saga<number>().step("a", { run, retry: { attempts: 2 } }));
+  const sagas = addClient(world).q.sagas.define("throws", saga<number>().step("a", { run, retry: { attempts: 2 } }));
   for (const at of thrown.keys())
-    await assert.rejects(world.play((await world.play(sagas.start(at))).result()), { code: "SAGA_COMPENSATED" });
+    await assert.rejects(world.runUntil((await world.runUntil(sagas.start(at))).result()), {
+      code: "SAGA_COMPENSATED",
+    });
 });
 
 test("a number that JavaScript rounds fails the request to an HTTP participant, but not its response", (t) => {

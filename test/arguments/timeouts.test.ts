@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { type CallOptions, type Quorate, saga } from "../../src/core.ts";
-import { join } from "../work/program.ts";
+import { addClient } from "../work/program.ts";
 
 const ZERO = { timeoutMs: 0 };
 
 async function assertTimesOutAtOnce(world: MemoryWorld, call: Promise<unknown>, code = "TIMEOUT"): Promise<void> {
-  const begun = world.timeline.now;
-  await assert.rejects(world.play(call), { code });
-  assert.ok(world.timeline.now - begun < 100, "it waited, in virtual time");
+  const startedAt = world.timeline.now;
+  await assert.rejects(world.runUntil(call), { code });
+  assert.ok(world.timeline.now - startedAt < 100, "it waited, in virtual time");
 }
 
 const EXCLUSIVE: readonly ((q: Quorate, options: CallOptions) => Promise<{ release(): Promise<void> }>)[] = [
@@ -28,61 +28,61 @@ const EXCLUSIVE: readonly ((q: Quorate, options: CallOptions) => Promise<{ relea
 for (const acquire of EXCLUSIVE) {
   test(`${String(acquire)} succeeds if free, times out if taken, and leaves no waiter`, async () => {
     const world = new MemoryWorld();
-    const held = await world.play(acquire(join(world).q, ZERO));
-    await assertTimesOutAtOnce(world, acquire(join(world).q, ZERO));
-    await world.play(held.release());
-    await world.play(acquire(join(world).q, ZERO));
+    const held = await world.runUntil(acquire(addClient(world).q, ZERO));
+    await assertTimesOutAtOnce(world, acquire(addClient(world).q, ZERO));
+    await world.runUntil(held.release());
+    await world.runUntil(acquire(addClient(world).q, ZERO));
   });
 }
 
 test("barriers, latches, rate limiters, full queues and callers look once", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
-  await world.play(q.barrier("a").wait(ZERO));
-  await world.play(q.barrier("a").close());
+  const { q } = addClient(world);
+  await world.runUntil(q.barrier("a").wait(ZERO));
+  await world.runUntil(q.barrier("a").close());
   await assertTimesOutAtOnce(world, q.barrier("a").wait(ZERO));
   await assertTimesOutAtOnce(world, q.doubleBarrier("a", { parties: 2 }).enter(ZERO));
-  await world.play(q.latch("a").set(1));
+  await world.runUntil(q.latch("a").set(1));
   await assertTimesOutAtOnce(world, q.latch("a").wait(ZERO));
-  await world.play(q.latch("a").countDown());
-  await world.play(q.latch("a").wait(ZERO));
+  await world.runUntil(q.latch("a").countDown());
+  await world.runUntil(q.latch("a").wait(ZERO));
   const limiter = q.rateLimiter("a", { limit: 1, windowMs: 60_000 });
-  await world.play(limiter.acquire(ZERO));
+  await world.runUntil(limiter.acquire(ZERO));
   await assertTimesOutAtOnce(world, limiter.acquire(ZERO));
   const queue = q.queue("a", { maxLength: 1 });
-  await world.play(queue.send("one", ZERO));
+  await world.runUntil(queue.send("one", ZERO));
   await assertTimesOutAtOnce(world, queue.send("two", ZERO));
   await assertTimesOutAtOnce(world, q.services.caller("a").pick(ZERO), "NO_INSTANCE");
-  await world.play(q.services.register({ service: "a", id: "i", address: "a.test", port: 1 }));
-  assert.equal((await world.play(q.services.caller("a").pick(ZERO))).instance.id, "i");
+  await world.runUntil(q.services.register({ service: "a", id: "i", address: "a.test", port: 1 }));
+  assert.equal((await world.runUntil(q.services.caller("a").pick(ZERO))).instance.id, "i");
 });
 
 test("results and messages are returned if they are there", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
-  const task = await world.play(q.tasks.type("a").submit(null));
-  const run = await world.play(q.sagas.type("a").start(null));
+  const { q } = addClient(world);
+  const task = await world.runUntil(q.tasks.type("a").submit(null));
+  const run = await world.runUntil(q.sagas.type("a").start(null));
   await assertTimesOutAtOnce(world, task.result(ZERO));
   await assertTimesOutAtOnce(world, run.result(ZERO));
   q.tasks.define("a", () => 1).start();
   q.sagas.define("a", saga().step("a", { run: () => 1 }));
-  await world.play(Promise.all([task.result(), run.result(), q.queue("a").send("v"), q.topic("a").publish("v")]));
-  assert.deepEqual(await world.play(Promise.all([task.result(ZERO), run.result(ZERO)])), [1, { a: 1 }]);
+  await world.runUntil(Promise.all([task.result(), run.result(), q.queue("a").send("v"), q.topic("a").publish("v")]));
+  assert.deepEqual(await world.runUntil(Promise.all([task.result(ZERO), run.result(ZERO)])), [1, { a: 1 }]);
   for (const consumer of [q.queue("a").consumer(), q.topic("a").group("g").consumer()]) {
-    assert.equal((await world.play<readonly unknown[]>(consumer.receive(ZERO))).length, 1);
+    assert.equal((await world.runUntil<readonly unknown[]>(consumer.receive(ZERO))).length, 1);
     await assertTimesOutAtOnce(world, consumer.receive(ZERO));
   }
 });
 
 test("a write that is aborted in flight is OUTCOME_UNKNOWN, and one that was never sent is ABORTED", async (t) => {
   const world = new MemoryWorld();
-  const { q, store } = join(world);
-  const leadership = await world.play(q.election("a").campaign());
-  const membership = await world.play(q.group("a").join("m"));
-  const run = await world.play(q.sagas.type("a").start(null));
+  const { q, store } = addClient(world);
+  const leadership = await world.runUntil(q.election("a").campaign());
+  const membership = await world.runUntil(q.group("a").join("m"));
+  const run = await world.runUntil(q.sagas.type("a").start(null));
   const group = q.topic("a").group("g");
-  await world.play(group.create());
-  await world.play(q.services.register({ service: "a", id: "i", address: "a.test", port: 1 }));
+  await world.runUntil(group.create());
+  await world.runUntil(q.services.register({ service: "a", id: "i", address: "a.test", port: 1 }));
   let controller = new AbortController();
   const txn = store.txn.bind(store);
   t.mock.method(store, "txn", async (...[request, options]: Parameters<typeof txn>) => {
@@ -100,7 +100,7 @@ test("a write that is aborted in flight is OUTCOME_UNKNOWN, and one that was nev
   ];
   for (const write of writes) {
     controller = new AbortController();
-    await assert.rejects(world.play(write(controller)), { code: "OUTCOME_UNKNOWN" }, String(write));
-    await assert.rejects(world.play(write(controller)), { code: "ABORTED" }, String(write));
+    await assert.rejects(world.runUntil(write(controller)), { code: "OUTCOME_UNKNOWN" }, String(write));
+    await assert.rejects(world.runUntil(write(controller)), { code: "ABORTED" }, String(write));
   }
 });

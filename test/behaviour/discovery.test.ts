@@ -7,44 +7,44 @@ import { after, before, describe, test } from "node:test";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { eventually } from "../support/eventually.ts";
 import { missingTarget } from "../support/target.ts";
-import { type Surroundings, surroundingsFromEnvironment } from "./fixture.ts";
+import { type BehaviourFixture, fixtureFromEnvironment } from "./fixture.ts";
 
 const skip = missingTarget();
 
 describe("services on a cluster", { skip }, () => {
-  let surroundings: Surroundings;
+  let fixture: BehaviourFixture;
 
   before(async () => {
-    surroundings = await surroundingsFromEnvironment();
+    fixture = await fixtureFromEnvironment();
   });
-  after(() => surroundings?.stop());
+  after(() => fixture?.stop());
 
-  const program = (at: number): Quorate => surroundings.programs[at] as Quorate;
+  const client = (index: number): Quorate => fixture.clients[index] as Quorate;
 
   test("instances come, drain and go, callers follow, and none of it is lost with the leader", async () => {
-    const at = (id: string) => ({ service: "shop", id, address: "127.0.0.1", port: 80 });
+    const instanceWithId = (id: string) => ({ service: "shop", id, address: "127.0.0.1", port: 80 });
     const seen: string[] = [];
-    const end = new AbortController();
+    const stopWatching = new AbortController();
     const watching = (async () => {
-      for await (const { instances } of program(0).services.watch("shop", {}, { signal: end.signal })) {
+      for await (const { instances } of client(0).services.watch("shop", {}, { signal: stopWatching.signal })) {
         seen.push(instances.map(({ id }) => id).join(""));
       }
     })();
-    await using caller = program(1).services.caller("shop", { policy: "roundRobin", timeoutMs: 60_000 });
-    const a = await program(2).services.register(at("a"));
-    const asked = await caller.call(async ({ id }) => id);
-    assert.equal(asked, "a");
+    await using caller = client(1).services.caller("shop", { policy: "roundRobin", timeoutMs: 60_000 });
+    const a = await client(2).services.register(instanceWithId("a"));
+    const calledId = await caller.call(async ({ id }) => id);
+    assert.equal(calledId, "a");
 
-    const b = await surroundings.disturb(
+    const b = await fixture.withFault(
       (async () => {
-        const joined = await program(3).services.register(at("b"), { timeoutMs: 60_000 });
+        const joined = await client(3).services.register(instanceWithId("b"), { timeoutMs: 60_000 });
         await a.drain("deploy", { timeoutMs: 60_000 });
         return joined;
       })(),
     );
-    const sees = (ids: string) =>
+    const untilWatchSees = (ids: string) =>
       eventually(`the watch sees "${ids}"`, () => assert.equal(seen.at(-1), ids), { withinMs: 60_000 });
-    await sees("b");
+    await untilWatchSees("b");
     await eventually(
       "the caller follows",
       () =>
@@ -56,10 +56,10 @@ describe("services on a cluster", { skip }, () => {
         withinMs: 60_000,
       },
     );
-    await assert.rejects(program(0).services.register(at("b"), { timeoutMs: 60_000 }), { code: "TAKEN" });
-    await program(0).services.maintenance("shop", "b", "disk", { timeoutMs: 60_000 });
-    await sees("");
-    const all = await program(0).services.instances("shop", { states: "all" }, { timeoutMs: 60_000 });
+    await assert.rejects(client(0).services.register(instanceWithId("b"), { timeoutMs: 60_000 }), { code: "TAKEN" });
+    await client(0).services.maintenance("shop", "b", "disk", { timeoutMs: 60_000 });
+    await untilWatchSees("");
+    const all = await client(0).services.instances("shop", { states: "all" }, { timeoutMs: 60_000 });
     assert.deepEqual(
       all.map(({ id, state, reason }) => [id, state, reason]),
       [
@@ -67,12 +67,12 @@ describe("services on a cluster", { skip }, () => {
         ["b", "maintenance", "disk"],
       ],
     );
-    await program(0).services.resume("shop", "b", { timeoutMs: 60_000 });
-    await sees("b");
+    await client(0).services.resume("shop", "b", { timeoutMs: 60_000 });
+    await untilWatchSees("b");
     await Promise.all([a.release({ timeoutMs: 60_000 }), b.release({ timeoutMs: 60_000 })]);
-    await sees("");
-    assert.deepEqual([...(await program(1).services.list({ timeoutMs: 60_000 })).keys()], []);
-    end.abort();
+    await untilWatchSees("");
+    assert.deepEqual([...(await client(1).services.list({ timeoutMs: 60_000 })).keys()], []);
+    stopWatching.abort();
     await watching;
   });
 });

@@ -14,23 +14,23 @@ import { start } from "../../src/client/api/start.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { engineFromEnvironment, serveCommand } from "../support/target.ts";
 
-const PROGRAMS = 4;
+const CLIENT_COUNT = 4;
 const SESSION_TTL_MS = 10_000;
 /** How long a dead leader is away, or a program stands still. */
 const OUTAGE_MS = 1_500;
 /** The directory of the installed package under test, or undefined to test the sources. See use-package.ts. */
 const PACKAGE = process.env["QUORATE_TEST_PACKAGE"];
 
-export interface Surroundings {
-  readonly programs: readonly Quorate[];
+export interface BehaviourFixture {
+  readonly clients: readonly Quorate[];
   /** While `work` goes on, the worst happens that these surroundings can do to it. */
-  disturb<T>(work: Promise<T>): Promise<T>;
+  withFault<T>(work: Promise<T>): Promise<T>;
   stop(): Promise<void>;
 }
 
-export function surroundingsFromEnvironment(): Promise<Surroundings> {
+export function fixtureFromEnvironment(): Promise<BehaviourFixture> {
   if (PACKAGE !== undefined) assertLibraryIsFrom(PACKAGE);
-  return process.env["QUORATE_TEST_TARGET"] === "embedded" ? embedded() : remote();
+  return process.env["QUORATE_TEST_TARGET"] === "embedded" ? startEmbedded() : startRemote();
 }
 
 function assertLibraryIsFrom(directory: string): void {
@@ -50,16 +50,16 @@ async function startClusterFrom(directory: string): Promise<ClusterUnderTest> {
   assert.fail(`the members ran ${scripts.join(", ")} instead of ${bin}`);
 }
 
-async function remote(): Promise<Surroundings> {
+async function startRemote(): Promise<BehaviourFixture> {
   const cluster = await (PACKAGE === undefined ? ClusterUnderTest.start() : startClusterFrom(PACKAGE));
-  const programs: Quorate[] = [];
-  for (let i = 0; i < PROGRAMS; i++) {
-    programs.push(await connect(cluster.endpoints, { sessionTtlMs: SESSION_TTL_MS }));
+  const clients: Quorate[] = [];
+  for (let i = 0; i < CLIENT_COUNT; i++) {
+    clients.push(await connect(cluster.endpoints, { sessionTtlMs: SESSION_TTL_MS }));
   }
   return {
-    programs,
+    clients,
     /** Ends the leader as a power failure would, and brings it back. */
-    disturb: async (work) => {
+    withFault: async (work) => {
       const leader = await cluster.leader();
       await leader.end("SIGKILL");
       await pause(OUTAGE_MS);
@@ -69,29 +69,32 @@ async function remote(): Promise<Surroundings> {
       return result;
     },
     stop: async () => {
-      await Promise.allSettled(programs.map((q) => q.close({ timeoutMs: 5_000 })));
+      await Promise.allSettled(clients.map((q) => q.close({ timeoutMs: 5_000 })));
       await cluster.stop();
     },
   };
 }
 
-async function embedded(): Promise<Surroundings> {
+async function startEmbedded(): Promise<BehaviourFixture> {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-behaviour-"));
   const engine = engineFromEnvironment();
   const first = await start({ dataDir, sessionTtlMs: SESSION_TTL_MS, ...(engine === null ? {} : { engine }) });
   // One member, one store; each program has sessions of its own.
-  const others = Array.from({ length: PROGRAMS - 1 }, () => new Quorate(first.store, { sessionTtlMs: SESSION_TTL_MS }));
-  const programs = [first, ...others];
+  const others = Array.from(
+    { length: CLIENT_COUNT - 1 },
+    () => new Quorate(first.store, { sessionTtlMs: SESSION_TTL_MS }),
+  );
+  const clients = [first, ...others];
   return {
-    programs,
+    clients,
     /** The programs stand still, and their member does not. */
-    disturb: async (work) => {
+    withFault: async (work) => {
       await pause(100);
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, OUTAGE_MS);
       return await work;
     },
     stop: async () => {
-      await Promise.allSettled(programs.map((q) => q.close({ timeoutMs: 5_000 })));
+      await Promise.allSettled(clients.map((q) => q.close({ timeoutMs: 5_000 })));
       rmSync(dataDir, { recursive: true, force: true });
     },
   };

@@ -8,27 +8,27 @@ import { after, before, describe, test } from "node:test";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { QuorateError } from "../../src/errors.ts";
 import { missingTarget } from "../support/target.ts";
-import { type Surroundings, surroundingsFromEnvironment } from "./fixture.ts";
+import { type BehaviourFixture, fixtureFromEnvironment } from "./fixture.ts";
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 const skip = missingTarget();
 
 describe("recipes on a cluster", { skip }, () => {
-  let surroundings: Surroundings;
-  let programs: readonly Quorate[] = [];
+  let fixture: BehaviourFixture;
+  let clients: readonly Quorate[] = [];
 
   before(async () => {
-    surroundings = await surroundingsFromEnvironment();
-    programs = surroundings.programs;
+    fixture = await fixtureFromEnvironment();
+    clients = fixture.clients;
   });
-  after(() => surroundings?.stop());
+  after(() => fixture?.stop());
 
-  const whileLeaderDies = <T>(work: Promise<T>): Promise<T> => surroundings.disturb(work);
-  const program = (at: number): Quorate => programs[at] as Quorate;
+  const whileLeaderDies = <T>(work: Promise<T>): Promise<T> => fixture.withFault(work);
+  const client = (index: number): Quorate => clients[index] as Quorate;
 
   test("keys, pages, conditions and transactions", async () => {
-    const { kv } = program(0);
+    const { kv } = client(0);
     for (let i = 0; i < 25; i++) await kv.put(`page/${String(i).padStart(2, "0")}`, String(i));
     const seen: string[] = [];
     for await (const entry of kv.range({ prefix: "page/" })) seen.push(entry.value);
@@ -42,7 +42,7 @@ describe("recipes on a cluster", { skip }, () => {
     await kv.put("to", "0");
     // All move money at once; none may be lost or made.
     await Promise.all(
-      programs.map((q) =>
+      clients.map((q) =>
         Promise.all(
           Array.from({ length: 5 }, () =>
             q.kv.transaction(
@@ -61,16 +61,16 @@ describe("recipes on a cluster", { skip }, () => {
   });
 
   test("a watch tells everything once and in order, while the leader dies", async () => {
-    const { kv } = program(0);
+    const { kv } = client(0);
     const first = await kv.put("seen/start", "");
-    const told: string[] = [];
+    const received: string[] = [];
     const stop = new AbortController();
     const watching = (async () => {
-      for await (const change of program(1).kv.watch(
+      for await (const change of client(1).kv.watch(
         { prefix: "seen/" },
         { from: first.revision + 1, signal: stop.signal },
       )) {
-        told.push(change.key);
+        received.push(change.key);
         if (change.key === "seen/end") return;
       }
     })();
@@ -95,11 +95,11 @@ describe("recipes on a cluster", { skip }, () => {
     const stored = [];
     for await (const entry of kv.range({ prefix: "seen/" }, { revision })) stored.push(entry);
     assert.deepEqual(
-      ["seen/start", ...told],
+      ["seen/start", ...received],
       stored.sort((a, b) => a.revision - b.revision).map(({ key }) => key),
     );
     assert.deepEqual(
-      told.filter((key) => written.includes(key)),
+      received.filter((key) => written.includes(key)),
       written,
     );
     stop.abort();
@@ -109,7 +109,7 @@ describe("recipes on a cluster", { skip }, () => {
     let holders = 0;
     const fences: bigint[] = [];
     const holding = Promise.all(
-      programs.flatMap((q) =>
+      clients.flatMap((q) =>
         Array.from({ length: 5 }, () =>
           q.lock("one").run(
             async (lock) => {
@@ -130,39 +130,39 @@ describe("recipes on a cluster", { skip }, () => {
   });
 
   test("a guarded write is refused when the lock has gone on to another", async () => {
-    const lock = await program(0).lock("guarded").acquire({ timeoutMs: 10_000 });
-    await program(0).guard(lock).put("under-guard", "mine");
+    const lock = await client(0).lock("guarded").acquire({ timeoutMs: 10_000 });
+    await client(0).guard(lock).put("under-guard", "mine");
     await lock[Symbol.asyncDispose]();
-    await program(1)
+    await client(1)
       .lock("guarded")
       .run(async () => {});
-    await assert.rejects(program(0).guard(lock).put("under-guard", "too late"), QuorateError);
-    assert.equal((await program(1).kv.get("under-guard"))?.value, "mine");
+    await assert.rejects(client(0).guard(lock).put("under-guard", "too late"), QuorateError);
+    assert.equal((await client(1).kv.get("under-guard"))?.value, "mine");
   });
 
   test("permits are never more than there are", async () => {
-    let inside = 0;
-    let most = 0;
+    let holders = 0;
+    let maxHolders = 0;
     await Promise.all(
-      programs.flatMap((q) =>
+      clients.flatMap((q) =>
         Array.from({ length: 5 }, () =>
           q.semaphore("three", { permits: 3 }).run(
             async () => {
-              most = Math.max(most, ++inside);
+              maxHolders = Math.max(maxHolders, ++holders);
               await pause(15);
-              inside--;
+              holders--;
             },
             { timeoutMs: 60_000 },
           ),
         ),
       ),
     );
-    assert.ok(most <= 3 && most > 0, `${most} at once`);
+    assert.ok(maxHolders <= 3 && maxHolders > 0, `${maxHolders} at once`);
   });
 
   test("each add counts exactly once, while the leader dies", async () => {
     const adding = Promise.all(
-      programs.map(async (q) => {
+      clients.map(async (q) => {
         for (let i = 0; i < 50; i++) {
           await q.counter("hits").add(1, { timeoutMs: 60_000 });
           await pause(5);
@@ -170,36 +170,36 @@ describe("recipes on a cluster", { skip }, () => {
       }),
     );
     await whileLeaderDies(adding);
-    assert.equal(await program(0).counter("hits").get(), 200n);
+    assert.equal(await client(0).counter("hits").get(), 200n);
   });
 
   test("an office goes from one to the next, and everybody can see who has it", async () => {
-    const office = await program(0).election("office").campaign("zero", { timeoutMs: 10_000 });
-    const next = program(1).election("office").campaign("one", { timeoutMs: 30_000 });
-    assert.equal((await program(2).election("office").leader())?.value, "zero");
-    await office.resign();
+    const first = await client(0).election("office").campaign("zero", { timeoutMs: 10_000 });
+    const next = client(1).election("office").campaign("one", { timeoutMs: 30_000 });
+    assert.equal((await client(2).election("office").leader())?.value, "zero");
+    await first.resign();
     const second = await next;
-    assert.ok(second.fence > office.fence);
-    assert.equal((await program(2).election("office").leader())?.value, "one");
+    assert.ok(second.fence > first.fence);
+    assert.equal((await client(2).election("office").leader())?.value, "one");
     await second.resign();
   });
 
   test("readers share, a writer is alone", async () => {
     let readers = 0;
     let writers = 0;
-    const use = async (q: Quorate, writes: boolean): Promise<void> => {
+    const use = async (q: Quorate, isWriter: boolean): Promise<void> => {
       const lock = q.readWriteLock("book");
-      const held = await (writes
+      const held = await (isWriter
         ? lock.write.acquire({ timeoutMs: 60_000 })
         : lock.read.acquire({ timeoutMs: 60_000 }));
-      if (writes) writers++;
+      if (isWriter) writers++;
       else readers++;
       assert.ok(writers === 0 || (writers === 1 && readers === 0), `${writers} writers, ${readers} readers`);
       await pause(10);
-      if (writes) writers--;
+      if (isWriter) writers--;
       else readers--;
       await held[Symbol.asyncDispose]();
     };
-    await Promise.all(programs.flatMap((q) => Array.from({ length: 6 }, (_, i) => use(q, i % 3 === 0))));
+    await Promise.all(clients.flatMap((q) => Array.from({ length: 6 }, (_, i) => use(q, i % 3 === 0))));
   });
 });

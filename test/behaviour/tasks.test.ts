@@ -6,40 +6,40 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { missingTarget } from "../support/target.ts";
-import { type Surroundings, surroundingsFromEnvironment } from "./fixture.ts";
+import { type BehaviourFixture, fixtureFromEnvironment } from "./fixture.ts";
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 const skip = missingTarget();
-const PATIENCE = { timeoutMs: 120_000 };
+const LONG_TIMEOUT = { timeoutMs: 120_000 };
 
 describe("tasks on a cluster", { skip }, () => {
-  let surroundings: Surroundings;
-  let programs: readonly Quorate[] = [];
+  let fixture: BehaviourFixture;
+  let clients: readonly Quorate[] = [];
 
   before(async () => {
-    surroundings = await surroundingsFromEnvironment();
-    programs = surroundings.programs;
+    fixture = await fixtureFromEnvironment();
+    clients = fixture.clients;
   });
-  after(() => surroundings?.stop());
+  after(() => fixture?.stop());
 
-  const program = (at: number): Quorate => programs[at] as Quorate;
+  const client = (index: number): Quorate => clients[index] as Quorate;
 
   test("a graph comes to its end, with limits of keys on the way, while the leader dies", async () => {
-    const atWork = new Map<string, number>();
-    let most = 0;
-    const workers = programs.slice(1).flatMap((q) => {
+    const runningByKey = new Map<string, number>();
+    let maxRunning = 0;
+    const workers = clients.slice(1).flatMap((q) => {
       const part = q.tasks.define(
         "part",
         async ({ key, n }: { readonly key: string; readonly n: number }, { signal }) => {
-          const change = (by: number): void => void atWork.set(key, (atWork.get(key) ?? 0) + by);
+          const change = (by: number): void => void runningByKey.set(key, (runningByKey.get(key) ?? 0) + by);
           change(1);
-          most = Math.max(most, atWork.get(key) ?? 0);
+          maxRunning = Math.max(maxRunning, runningByKey.get(key) ?? 0);
           // One that was lost is at work no more, as far as limits are concerned: another attempt may have begun.
-          let isOver = false;
+          let hasEnded = false;
           const end = (): void => {
-            if (!isOver) change(-1);
-            isOver = true;
+            if (!hasEnded) change(-1);
+            hasEnded = true;
           };
           signal.addEventListener("abort", end, { once: true });
           await pause(20);
@@ -53,14 +53,17 @@ describe("tasks on a cluster", { skip }, () => {
         async (_: null, context) => {
           const parts = await context.dependencies();
           context.effect(`sum/${context.id}`, "");
-          return parts.reduce((all, one) => all + (one.state === "done" ? (one.result as number) : Number.NaN), 0);
+          return parts.reduce(
+            (total, dependency) => total + (dependency.state === "done" ? (dependency.result as number) : Number.NaN),
+            0,
+          );
         },
         { attempts: 50 },
       );
       return [part.start({ capacity: 6 }), sum.start()];
     });
-    const part = program(0).tasks.type<{ readonly key: string; readonly n: number }, number>("part");
-    const sum = program(0).tasks.type<null, number>("sum");
+    const part = client(0).tasks.type<{ readonly key: string; readonly n: number }, number>("part");
+    const sum = client(0).tasks.type<null, number>("sum");
     const numbers = Array.from({ length: 20 }, (_, n) => n);
     const graph = async (): Promise<readonly number[]> => {
       const sums = await Promise.all(
@@ -70,17 +73,17 @@ describe("tasks on a cluster", { skip }, () => {
         }),
       );
       const all = await sum.submit(null, { id: "all", after: sums });
-      return await Promise.all([...sums, all].map((task) => task.result(PATIENCE)));
+      return await Promise.all([...sums, all].map((task) => task.result(LONG_TIMEOUT)));
     };
-    assert.deepEqual(await surroundings.disturb(graph()), [190, 190, 190, 570]);
-    assert.ok(most <= 2, `${most} of a key at work at once`);
-    assert.equal((await program(0).kv.get("sum/all"))?.version, 1);
+    assert.deepEqual(await fixture.withFault(graph()), [190, 190, 190, 570]);
+    assert.ok(maxRunning <= 2, `${maxRunning} of a key at work at once`);
+    assert.equal((await client(0).kv.get("sum/all"))?.version, 1);
     await Promise.all(workers.map((worker) => worker.drain()));
     assert.deepEqual(await part.length(), { blocked: 0, waiting: 0, running: 0 });
   });
 
   test("blocked, waiting and running tasks are cancelled, and seen in lists", async () => {
-    const type = program(0).tasks.define(
+    const type = client(0).tasks.define(
       "halt",
       async (_: null, { signal }) => {
         await new Promise<void>((done) => signal.addEventListener("abort", () => done(), { once: true }));
@@ -88,37 +91,37 @@ describe("tasks on a cluster", { skip }, () => {
       { perKey: { concurrency: 1 } },
     );
     const worker = type.start({ capacity: 1 });
-    const asking = program(1).tasks.type<null, void>("halt");
-    const running = await asking.submit(null, { id: "1 running", key: "k" });
+    const submitter = client(1).tasks.type<null, void>("halt");
+    const running = await submitter.submit(null, { id: "1 running", key: "k" });
     while ((await running.status()).state !== "running") await pause(20);
-    const limited = await asking.submit(null, { id: "2 limited", key: "k" });
-    const waiting = await asking.submit(null, { id: "3 waiting" });
-    const blocked = await asking.submit(null, { id: "4 blocked", after: [waiting] });
+    const limited = await submitter.submit(null, { id: "2 limited", key: "k" });
+    const waiting = await submitter.submit(null, { id: "3 waiting" });
+    const blocked = await submitter.submit(null, { id: "4 blocked", after: [waiting] });
     const states: string[] = [];
-    for await (const { id, state } of asking.list()) states.push(`${id}: ${state}`);
+    for await (const { id, state } of submitter.list()) states.push(`${id}: ${state}`);
     assert.deepEqual(states, ["1 running: running", "2 limited: blocked", "3 waiting: waiting", "4 blocked: blocked"]);
     for (const task of [blocked, limited, waiting, running]) {
       assert.equal(await task.cancel(), true);
-      await assert.rejects(task.result(PATIENCE), { code: "TASK_CANCELLED" });
+      await assert.rejects(task.result(LONG_TIMEOUT), { code: "TASK_CANCELLED" });
     }
     assert.equal(await waiting.cancel(), false);
     await worker.drain();
     const types: string[] = [];
-    for await (const name of program(0).tasks.types()) types.push(name);
+    for await (const name of client(0).tasks.types()) types.push(name);
     assert.ok(types.includes("halt"));
   });
 
   test("a task that nobody begins in time fails, by the store's time; a large result comes back whole", async () => {
-    const type = program(0).tasks.define("make", (size: number) => "x".repeat(size));
+    const type = client(0).tasks.define("make", (size: number) => "x".repeat(size));
     const late = await type.submit(1, { id: "late", queueMs: 1_000 });
     const large = await type.submit(1_200_000, { queueMs: 600_000 });
     // The store deletes this key when the queue timeout expires.
-    while ((await program(0).kv.get("task/make//q/late")) !== null) await pause(100);
+    while ((await client(0).kv.get("task/make//q/late")) !== null) await pause(100);
     const worker = type.start();
-    assert.equal((await large.result(PATIENCE)).length, 1_200_000);
-    await assert.rejects(late.result(PATIENCE), { code: "TASK_FAILED", message: /queue timeout/ });
+    assert.equal((await large.result(LONG_TIMEOUT)).length, 1_200_000);
+    await assert.rejects(late.result(LONG_TIMEOUT), { code: "TASK_FAILED", message: /queue timeout/ });
     const tooLarge = await type.submit(1_400_000);
-    assert.equal(await tooLarge.result(PATIENCE), null);
+    assert.equal(await tooLarge.result(LONG_TIMEOUT), null);
     await worker.drain();
   });
 });

@@ -6,36 +6,36 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { json } from "../../src/client/kv/codec.ts";
-import { MemoryParticipant, MemoryPlace } from "../../src/client/transactions/testing/memory-participant.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
 import type { QuorateError } from "../../src/errors.ts";
 import { missingTarget } from "../support/target.ts";
-import { type Surroundings, surroundingsFromEnvironment } from "./fixture.ts";
+import { type BehaviourFixture, fixtureFromEnvironment } from "./fixture.ts";
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 const skip = missingTarget();
 
 describe("transactions on a cluster", { skip }, () => {
-  let surroundings: Surroundings;
-  let programs: readonly Quorate[] = [];
-  const place = new MemoryPlace("ledger");
+  let fixture: BehaviourFixture;
+  let clients: readonly Quorate[] = [];
+  const database = new MemoryDatabase("ledger");
 
   before(async () => {
-    surroundings = await surroundingsFromEnvironment();
-    programs = surroundings.programs;
+    fixture = await fixtureFromEnvironment();
+    clients = fixture.clients;
   });
-  after(() => surroundings?.stop());
+  after(() => fixture?.stop());
 
-  const program = (at: number): Quorate => programs[at] as Quorate;
+  const client = (index: number): Quorate => clients[index] as Quorate;
 
   /** Nothing is locked or promised any more, and nothing is left to be decided. */
-  async function settled(): Promise<void> {
-    const { kv, transactions } = program(0);
+  async function untilAllResolved(): Promise<void> {
+    const { kv, transactions } = client(0);
     for (let i = 0; i < 600; i++) {
       const left = await Promise.all(
         ["branch", "write", "read", "range"].map((kind) => kv.count({ prefix: `txn/${kind}/` })),
       );
-      if (left.every((count) => count === 0) && place.inDoubt.length === 0) {
+      if (left.every((count) => count === 0) && database.inDoubt.length === 0) {
         if ((await transactions.list()).length === 0) return;
       }
       await pause(100);
@@ -45,26 +45,26 @@ describe("transactions on a cluster", { skip }, () => {
 
   test("money moves between the store and another place while the leader dies: the total stays, all or nothing", async () => {
     const accounts = [0, 1, 2, 3];
-    const here = json<number>();
-    for (const at of accounts) {
-      await program(0).kv.of(here).put(`account/${at}`, 100);
-      place.values.set(`account/${at}`, "100");
+    const codec = json<number>();
+    for (const account of accounts) {
+      await client(0).kv.of(codec).put(`account/${account}`, 100);
+      database.values.set(`account/${account}`, "100");
     }
     let done = 0;
     let unknown = 0;
-    const work = programs.map(async (q, worker) => {
-      const ledger = new MemoryParticipant(place, q.store.clock);
+    const work = clients.map(async (q, worker) => {
+      const ledger = new MemoryParticipant(database, q.store.clock);
       for (let i = 0; i < 25; i++) {
         const from = `account/${(worker + i) % 4}`;
         const to = `account/${(worker * 3 + i * 2 + 1) % 4}`;
         try {
           await q.transaction(
             async (tx) => {
-              const kv = tx.on(q.kv.of(here));
-              const left = (await kv.get(from))?.value ?? 0;
-              const there = Number(await tx.on(ledger).get(to));
-              await kv.put(from, left - 1);
-              await tx.on(ledger).set(to, String(there + 1));
+              const kv = tx.on(q.kv.of(codec));
+              const fromBalance = (await kv.get(from))?.value ?? 0;
+              const toBalance = Number(await tx.on(ledger).get(to));
+              await kv.put(from, fromBalance - 1);
+              await tx.on(ledger).set(to, String(toBalance + 1));
               await tx.on(q.kv).put(`done/${worker}/${i}`, from);
             },
             { attempts: 10 },
@@ -79,54 +79,54 @@ describe("transactions on a cluster", { skip }, () => {
         await pause(40);
       }
     });
-    await surroundings.disturb(Promise.all(work));
+    await fixture.withFault(Promise.all(work));
     assert.ok(done > 10, `${done} were done`);
-    await settled();
-    const written = await program(0).kv.count({ prefix: "done/" });
+    await untilAllResolved();
+    const written = await client(0).kv.count({ prefix: "done/" });
     assert.ok(written >= done && written <= done + unknown, `${done} done, ${unknown} unknown, ${written} written`);
     let total = 0;
-    for (const at of accounts) {
-      total += (await program(0).kv.of(here).get(`account/${at}`))?.value ?? 0;
-      total += Number(place.values.get(`account/${at}`));
+    for (const account of accounts) {
+      total += (await client(0).kv.of(codec).get(`account/${account}`))?.value ?? 0;
+      total += Number(database.values.get(`account/${account}`));
     }
     assert.equal(total, 800);
   });
 
   test("others finish what a program has left, and pessimistic work takes turns", async () => {
-    const store = program(1).store;
-    const gone = new Quorate(store, { sessionTtlMs: 60_000 });
-    const ledger = new MemoryParticipant(place, store.clock);
-    const silent = new MemoryParticipant(place, store.clock);
-    silent.commit = () => Promise.reject(new Error("away"));
-    await gone.transaction(
+    const store = client(1).store;
+    const crashed = new Quorate(store, { sessionTtlMs: 60_000 });
+    const ledger = new MemoryParticipant(database, store.clock);
+    const unreachable = new MemoryParticipant(database, store.clock);
+    unreachable.commit = () => Promise.reject(new Error("away"));
+    await crashed.transaction(
       async (tx) => {
-        await tx.on(silent).set("left", "behind");
-        await tx.on(gone.kv).put("left", "behind");
+        await tx.on(unreachable).set("left", "behind");
+        await tx.on(crashed.kv).put("left", "behind");
       },
       { timeoutMs: 3_000 },
     );
-    assert.equal(place.inDoubt.length, 1);
-    const [view] = await program(2).transactions.list();
-    assert.equal(view?.name, place.inDoubt[0]);
-    await gone.transactions.close({ timeoutMs: 100 });
+    assert.equal(database.inDoubt.length, 1);
+    const [view] = await client(2).transactions.list();
+    assert.equal(view?.name, database.inDoubt[0]);
+    await crashed.transactions.close({ timeoutMs: 100 });
     // As when its process dies: nobody renews its lease.
     await store.revokeLease(BigInt(`0x${view?.owner ?? ""}`));
-    program(2).transactions.use(ledger);
-    await settled();
-    assert.equal(place.values.get("left"), "behind");
+    client(2).transactions.use(ledger);
+    await untilAllResolved();
+    assert.equal(database.values.get("left"), "behind");
     const add = (q: Quorate): Promise<void> =>
       q.transaction(async (tx) => {
         const kv = tx.on(q.kv.of(json<number>()), { locking: "pessimistic", lockTimeoutMs: 20_000 });
         await kv.put("sum", ((await kv.get("sum"))?.value ?? 0) + 1);
       });
     // One after the other: two that have both read would wait for each other.
-    for (const q of programs) await add(q);
-    assert.equal((await program(3).kv.of(json<number>()).get("sum"))?.value, programs.length);
+    for (const q of clients) await add(q);
+    assert.equal((await client(3).kv.of(json<number>()).get("sum"))?.value, clients.length);
   });
 
   test("more than the store takes at once is refused, and says how much it was", async () => {
-    const q = program(0);
-    const ledger = new MemoryParticipant(place, q.store.clock);
+    const q = client(0);
+    const ledger = new MemoryParticipant(database, q.store.clock);
     const run = q.transaction(async (tx) => {
       for (let i = 0; i < 70; i++) await tx.on(q.kv).put(`many/${i}`, "x");
       await tx.on(ledger).set("many", "x");
@@ -135,6 +135,6 @@ describe("transactions on a cluster", { skip }, () => {
       const { code, message } = error.cause as QuorateError;
       return code === "TOO_MANY_OPS" && /writes 70 keys of kv/.test(message);
     });
-    assert.equal(place.values.has("many"), false);
+    assert.equal(database.values.has("many"), false);
   });
 });

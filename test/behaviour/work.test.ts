@@ -7,30 +7,30 @@ import { after, before, describe, test } from "node:test";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { json } from "../../src/client/kv/codec.ts";
 import { missingTarget } from "../support/target.ts";
-import { type Surroundings, surroundingsFromEnvironment } from "./fixture.ts";
+import { type BehaviourFixture, fixtureFromEnvironment } from "./fixture.ts";
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 const skip = missingTarget();
 
 describe("work on a cluster", { skip }, () => {
-  let surroundings: Surroundings;
-  let programs: readonly Quorate[] = [];
+  let fixture: BehaviourFixture;
+  let clients: readonly Quorate[] = [];
 
   before(async () => {
-    surroundings = await surroundingsFromEnvironment();
-    programs = surroundings.programs;
+    fixture = await fixtureFromEnvironment();
+    clients = fixture.clients;
   });
-  after(() => surroundings?.stop());
+  after(() => fixture?.stop());
 
-  const program = (at: number): Quorate => programs[at] as Quorate;
+  const client = (index: number): Quorate => clients[index] as Quorate;
 
   test("every message is received, those of a key in their order, while the leader dies", async () => {
     const codec = json<{ key: string; n: number }>();
     const seen = new Map<string, number[]>();
     let total = 0;
     const { promise: complete, resolve } = Promise.withResolvers<void>();
-    const workers = programs.slice(1).map((q) =>
+    const workers = clients.slice(1).map((q) =>
       q.queue("mail", { codec }).process(
         async ({ value, attempt }) => {
           const numbers = seen.get(value.key) ?? [];
@@ -42,7 +42,7 @@ describe("work on a cluster", { skip }, () => {
         { concurrency: 4 },
       ),
     );
-    const queue = program(0).queue("mail", { codec });
+    const queue = client(0).queue("mail", { codec });
     const sending = Promise.all(
       ["a", "b", "c", "d"].map(async (key) => {
         for (let n = 0; n < 40; n++) {
@@ -52,7 +52,7 @@ describe("work on a cluster", { skip }, () => {
         }
       }),
     );
-    await surroundings.disturb(sending);
+    await fixture.withFault(sending);
     await complete;
     await Promise.all(workers.map((worker) => worker.drain()));
     const numbers = Array.from({ length: 40 }, (_, n) => n);
@@ -63,10 +63,10 @@ describe("work on a cluster", { skip }, () => {
   });
 
   test("large messages, delays, dead letters", async () => {
-    const queue = program(0).queue("large", { attempts: 1 });
+    const queue = client(0).queue("large", { attempts: 1 });
     const text = "x".repeat(700_000);
     await queue.send(text);
-    const consumer = program(1).queue("large", { attempts: 1 }).consumer();
+    const consumer = client(1).queue("large", { attempts: 1 }).consumer();
     const [large] = await consumer.receive({ timeoutMs: 30_000 });
     assert.equal(large?.value, text);
     await large?.ack();
@@ -80,8 +80,8 @@ describe("work on a cluster", { skip }, () => {
       assert.equal(await queue.deadLetters.replay(token), true);
     }
     assert.deepEqual(letters, ["not wanted"]);
-    const [again] = await consumer.receive({ timeoutMs: 30_000 });
-    await again?.ack();
+    const [replayed] = await consumer.receive({ timeoutMs: 30_000 });
+    await replayed?.ack();
     await consumer.close();
   });
 
@@ -91,24 +91,24 @@ describe("work on a cluster", { skip }, () => {
     const { promise: complete, resolve } = Promise.withResolvers<void>();
     const isComplete = (): boolean => seen.size === 8 && [...seen.values()].every((numbers) => numbers.at(-1) === 39);
     const members = ["one", "other"].flatMap((group) =>
-      programs.slice(1).map((q) =>
+      clients.slice(1).map((q) =>
         q
           .topic("orders", { codec, partitions: 4 })
           .group(group)
           .process(
             async ({ value, attempt }) => {
-              const line = `${group}/${value.key}`;
-              const numbers = seen.get(line) ?? [];
+              const groupAndKey = `${group}/${value.key}`;
+              const numbers = seen.get(groupAndKey) ?? [];
               // A message may come again; it must not come early.
               if (attempt === 1 || numbers.at(-1) !== value.n) numbers.push(value.n);
-              seen.set(line, numbers);
+              seen.set(groupAndKey, numbers);
               if (isComplete()) resolve();
             },
             { concurrency: 4 },
           ),
       ),
     );
-    const topic = program(0).topic("orders", { codec, partitions: 4 });
+    const topic = client(0).topic("orders", { codec, partitions: 4 });
     const publishing = Promise.all(
       ["a", "b", "c", "d"].map(async (key) => {
         for (let n = 0; n < 40; n++) {
@@ -117,11 +117,11 @@ describe("work on a cluster", { skip }, () => {
         }
       }),
     );
-    await surroundings.disturb(publishing);
+    await fixture.withFault(publishing);
     await complete;
     await Promise.all(members.map((member) => member.drain()));
     const numbers = Array.from({ length: 40 }, (_, n) => n);
-    for (const [line, got] of seen) assert.deepEqual([...new Set(got)], numbers, line);
+    for (const [groupAndKey, received] of seen) assert.deepEqual([...new Set(received)], numbers, groupAndKey);
     const group = topic.group("one");
     assert.equal((await group.lag()).messages, 0);
     await group.seek("earliest");
@@ -132,13 +132,13 @@ describe("work on a cluster", { skip }, () => {
 
   test("large messages of a topic, dead letters, and what retention takes", async () => {
     const options = { partitions: 1 };
-    const topic = program(0).topic("large", options);
+    const topic = client(0).topic("large", options);
     // Takes away what it is told to when it is told to: nobody else does.
-    const strict = program(0).topic("large", { ...options, retainMs: 300, retainUndone: false });
+    const strict = client(0).topic("large", { ...options, retainMs: 300, retainUndone: false });
     const group = topic.group("g", { attempts: 1 });
     const text = "x".repeat(700_000);
     await topic.publish(text);
-    const consumer = program(1).topic("large", options).group("g", { attempts: 1 }).consumer();
+    const consumer = client(1).topic("large", options).group("g", { attempts: 1 }).consumer();
     const [large] = await consumer.receive({ timeoutMs: 30_000 });
     assert.equal(large?.value, text);
     await large?.reject("not wanted");
@@ -146,15 +146,15 @@ describe("work on a cluster", { skip }, () => {
       assert.equal(reason, "not wanted");
       assert.equal(await group.deadLetters.replay(offset), true);
     }
-    const [again] = await consumer.receive({ timeoutMs: 30_000 });
-    assert.equal(again?.value, text);
-    await again?.ack();
+    const [replayed] = await consumer.receive({ timeoutMs: 30_000 });
+    assert.equal(replayed?.value, text);
+    await replayed?.ack();
     await consumer.close();
     await topic.publishAll(["1", "2", "3"]);
     await pause(500);
     assert.equal(await strict.trim(), 4);
     await topic.publish("4");
-    const late = program(1).topic("large", options).group("g").consumer();
+    const late = client(1).topic("large", options).group("g").consumer();
     await assert.rejects(late.receive({ timeoutMs: 30_000 }), { code: "MESSAGES_LOST" });
     const [next] = await late.receive({ timeoutMs: 30_000 });
     assert.equal(next?.value, "4");
@@ -163,7 +163,7 @@ describe("work on a cluster", { skip }, () => {
   });
 
   test("tasks end with their results, and effects are made once, while the leader dies", async () => {
-    const workers = programs.slice(1).map((q) =>
+    const workers = clients.slice(1).map((q) =>
       q.tasks
         .define(
           "square",
@@ -177,9 +177,9 @@ describe("work on a cluster", { skip }, () => {
         )
         .start({ capacity: 4 }),
     );
-    const type = program(0).tasks.type<number, number>("square");
+    const type = client(0).tasks.type<number, number>("square");
     const numbers = Array.from({ length: 120 }, (_, n) => n);
-    const results = surroundings.disturb(
+    const results = fixture.withFault(
       Promise.all(
         numbers.map(async (n) => {
           await pause(15 * n);
@@ -192,7 +192,7 @@ describe("work on a cluster", { skip }, () => {
       numbers.map((n) => n * n),
     );
     for (const n of numbers) {
-      const entry = await program(0).kv.get(`square/${n}`);
+      const entry = await client(0).kv.get(`square/${n}`);
       assert.deepEqual([entry?.value, entry?.version], [String(n * n), 1]);
     }
     await Promise.all(workers.map((worker) => worker.drain()));

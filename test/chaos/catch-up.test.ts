@@ -11,7 +11,7 @@ import { eventually } from "../support/eventually.ts";
 import type { MemberProcess } from "../support/member-process.ts";
 import { metric } from "../support/metrics.ts";
 import { targetFromEnvironment } from "../support/target.ts";
-import { assertEqualHashes, copyOf, settled } from "./keyspace-copy.ts";
+import { assertEqualHashes, readLocalCopy, waitForCatchUp } from "./keyspace-copy.ts";
 
 const KEYS = 50_000;
 const PREFIX = "big/";
@@ -21,8 +21,8 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
 
   before(async () => {
     // A leader that keeps few entries for members that lag must send a new one the snapshot.
-    const keeps = targetFromEnvironment() === "quorate" ? ["--snapshot-catchup-entries=100"] : [];
-    cluster = await ClusterUnderTest.start({ flags: ["--snapshot-count=1000", ...keeps] });
+    const retentionFlags = targetFromEnvironment() === "quorate" ? ["--snapshot-catchup-entries=100"] : [];
+    cluster = await ClusterUnderTest.start({ flags: ["--snapshot-count=1000", ...retentionFlags] });
     await putMany({ prefix: PREFIX, count: KEYS, valueBytes: 256, endpoints: cluster.endpoints, keysPerTxn: 7 });
   });
 
@@ -33,7 +33,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
   });
 
   async function assertComplete(member: MemberProcess, revision: number): Promise<void> {
-    const copy = await copyOf(member, PREFIX, revision);
+    const copy = await readLocalCopy(member, PREFIX, revision);
     assert.equal(copy.size, KEYS);
     for (const number of [0, 1, KEYS >> 1, KEYS - 1]) {
       const key = bulkKey(PREFIX, number);
@@ -42,9 +42,9 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
   }
 
   /** Runs `disturbance` while someone writes all the time; every write must be answered. */
-  async function underWrites(endpoint: string, disturbance: () => Promise<void>): Promise<string> {
+  async function underWrites(endpoint: string, fault: () => Promise<void>): Promise<string> {
     const probe = new LatencyProbe(endpoint, "probe");
-    const [outcome, latencies] = await disturbance().then(
+    const [outcome, latencies] = await fault().then(
       async () => [null, await probe.stop()] as const,
       async (error: unknown) => [{ error }, await probe.stop()] as const,
     );
@@ -66,7 +66,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
       t.diagnostic(`back after ${(performance.now() - started).toFixed(0)} ms`);
     });
     t.diagnostic(report);
-    const revision = await settled(cluster);
+    const revision = await waitForCatchUp(cluster);
     await assertComplete(follower, revision);
     await assertEqualHashes(cluster, revision);
   });
@@ -101,17 +101,17 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
     assert.ok(fresh !== undefined);
     // etcd does not tell; it keeps so many entries that it may do without.
     if (cluster.target === "quorate") assert.equal(await metric(fresh, "quorate_snapshots_installed_total"), 1);
-    const revision = await settled(cluster);
+    const revision = await waitForCatchUp(cluster);
     await assertComplete(fresh, revision);
     await assertEqualHashes(cluster, revision);
   });
 
   test("all killed at once, everything is there", async () => {
-    const before = await settled(cluster);
+    const before = await waitForCatchUp(cluster);
     await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
     for (const member of cluster.members) member.start();
     await cluster.ready();
-    const revision = await settled(cluster);
+    const revision = await waitForCatchUp(cluster);
     assert.equal(revision, before);
     for (const member of cluster.members) await assertComplete(member, revision);
     await assertEqualHashes(cluster, revision);

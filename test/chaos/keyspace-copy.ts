@@ -7,16 +7,16 @@ import { eventually } from "../support/eventually.ts";
 import { bytesOf, prefixEnd, textOf } from "../support/member-client.ts";
 import type { MemberProcess } from "../support/member-process.ts";
 
-const PAGE = 2_000n;
+const PAGE_SIZE = 2_000n;
 const CATCH_UP_MS = 30_000;
 
-export interface Held {
+export interface StoredValue {
   readonly value: string;
   readonly modRevision: number;
 }
 
 /** Waits until every member has applied what is committed now; returns that revision. */
-export async function settled(cluster: ClusterUnderTest): Promise<number> {
+export async function waitForCatchUp(cluster: ClusterUnderTest): Promise<number> {
   const { header } = await cluster.member(0).client.get("settled?");
   const revision = Number(header?.revision);
   for (const member of cluster.members) {
@@ -24,8 +24,8 @@ export async function settled(cluster: ClusterUnderTest): Promise<number> {
       `${member.name} has caught up to revision ${revision}`,
       async () => {
         const status = await member.client.get("settled?", { serializable: true });
-        const has = Number(status.header?.revision);
-        if (has < revision) throw new Error(`it is at ${has}`);
+        const applied = Number(status.header?.revision);
+        if (applied < revision) throw new Error(`it is at ${applied}`);
       },
       { withinMs: CATCH_UP_MS },
     );
@@ -34,13 +34,17 @@ export async function settled(cluster: ClusterUnderTest): Promise<number> {
 }
 
 /** All keys with `prefix` at `revision`, by serializable reads, page by page. */
-export async function copyOf(member: MemberProcess, prefix: string, revision: number): Promise<Map<string, Held>> {
-  const copy = new Map<string, Held>();
+export async function readLocalCopy(
+  member: MemberProcess,
+  prefix: string,
+  revision: number,
+): Promise<Map<string, StoredValue>> {
+  const copy = new Map<string, StoredValue>();
   let key = bytesOf(prefix);
   for (;;) {
     const page = await member.client.call(
       KV.method.range,
-      { key, rangeEnd: prefixEnd(prefix), revision: BigInt(revision), limit: PAGE, serializable: true },
+      { key, rangeEnd: prefixEnd(prefix), revision: BigInt(revision), limit: PAGE_SIZE, serializable: true },
       { timeoutMs: 20_000 },
     );
     for (const kv of page.kvs) {
@@ -56,18 +60,18 @@ export async function copyOf(member: MemberProcess, prefix: string, revision: nu
 export async function assertEqualHashes(cluster: ClusterUnderTest, revision: number): Promise<void> {
   const hashes = await Promise.all(
     cluster.members.map(async (member) => {
-      const answer = await member.client.call(
+      const response = await member.client.call(
         Maintenance.method.hashKV,
         { revision: BigInt(revision) },
         { timeoutMs: 60_000 },
       );
-      return { name: member.name, hash: answer.hash, compacted: answer.compactRevision };
+      return { name: member.name, hash: response.hash, compacted: response.compactRevision };
     }),
   );
-  assert.equal(new Set(hashes.map(({ hash, compacted }) => `${hash}@${compacted}`)).size, 1, describe(hashes));
+  assert.equal(new Set(hashes.map(({ hash, compacted }) => `${hash}@${compacted}`)).size, 1, formatHashes(hashes));
 }
 
-function describe(hashes: readonly { name: string; hash: number; compacted: bigint }[]): string {
+function formatHashes(hashes: readonly { name: string; hash: number; compacted: bigint }[]): string {
   return hashes
     .map(({ name, hash, compacted }) => `${name}: ${hash.toString(16)} (compacted at ${compacted})`)
     .join(", ");

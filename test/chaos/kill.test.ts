@@ -10,12 +10,12 @@ import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { seeded } from "../support/seeded.ts";
 import { targetFromEnvironment } from "../support/target.ts";
-import { assertEqualHashes, copyOf, type Held, settled } from "./keyspace-copy.ts";
+import { assertEqualHashes, readLocalCopy, type StoredValue, waitForCatchUp } from "./keyspace-copy.ts";
 import { LeadershipLog } from "./leadership-log.ts";
 import { checkRegister } from "./linearizability.ts";
 import { FAULTS } from "./nemesis.ts";
 import { type NumberedWrite, NumberedWriters } from "./numbered-writers.ts";
-import { contradictions } from "./real-time-order.ts";
+import { findOrderViolations } from "./real-time-order.ts";
 import { RegisterClients } from "./register-clients.ts";
 import { ResumingWatcher } from "./resuming-watcher.ts";
 
@@ -32,7 +32,7 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
   let leadership: LeadershipLog;
   let watchers: ResumingWatcher[] = [];
   let finalRevision = 0;
-  const copies = new Map<string, Map<string, Held>>();
+  const copies = new Map<string, Map<string, StoredValue>>();
 
   before(async () => {
     console.log(`chaos seed ${random.seed}`);
@@ -48,23 +48,23 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
       assert.ok(fault !== undefined);
       registers.nextGeneration();
       const started = performance.now();
-      const did = await fault.strike(cluster, random);
-      const struck = performance.now();
+      const summary = await fault.inject(cluster, random);
+      const faultEnded = performance.now();
       await cluster.ready();
-      const acknowledged = those("acknowledged").length;
+      const acknowledged = writesWithResult("acknowledged").length;
       await eventually(
         "writes go on",
-        () => assert.ok(those("acknowledged").length >= acknowledged + WRITES_AFTER_FAULT),
+        () => assert.ok(writesWithResult("acknowledged").length >= acknowledged + WRITES_AFTER_FAULT),
         { withinMs: 30_000 },
       );
       const milliseconds = (from: number): string => `${(performance.now() - from).toFixed(0)} ms`;
       console.log(
-        `round ${round + 1}: ${fault.name} (${did}); writes go on ${milliseconds(struck)} later, ${milliseconds(started)} in all`,
+        `round ${round + 1}: ${fault.name} (${summary}); writes go on ${milliseconds(faultEnded)} later, ${milliseconds(started)} in all`,
       );
     }
     await Promise.all([writers.stop(), registers.stop(), leadership.stop()]);
-    finalRevision = await settled(cluster);
-    for (const member of cluster.members) copies.set(member.name, await copyOf(member, PREFIX, finalRevision));
+    finalRevision = await waitForCatchUp(cluster);
+    for (const member of cluster.members) copies.set(member.name, await readLocalCopy(member, PREFIX, finalRevision));
   });
 
   after(async () => {
@@ -74,14 +74,14 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
     await cluster?.stop();
   });
 
-  const those = (result: NumberedWrite["result"]): NumberedWrite[] =>
+  const writesWithResult = (result: NumberedWrite["result"]): NumberedWrite[] =>
     writers.ledger.filter((write) => write.result === result);
 
   test("the load was real: writes were acknowledged in every round, and some had no answer", (t) => {
     const counts = {
-      acknowledged: those("acknowledged").length,
-      refused: those("refused").length,
-      unknown: those("unknown").length,
+      acknowledged: writesWithResult("acknowledged").length,
+      refused: writesWithResult("refused").length,
+      unknown: writesWithResult("unknown").length,
     };
     t.diagnostic(JSON.stringify(counts));
     assert.ok(counts.acknowledged >= ROUNDS * WRITES_AFTER_FAULT, JSON.stringify(counts));
@@ -90,9 +90,9 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
 
   test("every acknowledged write is on all members, with its value and revision", () => {
     for (const [name, copy] of copies) {
-      const lost = those("acknowledged").filter(({ key, value, revision }) => {
-        const held = copy.get(key);
-        return held?.value !== value || held.modRevision !== revision;
+      const lost = writesWithResult("acknowledged").filter(({ key, value, revision }) => {
+        const stored = copy.get(key);
+        return stored?.value !== value || stored.modRevision !== revision;
       });
       assert.deepEqual(lost.slice(0, 10), [], `${lost.length} lost on ${name}`);
     }
@@ -100,7 +100,7 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
 
   test("no refused write is there", () => {
     for (const [name, copy] of copies) {
-      const present = those("refused").filter(({ key }) => copy.has(key));
+      const present = writesWithResult("refused").filter(({ key }) => copy.has(key));
       assert.deepEqual(present.slice(0, 10), [], `${present.length} on ${name}`);
     }
   });
@@ -121,14 +121,14 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
   });
 
   test("revisions contradict no clock: writes, reads and transactions of all clients together", () => {
-    const writes = those("acknowledged").map(({ key, start, end, revision }) => ({
-      what: `put ${key}`,
+    const writes = writesWithResult("acknowledged").map(({ key, start, end, revision }) => ({
+      description: `put ${key}`,
       start,
       end,
       revision,
       wrote: true,
     }));
-    const found = contradictions([...writes, ...registers.stamped]);
+    const found = findOrderViolations([...writes, ...registers.completed]);
     assert.deepEqual(found.slice(0, 10), [], `${found.length} contradictions`);
   });
 
@@ -144,11 +144,12 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
   });
 
   // etcd answers Status with a leader and a term that it read one after the other: they need not belong together.
-  const torn = targetFromEnvironment() !== "quorate" && "etcd's Status may join an old leader with a new term";
-  test("no term had two leaders", { skip: torn }, (t) => {
+  const skipTornStatus =
+    targetFromEnvironment() !== "quorate" && "etcd's Status may join an old leader with a new term";
+  test("no term had two leaders", { skip: skipTornStatus }, (t) => {
     t.diagnostic(`${leadership.leaders.size} terms`);
     assert.ok(leadership.leaders.size > ROUNDS / 5, "leadership moved");
-    assert.deepEqual(leadership.disputes, []);
+    assert.deepEqual(leadership.conflicts, []);
   });
 
   test("watchers that resumed by revision saw every write once, in order", async (t) => {

@@ -3,7 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { ClusterUnderTest } from "../support/cluster.ts";
 import { MemberClient } from "../support/member-client.ts";
 
-const EVERY_MS = 20;
+const POLL_INTERVAL_MS = 20;
 const TIMEOUT_MS = 300;
 
 export class LeadershipLog {
@@ -14,7 +14,7 @@ export class LeadershipLog {
 
   /** Begins at once. */
   constructor(cluster: ClusterUnderTest) {
-    this.#running = cluster.endpoints.map((endpoint) => this.#ask(endpoint));
+    this.#running = cluster.endpoints.map((endpoint) => this.#poll(endpoint));
   }
 
   async stop(): Promise<void> {
@@ -23,13 +23,13 @@ export class LeadershipLog {
   }
 
   /** Terms with more than one leader, in words. */
-  get disputes(): string[] {
+  get conflicts(): string[] {
     return [...this.leaders]
       .filter(([, leaders]) => leaders.size > 1)
       .map(([term, leaders]) => `term ${term}: ${[...leaders].join(" and ")}`);
   }
 
-  async #ask(endpoint: string): Promise<void> {
+  async #poll(endpoint: string): Promise<void> {
     const client = new MemberClient(endpoint);
     while (!this.#stopping.signal.aborted) {
       const status = await client.status({ timeoutMs: TIMEOUT_MS }).catch(() => null);
@@ -37,7 +37,7 @@ export class LeadershipLog {
         const leaders = this.leaders.get(status.raftTerm) ?? new Set();
         this.leaders.set(status.raftTerm, leaders.add(status.leader.toString(16)));
       }
-      await delay(EVERY_MS);
+      await delay(POLL_INTERVAL_MS);
     }
     client.close();
   }

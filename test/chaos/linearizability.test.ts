@@ -18,10 +18,10 @@ const cas = (expected: string | null, value: string, start: number, end: number)
   start,
   end,
 });
-const never = Number.POSITIVE_INFINITY;
+const UNKNOWN_END = Number.POSITIVE_INFINITY;
 
 describe("checkRegister", () => {
-  const right: Record<string, Operation[]> = {
+  const linearizable: Record<string, Operation[]> = {
     "nothing happened": [],
     "absent before the first write": [read(null, 0, 1)],
     "a read sees the write before it": [write("a", 0, 1), read("a", 2, 3)],
@@ -32,33 +32,37 @@ describe("checkRegister", () => {
       read("b", 1, 2),
       read("a", 3, 4),
     ],
-    "a write of unknown outcome that took effect late": [write("a", 0, never), read(null, 5, 6), read("a", 7, 8)],
-    "a write of unknown outcome that never took effect": [write("a", 0, never), read(null, 5, 6), read(null, 7, 8)],
-    "a read without an answer says nothing": [write("a", 0, 1), read("z", 2, never)],
+    "a write of unknown outcome that took effect late": [write("a", 0, UNKNOWN_END), read(null, 5, 6), read("a", 7, 8)],
+    "a write of unknown outcome that never took effect": [
+      write("a", 0, UNKNOWN_END),
+      read(null, 5, 6),
+      read(null, 7, 8),
+    ],
+    "a read without an answer says nothing": [write("a", 0, 1), read("z", 2, UNKNOWN_END)],
     "compare-and-set from absent, then from a value": [cas(null, "a", 0, 1), cas("a", "b", 2, 3), read("b", 4, 5)],
-    "a compare-and-set of unknown outcome that another built on": [cas(null, "a", 0, never), cas("a", "b", 2, 3)],
+    "a compare-and-set of unknown outcome that another built on": [cas(null, "a", 0, UNKNOWN_END), cas("a", "b", 2, 3)],
   };
-  for (const [name, history] of Object.entries(right)) {
+  for (const [name, history] of Object.entries(linearizable)) {
     test(`explains: ${name}`, () => assert.deepEqual(checkRegister(history), { linearizable: true }));
   }
 
-  const wrong: Record<string, Operation[]> = {
+  const notLinearizable: Record<string, Operation[]> = {
     "a stale read": [write("a", 0, 1), write("b", 2, 3), read("a", 4, 5)],
     "a lost write": [write("a", 0, 1), read(null, 2, 3)],
     "a value that nobody wrote": [write("a", 0, 1), read("b", 2, 3)],
     "time running backwards beside a write": [write("a", 0, 10), read("a", 1, 2), read(null, 3, 4)],
     "two compare-and-sets from one value": [write("a", 0, 1), cas("a", "b", 2, 9), cas("a", "c", 2, 9)],
     "a value read before anyone wrote it": [read("a", 0, 1), write("a", 2, 3)],
-    "an unknown write that was seen, then unseen": [write("a", 0, never), read("a", 1, 2), read(null, 3, 4)],
+    "an unknown write that was seen, then unseen": [write("a", 0, UNKNOWN_END), read("a", 1, 2), read(null, 3, 4)],
     "an unknown write that came back": [
-      write("a", 0, never),
+      write("a", 0, UNKNOWN_END),
       read("a", 1, 2),
       write("b", 3, 4),
       read("b", 5, 6),
       read("a", 7, 8),
     ],
   };
-  for (const [name, history] of Object.entries(wrong)) {
+  for (const [name, history] of Object.entries(notLinearizable)) {
     test(`refuses: ${name}`, () => assert.equal(checkRegister(history).linearizable, false));
   }
 
@@ -69,7 +73,7 @@ describe("checkRegister", () => {
   });
 
   test("agrees with trying every order", () => {
-    const operation = (at: number): fc.Arbitrary<Operation> =>
+    const operation = (index: number): fc.Arbitrary<Operation> =>
       fc
         .record({
           kind: fc.constantFrom("read", "write", "cas"),
@@ -83,18 +87,18 @@ describe("checkRegister", () => {
             kind === "read"
               ? { type: "read", value: other }
               : kind === "write"
-                ? { type: "write", value: `v${at}` }
-                : { type: "cas", expected: other, value: `v${at}` };
-          return { step, start, end: unknown === 0 ? never : start + length };
+                ? { type: "write", value: `v${index}` }
+                : { type: "cas", expected: other, value: `v${index}` };
+          return { step, start, end: unknown === 0 ? UNKNOWN_END : start + length };
         });
     const outcomes = { explained: 0, refused: 0 };
     fc.assert(
       fc.property(
         fc
           .integer({ min: 1, max: 5 })
-          .chain((size) => fc.tuple(...Array.from({ length: size }, (_, at) => operation(at)))),
+          .chain((size) => fc.tuple(...Array.from({ length: size }, (_, index) => operation(index)))),
         (history) => {
-          const expected = someOrderFits(history);
+          const expected = isLinearizableByBruteForce(history);
           outcomes[expected ? "explained" : "refused"]++;
           assert.equal(checkRegister(history).linearizable, expected);
         },
@@ -115,18 +119,18 @@ describe("checkRegister", () => {
 });
 
 /** The definition itself: any order of any choice of the unknown, in which none comes before one that ended earlier. */
-function someOrderFits(history: readonly Operation[]): boolean {
-  const place = (left: readonly Operation[], value: string | null): boolean => {
-    if (left.every((operation) => operation.end === never)) return true;
-    return left.some((operation) => {
-      const rest = left.filter((other) => other !== operation);
+function isLinearizableByBruteForce(history: readonly Operation[]): boolean {
+  const canLinearize = (remaining: readonly Operation[], value: string | null): boolean => {
+    if (remaining.every((operation) => operation.end === UNKNOWN_END)) return true;
+    return remaining.some((operation) => {
+      const rest = remaining.filter((other) => other !== operation);
       if (rest.some((other) => other.end < operation.start)) return false;
       const { step } = operation;
-      if (step.type === "write") return place(rest, step.value);
-      if (operation.end === never && step.type === "read") return false;
+      if (step.type === "write") return canLinearize(rest, step.value);
+      if (operation.end === UNKNOWN_END && step.type === "read") return false;
       const needed = step.type === "read" ? step.value : step.expected;
-      return needed === value && place(rest, step.type === "cas" ? step.value : value);
+      return needed === value && canLinearize(rest, step.type === "cas" ? step.value : value);
     });
   };
-  return place(history, null);
+  return canLinearize(history, null);
 }

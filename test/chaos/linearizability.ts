@@ -36,7 +36,7 @@ export type Verdict =
 
 /** Every written value must be different. The register is absent before the first operation. */
 export function checkRegister(history: readonly Operation[]): Verdict {
-  const operations = settle(history).sort((a, b) => a.start - b.start);
+  const operations = resolveUnknownOutcomes(history).sort((a, b) => a.start - b.start);
   const search = new Search(operations);
   return search.run();
 }
@@ -45,24 +45,24 @@ export function checkRegister(history: readonly Operation[]): Verdict {
  * Takes the unknown out of the history. A write that nobody saw may as well not have happened; one that somebody saw took
  * effect before that one's answer, and if it was a compare-and-set, then it saw a value itself.
  */
-function settle(history: readonly Operation[]): Operation[] {
-  const settled = history.filter(({ end }) => end !== Number.POSITIVE_INFINITY);
-  let open = history.filter(({ step, end }) => end === Number.POSITIVE_INFINITY && step.type !== "read");
+function resolveUnknownOutcomes(history: readonly Operation[]): Operation[] {
+  const resolved = history.filter(({ end }) => end !== Number.POSITIVE_INFINITY);
+  let unresolved = history.filter(({ step, end }) => end === Number.POSITIVE_INFINITY && step.type !== "read");
   /** By value: the earliest answer that proves that it was there. */
   const seen = new Map<string, number>();
   const observe = ({ step, end }: Operation): void => {
     const observed = step.type === "read" ? step.value : step.type === "cas" ? step.expected : null;
     if (observed !== null) seen.set(observed, Math.min(seen.get(observed) ?? Number.POSITIVE_INFINITY, end));
   };
-  for (const operation of settled) observe(operation);
+  for (const operation of resolved) observe(operation);
   for (;;) {
-    const proven = open.filter(({ step }) => step.value !== null && seen.has(step.value));
-    if (proven.length === 0) return settled;
-    open = open.filter((operation) => !proven.includes(operation));
+    const proven = unresolved.filter(({ step }) => step.value !== null && seen.has(step.value));
+    if (proven.length === 0) return resolved;
+    unresolved = unresolved.filter((operation) => !proven.includes(operation));
     for (const operation of proven) {
       const end = seen.get(operation.step.value as string) as number;
       const known = { ...operation, end };
-      settled.push(known);
+      resolved.push(known);
       observe(known);
     }
   }
@@ -90,7 +90,7 @@ class Search {
     for (;;) {
       const choices = this.#choices();
       if (choices.length === 0) return { linearizable: true };
-      this.#remember(frames.length, value, choices);
+      this.#recordIfLongest(frames.length, value, choices);
       frames.push({ value, choices, next: 0, placed });
       let advanced = false;
       while (!advanced) {
@@ -104,7 +104,7 @@ class Search {
           if (frame.placed >= 0) this.#done[frame.placed] = 0;
           continue;
         }
-        const after = take(this.#operations[choice] as Operation, frame.value);
+        const after = applyOperation(this.#operations[choice] as Operation, frame.value);
         if (after === undefined) continue;
         this.#done[choice] = 1;
         const configuration = this.#configuration(after);
@@ -124,14 +124,14 @@ class Search {
   #choices(): number[] {
     let firstEnd = Number.POSITIVE_INFINITY;
     const choices: number[] = [];
-    for (let at = 0; at < this.#operations.length; at++) {
-      const { start, end } = this.#operations[at] as Operation;
+    for (let index = 0; index < this.#operations.length; index++) {
+      const { start, end } = this.#operations[index] as Operation;
       if (start > firstEnd) break;
-      if (this.#done[at] === 1) continue;
-      choices.push(at);
+      if (this.#done[index] === 1) continue;
+      choices.push(index);
       firstEnd = Math.min(firstEnd, end);
     }
-    return choices.filter((at) => (this.#operations[at] as Operation).start <= firstEnd);
+    return choices.filter((index) => (this.#operations[index] as Operation).start <= firstEnd);
   }
 
   /** The set of placed operations (all before the first open one, and which after it) and the value they lead to. */
@@ -139,20 +139,21 @@ class Search {
     let first = 0;
     while (this.#done[first] === 1) first++;
     const later: number[] = [];
-    for (let at = first + 1; at < this.#done.length; at++) if (this.#done[at] === 1) later.push(at - first);
+    for (let index = first + 1; index < this.#done.length; index++)
+      if (this.#done[index] === 1) later.push(index - first);
     return `${first}|${later.join(",")}|${value === null ? "" : `=${value}`}`;
   }
 
-  #remember(count: number, value: string | null, choices: readonly number[]): void {
+  #recordIfLongest(count: number, value: string | null, choices: readonly number[]): void {
     if (count <= this.#bestCount) return;
     this.#bestCount = count;
     this.#bestValue = value;
-    this.#bestStuck = choices.map((at) => this.#operations[at] as Operation);
+    this.#bestStuck = choices.map((index) => this.#operations[index] as Operation);
   }
 }
 
 /** The value after `operation` took effect on `value`; undefined if it cannot have. */
-function take({ step }: Operation, value: string | null): string | null | undefined {
+function applyOperation({ step }: Operation, value: string | null): string | null | undefined {
   switch (step.type) {
     case "read":
       return step.value === value ? value : undefined;

@@ -7,17 +7,17 @@ import type { Seeded } from "../support/seeded.ts";
 /** Long enough for a new election with default timeouts, so that the paused member comes back to a changed world. */
 const PAUSE_MS = 5_000;
 /** A killed member is away for up to this long. */
-const AWAY_MS = 1_500;
+const MAX_DOWNTIME_MS = 1_500;
 
 export interface Fault {
   readonly name: string;
   /** Returns what it did, in words. */
-  strike(cluster: ClusterUnderTest, random: Seeded): Promise<string>;
+  inject(cluster: ClusterUnderTest, random: Seeded): Promise<string>;
 }
 
-async function killFor(members: readonly MemberProcess[], awayMs: number): Promise<void> {
+async function killFor(members: readonly MemberProcess[], downtimeMs: number): Promise<void> {
   await Promise.all(members.map((member) => member.end("SIGKILL")));
-  await delay(awayMs);
+  await delay(downtimeMs);
   for (const member of members) member.start();
 }
 
@@ -34,16 +34,16 @@ async function pauseFor(member: MemberProcess, pausedMs: number): Promise<void> 
 export const FAULTS: readonly Fault[] = [
   {
     name: "kill -9 of the leader",
-    async strike(cluster, random) {
+    async inject(cluster, random) {
       const leader = await cluster.leader();
-      const awayMs = random.below(AWAY_MS);
-      await killFor([leader], awayMs);
-      return `${leader.name}, ${awayMs} ms away`;
+      const downtimeMs = random.below(MAX_DOWNTIME_MS);
+      await killFor([leader], downtimeMs);
+      return `${leader.name}, ${downtimeMs} ms away`;
     },
   },
   {
     name: "SIGSTOP of the leader",
-    async strike(cluster) {
+    async inject(cluster) {
       const leader = await cluster.leader();
       await pauseFor(leader, PAUSE_MS);
       return `${leader.name}, ${PAUSE_MS} ms`;
@@ -51,24 +51,24 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "kill -9 of a follower",
-    async strike(cluster, random) {
+    async inject(cluster, random) {
       const follower = random.pick(cluster.others(await cluster.leader()));
-      const awayMs = random.below(AWAY_MS);
-      await killFor([follower], awayMs);
-      return `${follower.name}, ${awayMs} ms away`;
+      const downtimeMs = random.below(MAX_DOWNTIME_MS);
+      await killFor([follower], downtimeMs);
+      return `${follower.name}, ${downtimeMs} ms away`;
     },
   },
   {
     name: "kill -9 of all at once",
-    async strike(cluster, random) {
-      const awayMs = random.below(AWAY_MS / 3);
-      await killFor(cluster.members, awayMs);
-      return `${awayMs} ms away`;
+    async inject(cluster, random) {
+      const downtimeMs = random.below(MAX_DOWNTIME_MS / 3);
+      await killFor(cluster.members, downtimeMs);
+      return `${downtimeMs} ms away`;
     },
   },
   {
     name: "SIGSTOP of a follower",
-    async strike(cluster, random) {
+    async inject(cluster, random) {
       const follower = random.pick(cluster.others(await cluster.leader()));
       await pauseFor(follower, PAUSE_MS);
       return `${follower.name}, ${PAUSE_MS} ms`;

@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { MemberClient } from "../support/member-client.ts";
-import { resultOf, type WriteResult } from "./outcome.ts";
+import { classifyWriteError, type WriteResult } from "./outcome.ts";
 
 export interface NumberedWrite {
   readonly key: string;
@@ -48,11 +48,11 @@ export class NumberedWriters {
   async #write(client: number): Promise<void> {
     const { prefix, endpoints, paceMs, timeoutMs } = this.#options;
     const connections = endpoints.map((endpoint) => new MemberClient(endpoint));
-    let at = client;
+    let memberIndex = client;
     for (let number = 0; !this.#stopping.signal.aborted; number++) {
       const key = `${prefix}${client}/${String(number).padStart(7, "0")}`;
       const value = `${client}-${number}-${"v".repeat(number % 200)}`;
-      const member = connections[at % connections.length] as MemberClient;
+      const member = connections[memberIndex % connections.length] as MemberClient;
       const start = performance.now();
       let result: WriteResult = "acknowledged";
       let revision = 0;
@@ -60,8 +60,8 @@ export class NumberedWriters {
         const { header } = await member.put(key, value, { timeoutMs });
         revision = Number(header?.revision ?? 0);
       } catch (error) {
-        result = resultOf(error);
-        at++;
+        result = classifyWriteError(error);
+        memberIndex++;
       }
       this.ledger.push({ key, value, result, start, end: performance.now(), revision });
       await delay(paceMs);

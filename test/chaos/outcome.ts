@@ -20,7 +20,7 @@ const NOT_SENT = /No connection established|ECONNREFUSED|Name resolution failed/
 const NOT_PROPOSED = /etcdserver: (no leader|not leader|too many requests)$/;
 
 /** For an error of a write. Everything that is not surely refused is unknown. */
-export function resultOf(error: unknown): "refused" | "unknown" {
+export function classifyWriteError(error: unknown): "refused" | "unknown" {
   const { code, details = "" } = error as Partial<ServiceError>;
   if (code !== undefined && REFUSALS.has(code)) return "refused";
   if (code === status.UNAVAILABLE && (NOT_SENT.test(details) || NOT_PROPOSED.test(details))) return "refused";

@@ -12,7 +12,7 @@ import { textOf } from "../support/member-client.ts";
 import type { MemberProcess } from "../support/member-process.ts";
 import type { ProxiedLinks } from "../support/proxied-links.ts";
 import { targetFromEnvironment } from "../support/target.ts";
-import { assertEqualHashes, settled } from "./keyspace-copy.ts";
+import { assertEqualHashes, waitForCatchUp } from "./keyspace-copy.ts";
 
 /** etcd gives up on a request after 5 s and two election timeouts; the rest is for a busy machine. */
 const REFUSED_WITHIN_MS = 30_000;
@@ -21,7 +21,7 @@ const ELECTED_WITHIN_MS = 10_000;
 
 const isEtcd = targetFromEnvironment() !== "quorate";
 /** Debian's etcd 3.4 has pre-vote, but not by default. */
-const disruptive = targetFromEnvironment() === "etcd" && "etcd 3.4 has no pre-vote by default";
+const skipWithoutPreVote = targetFromEnvironment() === "etcd" && "etcd 3.4 has no pre-vote by default";
 
 describe("partitions", { timeout: 600_000 }, () => {
   let cluster: ClusterUnderTest;
@@ -40,7 +40,7 @@ describe("partitions", { timeout: 600_000 }, () => {
     if ("passed" in t && !t.passed) console.error(`${t.name}: the members said\n${cluster?.logs()}`);
     links.heal();
     await cluster.ready();
-    await assertEqualHashes(cluster, await settled(cluster));
+    await assertEqualHashes(cluster, await waitForCatchUp(cluster));
   });
 
   /** A write that must succeed; returns its value. */
@@ -56,33 +56,33 @@ describe("partitions", { timeout: 600_000 }, () => {
    * The leader goes on leading through what happens. On a busy machine it may hear nobody for a second, whoever is cut off,
    * and be elected anew: then it is tried again. Who disturbs it does so each time.
    */
-  async function goesOn(happens: (leader: MemberProcess) => Promise<void>): Promise<void> {
+  async function assertLeaderUnchanged(scenario: (leader: MemberProcess) => Promise<void>): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       const leader = await cluster.leader();
       const { raftTerm } = await leader.client.status();
-      const outcome = await happens(leader).then(
+      const outcome = await scenario(leader).then(
         () => null,
         (error: unknown) => ({ error }),
       );
-      const now = await leader.client.status();
-      if (now.raftTerm === raftTerm && now.leader === now.header?.memberId) {
+      const current = await leader.client.status();
+      if (current.raftTerm === raftTerm && current.leader === current.header?.memberId) {
         if (outcome !== null) throw outcome.error;
         return;
       }
-      const end = `${leader.name} led term ${raftTerm}, and did not go on to: now it is ${now.raftTerm}`;
-      console.error(`attempt ${attempt}: ${end}`);
-      assert.ok(attempt < 3, `each time, at last: ${end}`);
+      const change = `${leader.name} led term ${raftTerm}, and did not go on to: now it is ${current.raftTerm}`;
+      console.error(`attempt ${attempt}: ${change}`);
+      assert.ok(attempt < 3, `each time, at last: ${change}`);
       links.heal();
       await cluster.ready();
     }
   }
 
-  async function serializable(member: MemberProcess, key: string): Promise<string | undefined> {
+  async function readSerializable(member: MemberProcess, key: string): Promise<string | undefined> {
     const { kvs } = await member.client.get(key, { serializable: true });
     return kvs[0] && textOf(kvs[0].value);
   }
 
-  async function linearizable(member: MemberProcess, key: string): Promise<string | undefined> {
+  async function readLinearizable(member: MemberProcess, key: string): Promise<string | undefined> {
     // An election may fail a read. Only errors are retried: the first value returned must be right.
     const { kvs } = await eventually(`${member.name} serves a read`, () => member.client.get(key), {
       withinMs: ELECTED_WITHIN_MS,
@@ -91,17 +91,21 @@ describe("partitions", { timeout: 600_000 }, () => {
   }
 
   /** The server itself must refuse; a client that gave up waiting is not good enough. */
-  async function assertRefuses(member: MemberProcess, what: string, call: () => Promise<unknown>): Promise<void> {
+  async function assertRefuses(
+    member: MemberProcess,
+    description: string,
+    call: () => Promise<unknown>,
+  ): Promise<void> {
     await assert.rejects(
       call(),
       (error: ServiceError) => {
         // etcd lets a bare Go error slip out where it waited for a leader in vain.
         if (isEtcd && error.code === status.UNKNOWN && error.details === "context deadline exceeded") return true;
-        assert.equal(error.code, status.UNAVAILABLE, `${what} on ${member.name}: ${error.message}`);
+        assert.equal(error.code, status.UNAVAILABLE, `${description} on ${member.name}: ${error.message}`);
         assert.match(error.details, /^etcdserver: /);
         return true;
       },
-      `${what} succeeded on ${member.name}, which is cut off`,
+      `${description} succeeded on ${member.name}, which is cut off`,
     );
   }
 
@@ -130,20 +134,20 @@ describe("partitions", { timeout: 600_000 }, () => {
     await assertCutOff(old);
     const after = await write(await cluster.leader(majority), "before");
     await assertLeaderless(old);
-    assert.equal(await serializable(old, "before"), before, "a serializable read is answered with what it has");
-    for (const member of majority) assert.equal(await linearizable(member, "before"), after);
+    assert.equal(await readSerializable(old, "before"), before, "a serializable read is answered with what it has");
+    for (const member of majority) assert.equal(await readLinearizable(member, "before"), after);
     links.heal();
     await eventually(
       "the old leader has caught up",
-      async () => assert.equal(await serializable(old, "before"), after),
+      async () => assert.equal(await readSerializable(old, "before"), after),
       { withinMs: ELECTED_WITHIN_MS },
     );
     await cluster.ready();
-    assert.equal(await linearizable(old, "before"), after);
+    assert.equal(await readLinearizable(old, "before"), after);
   });
 
   test("a follower cut off from all refuses, and the leader does not notice", () =>
-    goesOn(async (leader) => {
+    assertLeaderUnchanged(async (leader) => {
       const [follower] = cluster.others(leader) as [MemberProcess];
       links.cut([follower], cluster.others(follower));
       let refused = false;
@@ -158,8 +162,8 @@ describe("partitions", { timeout: 600_000 }, () => {
       await Promise.all([refusals, writing]);
     }));
 
-  test("a follower that comes back disturbs nobody", { skip: disruptive }, () =>
-    goesOn(async (leader) => {
+  test("a follower that comes back disturbs nobody", { skip: skipWithoutPreVote }, () =>
+    assertLeaderUnchanged(async (leader) => {
       const [follower] = cluster.others(leader) as [MemberProcess];
       links.cut([follower], cluster.others(follower));
       await assertLeaderless(follower);
@@ -167,7 +171,7 @@ describe("partitions", { timeout: 600_000 }, () => {
       links.heal();
       await eventually(
         "it has caught up",
-        async () => assert.equal(await serializable(follower, "while it was away"), value),
+        async () => assert.equal(await readSerializable(follower, "while it was away"), value),
         { withinMs: ELECTED_WITHIN_MS },
       );
     }),
@@ -183,7 +187,7 @@ describe("partitions", { timeout: 600_000 }, () => {
     const value = await write(next, "one way to the leader");
     links.heal();
     await cluster.ready();
-    assert.equal(await linearizable(old, "one way to the leader"), value);
+    assert.equal(await readLinearizable(old, "one way to the leader"), value);
   });
 
   test("a leader that hears but is not heard is replaced", async () => {
@@ -198,31 +202,31 @@ describe("partitions", { timeout: 600_000 }, () => {
       },
       { withinMs: 2 * ELECTED_WITHIN_MS },
     );
-    for (const member of majority) assert.equal(await linearizable(member, "one way from the leader"), value);
+    for (const member of majority) assert.equal(await readLinearizable(member, "one way from the leader"), value);
     links.heal();
     await cluster.ready();
-    assert.equal(await linearizable(old, "one way from the leader"), value);
+    assert.equal(await readLinearizable(old, "one way from the leader"), value);
   });
 
-  test("a follower that has lost only its leader does not stop the others", { skip: disruptive }, () =>
-    goesOn(async (leader) => {
-      const [cutOff, between] = cluster.others(leader) as [MemberProcess, MemberProcess];
+  test("a follower that has lost only its leader does not stop the others", { skip: skipWithoutPreVote }, () =>
+    assertLeaderUnchanged(async (leader) => {
+      const [cutOff, bridge] = cluster.others(leader) as [MemberProcess, MemberProcess];
       links.cut([cutOff], [leader]);
       await assertLeaderless(cutOff);
       for (let i = 0; i < 50; i++) {
         await leader.client.put("goes on", String(i));
-        await between.client.put("goes on too", String(i));
+        await bridge.client.put("goes on too", String(i));
       }
     }),
   );
 
   test("all apart: nobody decides anything; healed, everything works", async () => {
     const before = await write(cluster.member(0), "all apart");
-    await settled(cluster);
+    await waitForCatchUp(cluster);
     for (const member of cluster.members) links.cut([member], cluster.others(member));
     await Promise.all(cluster.members.map((member) => assertLeaderless(member)));
     await Promise.all(cluster.members.map((member) => assertCutOff(member)));
-    for (const member of cluster.members) assert.equal(await serializable(member, "all apart"), before);
+    for (const member of cluster.members) assert.equal(await readSerializable(member, "all apart"), before);
     links.heal();
     await cluster.ready();
     for (const member of cluster.members) await write(member, "all apart");

@@ -4,9 +4,9 @@
  * two histories that the check of a single register cannot.
  */
 
-export interface Stamped {
+export interface RevisionedOperation {
   /** For people. */
-  readonly what: string;
+  readonly description: string;
   /** Milliseconds of one clock. */
   readonly start: number;
   readonly end: number;
@@ -16,19 +16,20 @@ export interface Stamped {
 }
 
 /** The contradictions, in words; empty if there are none. */
-export function contradictions(operations: readonly Stamped[]): string[] {
+export function findOrderViolations(operations: readonly RevisionedOperation[]): string[] {
   const found: string[] = [];
-  const byRevision = new Map<number, Stamped>();
+  const byRevision = new Map<number, RevisionedOperation>();
   for (const operation of operations) {
     if (!operation.wrote) continue;
-    const twin = byRevision.get(operation.revision);
-    if (twin !== undefined) found.push(`${twin.what} and ${operation.what} both wrote revision ${operation.revision}`);
+    const duplicate = byRevision.get(operation.revision);
+    if (duplicate !== undefined)
+      found.push(`${duplicate.description} and ${operation.description} both wrote revision ${operation.revision}`);
     byRevision.set(operation.revision, operation);
   }
   const byEnd = operations.toSorted((a, b) => a.end - b.end);
   const byStart = operations.toSorted((a, b) => a.start - b.start);
   let ended = 0;
-  let highest: Stamped | undefined;
+  let highest: RevisionedOperation | undefined;
   for (const operation of byStart) {
     for (;;) {
       const next = byEnd[ended];
@@ -39,8 +40,8 @@ export function contradictions(operations: readonly Stamped[]): string[] {
     if (highest === undefined) continue;
     if (operation.revision < highest.revision || (operation.wrote && operation.revision === highest.revision)) {
       found.push(
-        `${operation.what} got revision ${operation.revision} at ${operation.start.toFixed(1)}..${operation.end.toFixed(1)} ms, ` +
-          `after ${highest.what} had been answered with ${highest.revision} at ${highest.end.toFixed(1)} ms`,
+        `${operation.description} got revision ${operation.revision} at ${operation.start.toFixed(1)}..${operation.end.toFixed(1)} ms, ` +
+          `after ${highest.description} had been answered with ${highest.revision} at ${highest.end.toFixed(1)} ms`,
       );
     }
   }

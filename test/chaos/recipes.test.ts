@@ -17,18 +17,18 @@ import { missingTarget } from "../support/target.ts";
 import { FAULTS } from "./nemesis.ts";
 import { CLIENT_FAULTS } from "./recipes/client-faults.ts";
 import { Competition, TTL_MS } from "./recipes/competition.ts";
-import { excesses, misorders } from "./recipes/holdings.ts";
+import { findLimitViolations, findOrderViolations } from "./recipes/holdings.ts";
 import { type Domain, LIMITS } from "./recipes/messages.ts";
 import { PARTITION_FAULTS } from "./recipes/partition-faults.ts";
 
 const MINUTES = Number(process.env["QUORATE_RECIPES_MINUTES"] ?? 1);
 /** For everybody to get everything, with sessions of the dead still to end, on a busy machine. */
-const CALM_WITHIN_MS = 120_000;
+const PROGRESS_WITHIN_MS = 120_000;
 /** How much must have happened at the least, a minute, on however busy a machine. */
-const LEAST_GRANTS = 2;
-const LEAST_ADDS = 10;
+const MIN_GRANTS = 2;
+const MIN_ADDS = 10;
 /** All that is locked by those who die, stop, or hear nothing is free again after their leases. */
-const LEASES_OVER_MS = 10 * TTL_MS;
+const LEASES_EXPIRED_WITHIN_MS = 10 * TTL_MS;
 const DOMAINS = Object.keys(LIMITS) as Domain[];
 /** Of these a fence that is larger came later. A semaphore's permits are held together, whatever their fences. */
 const ORDERED: readonly Domain[] = ["lock", "book", "office"];
@@ -55,12 +55,12 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
     q = await connect(cluster.endpoints);
     observed = observe();
     competition = await Competition.start(cluster, random);
-    await competition.allGetOn(CALM_WITHIN_MS);
-    await strikeUntil(performance.now() + MINUTES * 60_000);
+    await competition.waitForProgress(PROGRESS_WITHIN_MS);
+    await injectFaultsUntil(performance.now() + MINUTES * 60_000);
     await cluster.ready();
-    await competition.allGetOn(CALM_WITHIN_MS);
+    await competition.waitForProgress(PROGRESS_WITHIN_MS);
     await competition.stop();
-    await audit();
+    await collectFinalState();
   });
 
   after(async () => {
@@ -77,52 +77,54 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
   /** A slow machine runs longer instead of failing the minimum counts. */
   function hasEnoughLoad(): boolean {
     const { holdings, adds } = competition.referee;
-    const books = Object.values(adds);
+    const ledgers = Object.values(adds);
     return (
-      DOMAINS.every((domain) => holdings.of(domain).length > MINUTES * LEAST_GRANTS) &&
-      books.every((book) => book.count("made") > MINUTES * LEAST_ADDS) &&
-      books.some((book) => book.count("unknown") > 0)
+      DOMAINS.every((domain) => holdings.of(domain).length > MINUTES * MIN_GRANTS) &&
+      ledgers.every((ledger) => ledger.count("made") > MINUTES * MIN_ADDS) &&
+      ledgers.some((ledger) => ledger.count("unknown") > 0)
     );
   }
 
   /** Members and clients meet their faults at the same time, one after the other each. */
-  async function strikeUntil(end: number): Promise<void> {
+  async function injectFaultsUntil(end: number): Promise<void> {
     const failed = new AbortController();
-    const inTurn = async <F extends { readonly name: string }>(
+    const cycleFaults = async <F extends { readonly name: string }>(
       faults: readonly F[],
       first: number,
-      strike: (fault: F) => Promise<string>,
+      inject: (fault: F) => Promise<string>,
     ): Promise<void> => {
       try {
-        for (let turn = first; (performance.now() < end || !hasEnoughLoad()) && !failed.signal.aborted; turn++) {
-          const fault = faults[turn % faults.length] as F;
+        for (let round = first; (performance.now() < end || !hasEnoughLoad()) && !failed.signal.aborted; round++) {
+          const fault = faults[round % faults.length] as F;
           const started = performance.now();
-          const did = await strike(fault);
-          competition.assertWell();
-          console.log(`${fault.name}: ${did}; ${((performance.now() - started) / 1_000).toFixed(1)} s in all`);
+          const summary = await inject(fault);
+          competition.assertNoViolations();
+          console.log(`${fault.name}: ${summary}; ${((performance.now() - started) / 1_000).toFixed(1)} s in all`);
         }
       } finally {
         failed.abort();
       }
     };
-    const ofMembers = [...FAULTS, ...PARTITION_FAULTS];
+    const memberFaults = [...FAULTS, ...PARTITION_FAULTS];
     await Promise.all([
-      inTurn(ofMembers, random.below(ofMembers.length), async (fault) => {
-        const did = await fault.strike(cluster, random);
+      cycleFaults(memberFaults, random.below(memberFaults.length), async (fault) => {
+        const summary = await fault.inject(cluster, random);
         await cluster.ready();
-        return did;
+        return summary;
       }),
-      inTurn(CLIENT_FAULTS, 0, async (fault) => await fault.strike(competition, random)),
+      cycleFaults(CLIENT_FAULTS, 0, async (fault) => await fault.inject(competition, random)),
     ]);
   }
 
-  async function audit(): Promise<void> {
-    for (const [kind, ofKind] of Object.entries(sums)) {
-      const book = competition.referee.adds[kind as keyof typeof sums];
-      for (const name of book.counters) ofKind.set(name, await q.counter(name).get());
+  async function collectFinalState(): Promise<void> {
+    for (const [kind, sumsOfKind] of Object.entries(sums)) {
+      const ledger = competition.referee.adds[kind as keyof typeof sums];
+      for (const name of ledger.counters) sumsOfKind.set(name, await q.counter(name).get());
     }
     // The observer has seen the last leader go.
-    await eventually("nobody leads any more", () => assert.equal(leaders.at(-1), null), { withinMs: LEASES_OVER_MS });
+    await eventually("nobody leads any more", () => assert.equal(leaders.at(-1), null), {
+      withinMs: LEASES_EXPIRED_WITHIN_MS,
+    });
     observing.abort();
     await observed;
   }
@@ -136,38 +138,38 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
     const counts = { granted, made, unknown, refused, writes: [...writes], guarded: guarded.length, fenced };
     t.diagnostic(JSON.stringify(counts));
     for (const [domain, count] of granted)
-      assert.ok(count > MINUTES * LEAST_GRANTS, `${domain} was granted ${count} times`);
-    assert.ok(Math.min(made.plain, made.highRate) > MINUTES * LEAST_ADDS, JSON.stringify(made));
+      assert.ok(count > MINUTES * MIN_GRANTS, `${domain} was granted ${count} times`);
+    assert.ok(Math.min(made.plain, made.highRate) > MINUTES * MIN_ADDS, JSON.stringify(made));
     assert.ok(refused > 0, "nobody came too late");
     assert.ok(unknown > 0, "every outcome was known");
     assert.ok(guarded.length > 0, "nothing was written under guard");
   });
 
   test("no competitor saw what should not be, and all came to their end by themselves", () => {
-    assert.deepEqual(competition.referee.broken, []);
-    assert.deepEqual(competition.casualties, []);
+    assert.deepEqual(competition.referee.violations, []);
+    assert.deepEqual(competition.unexpectedExits, []);
   });
 
   test("no fence is used by two holders", () => {
-    assert.deepEqual(competition.referee.holdings.disputes, []);
+    assert.deepEqual(competition.referee.holdings.duplicateTokens, []);
   });
 
   for (const domain of DOMAINS) {
     test(`never more than there is: ${domain}`, () => {
-      assert.deepEqual(excesses(competition.referee.holdings.of(domain), LIMITS[domain]), []);
+      assert.deepEqual(findLimitViolations(competition.referee.holdings.of(domain), LIMITS[domain]), []);
     });
   }
 
   for (const domain of ORDERED) {
     test(`a larger fence comes later: ${domain}`, () => {
-      assert.deepEqual(misorders(competition.referee.holdings.of(domain), LIMITS[domain]), []);
+      assert.deepEqual(findOrderViolations(competition.referee.holdings.of(domain), LIMITS[domain]), []);
     });
   }
 
   test("no guarded write with a smaller fence is made after one with a larger", () => {
     const inOrder = competition.referee.guarded.toSorted((a, b) => a.revision - b.revision);
-    for (const [at, write] of inOrder.entries()) {
-      const before = inOrder[at - 1];
+    for (const [index, write] of inOrder.entries()) {
+      const before = inOrder[index - 1];
       assert.ok((before?.fence ?? 0) <= write.fence, `${JSON.stringify(before)} came before ${JSON.stringify(write)}`);
     }
   });
@@ -178,23 +180,25 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
       fences,
       fences.toSorted((a, b) => a - b),
     );
-    assert.ok(new Set(fences).size > MINUTES * LEAST_GRANTS, `${new Set(fences).size} leaders`);
+    assert.ok(new Set(fences).size > MINUTES * MIN_GRANTS, `${new Set(fences).size} leaders`);
   });
 
   for (const kind of ["plain", "high-rate"] as const) {
     test(`each acknowledged add counts once, each of unknown outcome at most once: ${kind}`, (t) => {
-      const book = competition.referee.adds[kind];
-      const { faults, unknownMade } = book.audit(sums[kind]);
+      const ledger = competition.referee.adds[kind];
+      const { faults, unknownApplied } = ledger.audit(sums[kind]);
       assert.deepEqual(faults.slice(0, 10), [], `${faults.length} faults`);
-      const fates = (["made", "not made", "unknown"] as const).map((fate) => `${fate} ${book.count(fate)}`);
-      t.diagnostic(`${fates.join(", ")}, of which ${unknownMade} were made`);
+      const outcomeCounts = (["made", "not made", "unknown"] as const).map(
+        (outcome) => `${outcome} ${ledger.count(outcome)}`,
+      );
+      t.diagnostic(`${outcomeCounts.join(", ")}, of which ${unknownApplied} were made`);
     });
   }
 
   test("nobody is left in any line", async () => {
     for (const prefix of ["lock/", "rw/", "semaphore/permits//line/", "election/"]) {
       await eventually(`nothing is left under ${prefix}`, async () => assert.equal(await q.kv.count({ prefix }), 0), {
-        withinMs: LEASES_OVER_MS,
+        withinMs: LEASES_EXPIRED_WITHIN_MS,
       });
     }
   });

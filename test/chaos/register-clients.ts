@@ -7,8 +7,8 @@ import { Compare_CompareResult, Compare_CompareTarget, KV } from "../../src/shar
 import { bytesOf, MemberClient, textOf } from "../support/member-client.ts";
 import type { Seeded } from "../support/seeded.ts";
 import type { Operation, Step } from "./linearizability.ts";
-import { resultOf } from "./outcome.ts";
-import type { Stamped } from "./real-time-order.ts";
+import { classifyWriteError } from "./outcome.ts";
+import type { RevisionedOperation } from "./real-time-order.ts";
 
 const REGISTERS = 3;
 /** More operations on one register make the checker slow, not better. */
@@ -27,7 +27,7 @@ export class RegisterClients {
   /** By key. */
   readonly histories: Map<string, Operation[]> = new Map();
   /** Every answer that carried a revision. */
-  readonly stamped: Stamped[] = [];
+  readonly completed: RevisionedOperation[] = [];
   readonly #options: RegisterOptions;
   readonly #stopping = new AbortController();
   readonly #running: Promise<void>[];
@@ -55,7 +55,7 @@ export class RegisterClients {
     const connections = endpoints.map((endpoint) => new MemberClient(endpoint));
     /** What this client saw last, to have something to compare with. */
     const last = new Map<string, string | null>();
-    let at = client;
+    let memberIndex = client;
     while (!this.#stopping.signal.aborted) {
       const key = `${this.#options.prefix}${this.#generation}/${random.below(REGISTERS)}`;
       const history = this.#history(key);
@@ -64,23 +64,23 @@ export class RegisterClients {
         const start = performance.now();
         try {
           const { step, revision, wrote } = await this.#perform(
-            connections[at % connections.length] as MemberClient,
+            connections[memberIndex % connections.length] as MemberClient,
             key,
             planned,
           );
           const end = performance.now();
           history.push({ step, start, end, client: String(client) });
-          this.stamped.push({ what: `${step.type} ${key}`, start, end, revision, wrote });
+          this.completed.push({ description: `${step.type} ${key}`, start, end, revision, wrote });
           last.set(key, step.value);
         } catch (error) {
-          if (planned.type !== "read" && resultOf(error) === "unknown") {
+          if (planned.type !== "read" && classifyWriteError(error) === "unknown") {
             history.push({ step: planned, start, end: Number.POSITIVE_INFINITY, client: String(client) });
           }
-          at++;
+          memberIndex++;
         }
       }
       // A client changes its member now and then, so that stale members have readers who know better.
-      if (random.below(8) === 0) at++;
+      if (random.below(8) === 0) memberIndex++;
       await delay(paceMs);
     }
     for (const connection of connections) connection.close();
@@ -127,7 +127,7 @@ export class RegisterClients {
                 target: Compare_CompareTarget.VALUE,
                 targetUnion: { case: "value", value: bytesOf(step.expected) },
               } as const);
-        const answer = await member.call(
+        const txnResponse = await member.call(
           KV.method.txn,
           {
             compare: [{ key: name, result: Compare_CompareResult.EQUAL, ...compare }],
@@ -136,9 +136,9 @@ export class RegisterClients {
           },
           options,
         );
-        const revision = Number(answer.header?.revision);
-        if (answer.succeeded) return { step, revision, wrote: true };
-        const response = answer.responses[0]?.response;
+        const revision = Number(txnResponse.header?.revision);
+        if (txnResponse.succeeded) return { step, revision, wrote: true };
+        const response = txnResponse.responses[0]?.response;
         const found = response?.case === "responseRange" ? response.value.kvs[0] : undefined;
         return {
           step: { type: "read", value: found === undefined ? null : textOf(found.value) },

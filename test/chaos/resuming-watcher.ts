@@ -26,7 +26,7 @@ export class ResumingWatcher {
   readonly faults: string[] = [];
   readonly #prefix: string;
   readonly #clients: MemberClient[];
-  #at: number;
+  #memberIndex: number;
   #nextRevision: number;
   #stream: WatchStream | null = null;
   #timer: NodeJS.Timeout | undefined;
@@ -36,7 +36,7 @@ export class ResumingWatcher {
   constructor(prefix: string, endpoints: readonly string[], first: number, fromRevision: number) {
     this.#prefix = prefix;
     this.#clients = endpoints.map((endpoint) => new MemberClient(endpoint));
-    this.#at = first;
+    this.#memberIndex = first;
     this.#nextRevision = fromRevision;
     this.#open();
   }
@@ -55,13 +55,13 @@ export class ResumingWatcher {
 
   #open(): void {
     this.resumed++;
-    const stream = (this.#clients[this.#at % this.#clients.length] as MemberClient).watch();
+    const stream = (this.#clients[this.#memberIndex % this.#clients.length] as MemberClient).watch();
     this.#stream = stream;
     stream.on("data", (response) => {
-      if (this.#stream === stream) this.#take(response);
+      if (this.#stream === stream) this.#handleResponse(response);
     });
-    stream.on("error", () => this.#again(stream));
-    stream.on("end", () => this.#again(stream));
+    stream.on("error", () => this.#reconnect(stream));
+    stream.on("end", () => this.#reconnect(stream));
     stream.write(
       create(WatchRequestSchema, {
         requestUnion: {
@@ -76,15 +76,15 @@ export class ResumingWatcher {
     );
   }
 
-  #again(stream: WatchStream): void {
+  #reconnect(stream: WatchStream): void {
     if (this.#stopped || this.#stream !== stream) return;
     this.#stream = null;
     stream.cancel();
-    this.#at++;
+    this.#memberIndex++;
     this.#timer = setTimeout(() => this.#open(), RETRY_MS);
   }
 
-  #take(response: WatchResponse): void {
+  #handleResponse(response: WatchResponse): void {
     if (response.canceled) {
       this.faults.push(`canceled: ${response.cancelReason}, compacted at ${response.compactRevision}`);
       return;

@@ -18,24 +18,24 @@ import { eventually } from "../support/eventually.ts";
 import { seeded } from "../support/seeded.ts";
 import { missingTarget } from "../support/target.ts";
 import { FAULTS } from "./nemesis.ts";
-import { AttemptBook } from "./tasks/attempt-log.ts";
+import { AttemptLog } from "./tasks/attempt-log.ts";
 import { Fleet } from "./tasks/fleet.ts";
-import { GROUP } from "./tasks/messages.ts";
+import { GROUP_SIZE } from "./tasks/messages.ts";
 
 const TASKS = Number(process.env["QUORATE_TASKS"] ?? 1_000);
 const PROCESSES = 4;
-const WORKERS_EACH = 5;
-const CAPACITY = 8;
+const WORKERS_PER_PROCESS = 5;
+const CONCURRENCY = 8;
 const TTL_MS = 3_000;
 /** Groups whose submits and results are under way at once. */
-const GROUPS_AT_ONCE = 40;
+const CONCURRENT_GROUPS = 40;
 /**
  * Between two faults of workers, and between two of members when all are back, ms. Each process that starts takes seconds of
  * the processor: in the long form most of it is to go to tasks.
  */
-const REST_MS = TASKS < 10_000 ? 1_500 : 6_000;
+const FAULT_INTERVAL_MS = TASKS < 10_000 ? 1_500 : 6_000;
 /** Sessions of the dead end, their tasks are done by others, on a busy machine. */
-const CALM_WITHIN_MS = 180_000;
+const CLEANUP_WITHIN_MS = 180_000;
 
 const skip = missingTarget();
 
@@ -44,7 +44,7 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
   timeout: 600_000 + 100 * TASKS,
 }, () => {
   const random = seeded();
-  const book = new AttemptBook();
+  const attemptLog = new AttemptLog();
   const results: (number | null)[] = Array.from({ length: TASKS }, () => null);
   const totals = new Map<number, number>();
   let memberFaults = 0;
@@ -53,29 +53,29 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
   let q: Quorate;
 
   before(async () => {
-    assert.ok(TASKS >= GROUP, `QUORATE_TASKS is ${TASKS}: use a number from ${GROUP} on`);
+    assert.ok(TASKS >= GROUP_SIZE, `QUORATE_TASKS is ${TASKS}: use a number from ${GROUP_SIZE} on`);
     console.log(`chaos seed ${random.seed}`);
     cluster = await ClusterUnderTest.start();
     q = await connect(cluster.endpoints);
     const { endpoints } = cluster;
-    const settings = { endpoints, workers: WORKERS_EACH, capacity: CAPACITY, ttlMs: TTL_MS };
+    const settings = { endpoints, workers: WORKERS_PER_PROCESS, capacity: CONCURRENCY, ttlMs: TTL_MS };
     const checkpointed = Promise.withResolvers<void>();
-    fleet = new Fleet(settings, (said) => {
-      book.heard(said);
-      if (said.say === "checkpoint") checkpointed.resolve();
+    fleet = new Fleet(settings, (message) => {
+      attemptLog.record(message);
+      if (message.type === "checkpoint") checkpointed.resolve();
     });
     // Random kills can all miss. The first process stalls, so that killing it interrupts a task at any machine speed.
-    fleet.join({ stall: true });
+    fleet.add({ stall: true });
     await fleet.ready();
-    assert.deepEqual(fleet.casualties, []);
-    const over = new AbortController();
-    const from = performance.now();
-    const work = doAll().finally(() => over.abort());
+    assert.deepEqual(fleet.unexpectedExits, []);
+    const finished = new AbortController();
+    const startedAt = performance.now();
+    const work = runAllTasks().finally(() => finished.abort());
     await Promise.race([checkpointed.promise, work]);
     await fleet.replace(0);
-    for (let at = 1; at < PROCESSES; at++) fleet.join();
-    await Promise.all([work, strikeMembers(over.signal), strikeWorkers(over.signal)]);
-    console.log(`${TASKS} tasks in ${((performance.now() - from) / 1_000).toFixed(1)} s`);
+    for (let index = 1; index < PROCESSES; index++) fleet.add();
+    await Promise.all([work, injectMemberFaults(finished.signal), injectWorkerFaults(finished.signal)]);
+    console.log(`${TASKS} tasks in ${((performance.now() - startedAt) / 1_000).toFixed(1)} s`);
     await cluster.ready();
   });
 
@@ -86,26 +86,26 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
   });
 
   /** Many groups at once, each submitted, joined, and waited for. */
-  async function doAll(): Promise<void> {
+  async function runAllTasks(): Promise<void> {
     const square = q.tasks.type<number, number>("chaos/square");
     const total = q.tasks.type<null, number>("chaos/total");
     let next = 0;
     const run = async (): Promise<void> => {
       while (next < TASKS) {
         const first = next;
-        next += GROUP;
-        const numbers = Array.from({ length: Math.min(GROUP, TASKS - first) }, (_, at) => first + at);
-        const parts = await Promise.all(numbers.map((n) => submitted(square, n, { id: `n${n}` })));
-        const sum = await submitted(total, null, { id: `sum${first}`, after: parts });
-        for (const [at, part] of parts.entries()) results[first + at] = await part.result();
+        next += GROUP_SIZE;
+        const numbers = Array.from({ length: Math.min(GROUP_SIZE, TASKS - first) }, (_, index) => first + index);
+        const parts = await Promise.all(numbers.map((n) => submitWithRetry(square, n, { id: `n${n}` })));
+        const sum = await submitWithRetry(total, null, { id: `sum${first}`, after: parts });
+        for (const [index, part] of parts.entries()) results[first + index] = await part.result();
         totals.set(first, await sum.result());
       }
     };
-    await Promise.all(Array.from({ length: GROUPS_AT_ONCE }, run));
+    await Promise.all(Array.from({ length: CONCURRENT_GROUPS }, run));
   }
 
   /** One whose outcome is unknown is submitted again: there is one task of an id. */
-  async function submitted<In>(
+  async function submitWithRetry<In>(
     type: TaskType<In, number>,
     input: In,
     options: SubmitOptions,
@@ -120,29 +120,29 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
     }
   }
 
-  async function strikeMembers(signal: AbortSignal): Promise<void> {
-    for (let turn = random.below(FAULTS.length); !signal.aborted; turn++) {
-      const fault = FAULTS[turn % FAULTS.length];
+  async function injectMemberFaults(signal: AbortSignal): Promise<void> {
+    for (let round = random.below(FAULTS.length); !signal.aborted; round++) {
+      const fault = FAULTS[round % FAULTS.length];
       assert.ok(fault !== undefined);
-      console.log(`${fault.name}: ${await fault.strike(cluster, random)}`);
+      console.log(`${fault.name}: ${await fault.inject(cluster, random)}`);
       memberFaults += 1;
       await cluster.ready();
-      await delay(REST_MS + random.below(REST_MS), undefined, { signal }).catch(() => undefined);
+      await delay(FAULT_INTERVAL_MS + random.below(FAULT_INTERVAL_MS), undefined, { signal }).catch(() => undefined);
     }
   }
 
-  async function strikeWorkers(signal: AbortSignal): Promise<void> {
-    for (let turn = 0; !signal.aborted; turn++) {
+  async function injectWorkerFaults(signal: AbortSignal): Promise<void> {
+    for (let round = 0; !signal.aborted; round++) {
       await fleet.ready();
-      await delay(REST_MS + random.below(REST_MS), undefined, { signal }).catch(() => undefined);
-      assert.deepEqual(fleet.casualties, []);
-      const at = random.below(PROCESSES);
-      if (turn % 3 === 2) {
-        const resume = fleet.pause(at);
+      await delay(FAULT_INTERVAL_MS + random.below(FAULT_INTERVAL_MS), undefined, { signal }).catch(() => undefined);
+      assert.deepEqual(fleet.unexpectedExits, []);
+      const index = random.below(PROCESSES);
+      if (round % 3 === 2) {
+        const resume = fleet.pause(index);
         await delay(TTL_MS / 2 + random.below(2 * TTL_MS));
         resume();
       } else {
-        await fleet.replace(at);
+        await fleet.replace(index);
       }
     }
   }
@@ -150,9 +150,9 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
   test("every result is right, of single tasks and of those that sum them up", () => {
     const wrong = results.flatMap((result, n) => (result === n * n ? [] : [`${n}: ${result}`]));
     assert.deepEqual(wrong.slice(0, 10), [], `${wrong.length} wrong`);
-    assert.equal(totals.size, Math.ceil(TASKS / GROUP));
+    assert.equal(totals.size, Math.ceil(TASKS / GROUP_SIZE));
     for (const [first, total] of totals) {
-      const numbers = Array.from({ length: Math.min(GROUP, TASKS - first) }, (_, at) => first + at);
+      const numbers = Array.from({ length: Math.min(GROUP_SIZE, TASKS - first) }, (_, index) => first + index);
       assert.equal(
         total,
         numbers.reduce((sum, n) => sum + n * n, 0),
@@ -171,23 +171,23 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
   });
 
   test("no checkpoint went back", () => {
-    const faults = book.faults();
+    const faults = attemptLog.violations();
     assert.deepEqual(faults.slice(0, 10), [], `${faults.length} faults`);
   });
 
   test("tasks of killed workers were retried and resumed from their checkpoints", (t) => {
-    const { again, wentOn } = book;
-    t.diagnostic(JSON.stringify({ tasks: TASKS, kills: fleet.kills, memberFaults, again, wentOn }));
+    const { retries, resumed } = attemptLog;
+    t.diagnostic(JSON.stringify({ tasks: TASKS, kills: fleet.kills, memberFaults, again: retries, wentOn: resumed }));
     assert.ok(fleet.kills > 1 && memberFaults > 0);
     // One task in 50 fails its first attempt by design, and the stalled process adds at least one retry.
-    assert.ok(again > TASKS / 50, `only ${again} retries`);
-    assert.ok(wentOn > 0, "no task resumed from a checkpoint");
+    assert.ok(retries > TASKS / 50, `only ${retries} retries`);
+    assert.ok(resumed > 0, "no task resumed from a checkpoint");
   });
 
   test("workers end by themselves when they are told to, and nothing is left", async () => {
-    assert.deepEqual(fleet.casualties, []);
-    const ends = await fleet.drain();
-    assert.deepEqual([...new Set(ends)], ["exit code 0"]);
+    assert.deepEqual(fleet.unexpectedExits, []);
+    const exits = await fleet.drain();
+    assert.deepEqual([...new Set(exits)], ["exit code 0"]);
     for (const type of ["chaos/square", "chaos/total"]) {
       await eventually(
         `nothing is left of ${type}`,
@@ -197,7 +197,7 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
             assert.equal(await q.kv.count({ prefix: `task/${type}//${kind}` }), 0, `${kind} of ${type}`);
           }
         },
-        { withinMs: CALM_WITHIN_MS },
+        { withinMs: CLEANUP_WITHIN_MS },
       );
     }
   });

@@ -8,39 +8,39 @@ import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary, 
 import { TestClient } from "../../src/server/member/testing/client.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 
-export type Answer = Record<string, unknown>;
+export type NormalizedResponse = Record<string, unknown>;
 
-export interface Twin {
+export interface ComparedServer {
   readonly name: "etcd" | "quorate";
   readonly client: TestClient;
 }
 
-export class Twins {
-  readonly etcd: Twin;
-  readonly quorate: Twin;
+export class ServerPair {
+  readonly etcd: ComparedServer;
+  readonly quorate: ComparedServer;
   readonly #clusters: readonly ClusterUnderTest[];
 
   private constructor(clusters: readonly [ClusterUnderTest, ClusterUnderTest]) {
     this.#clusters = clusters;
-    const twin = (name: Twin["name"], cluster: ClusterUnderTest): Twin => {
+    const server = (name: ComparedServer["name"], cluster: ClusterUnderTest): ComparedServer => {
       const [host = "", port] = cluster.member(0).endpoint.split(":");
       return { name, client: new TestClient({ host, port: Number(port) }) };
     };
-    this.etcd = twin("etcd", clusters[0]);
-    this.quorate = twin("quorate", clusters[1]);
+    this.etcd = server("etcd", clusters[0]);
+    this.quorate = server("quorate", clusters[1]);
   }
 
-  static async start(flags: readonly string[] = []): Promise<Twins> {
+  static async start(flags: readonly string[] = []): Promise<ServerPair> {
     const etcd = await ClusterUnderTest.start({ size: 1, target: "etcd", flags });
     try {
-      return new Twins([etcd, await ClusterUnderTest.start({ size: 1, target: "quorate", flags })]);
+      return new ServerPair([etcd, await ClusterUnderTest.start({ size: 1, target: "quorate", flags })]);
     } catch (error) {
       await etcd.stop();
       throw error;
     }
   }
 
-  get both(): readonly [Twin, Twin] {
+  get both(): readonly [ComparedServer, ComparedServer] {
     return [this.etcd, this.quorate];
   }
 
@@ -50,25 +50,25 @@ export class Twins {
   }
 
   /** Asks both, one after the other. */
-  async ask<I extends DescMessage, O extends DescMessage>(
+  async send<I extends DescMessage, O extends DescMessage>(
     path: string,
     input: I,
     output: O,
     request: MessageInitShape<I>,
-  ): Promise<{ etcd: Answer; quorate: Answer }> {
+  ): Promise<{ etcd: NormalizedResponse; quorate: NormalizedResponse }> {
     const bytes = toBinary(input, create(input, request));
-    const from = async ({ client }: Twin): Promise<Answer> => {
-      const answer = await client.raw(path, bytes);
-      if (!(answer instanceof Uint8Array)) return { ...answer };
-      return normal(toJson(output, fromBinary(output, answer)));
+    const sendTo = async ({ client }: ComparedServer): Promise<NormalizedResponse> => {
+      const response = await client.raw(path, bytes);
+      if (!(response instanceof Uint8Array)) return { ...response };
+      return normalize(toJson(output, fromBinary(output, response)));
     };
-    return { etcd: await from(this.etcd), quorate: await from(this.quorate) };
+    return { etcd: await sendTo(this.etcd), quorate: await sendTo(this.quorate) };
   }
 }
 
 /** Of what must differ, only whether it is there. */
-export function normal(json: unknown): Answer {
+export function normalize(json: unknown): NormalizedResponse {
   return JSON.parse(JSON.stringify(json), (name, value: unknown) =>
     ["clusterId", "memberId", "raftTerm"].includes(name) ? "given" : value,
-  ) as Answer;
+  ) as NormalizedResponse;
 }

@@ -66,7 +66,7 @@ const requests: readonly (readonly [path: string, body: unknown])[] = [
 ];
 
 /** Whoever comes again has what it had. Here its key is written anew for that, so that revisions differ. */
-const again: typeof requests = [
+const repeated: typeof requests = [
   ["lock/lock", { name: a, lease: "9" }],
   ["lock/lock", { name: a, lease: "9" }],
   ["election/campaign", { name: b, lease: "9", value: one }],
@@ -80,7 +80,7 @@ const refused: typeof requests = [
 ];
 
 /** Each says in its own words what it cannot read. */
-const unreadable: typeof requests = [
+const malformed: typeof requests = [
   ["kv/put", { key: "foo" }],
   ["kv/put", { key: "a b" }],
   ["kv/put", { key: 1 }],
@@ -109,20 +109,20 @@ describe("the JSON gateway", { skip: missing(ETCD) }, () => {
   test("answers as etcd's does", async () => {
     const compare = async ([path, body]: (typeof requests)[number], ...hidden: readonly string[]): Promise<void> => {
       const sent = typeof body === "string" ? body : JSON.stringify(body);
-      const said = await Promise.all(
+      const results = await Promise.all(
         clusters.map(async (cluster) => {
           const response = await post(cluster, path, sent);
           const text = await response.text();
           const status = hidden.includes("code") ? response.ok : response.status;
-          return { status, said: path === "nothing" ? text !== "" : normal(text, hidden) };
+          return { status, body: path === "nothing" ? text !== "" : normalize(text, hidden) };
         }),
       );
-      assert.deepEqual(said[1], said[0], `${path} ${sent}`);
+      assert.deepEqual(results[1], results[0], `${path} ${sent}`);
     };
     for (const request of requests) await compare(request);
     for (const request of refused) await compare(request, "code");
-    for (const request of unreadable) await compare(request, "error", "message");
-    for (const request of again) await compare(request, "revision", "mod_revision", "rev", "version");
+    for (const request of malformed) await compare(request, "error", "message");
+    for (const request of repeated) await compare(request, "revision", "mod_revision", "rev", "version");
   });
 
   test("streams a watch, a line a message, until the client goes", async () => {
@@ -133,7 +133,7 @@ describe("the JSON gateway", { skip: missing(ETCD) }, () => {
       const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
       let text = "";
       while (text.split("\n").length < 3) text += (await reader?.read())?.value ?? assert.fail("the stream ended");
-      const [created, changed] = text.split("\n").map((line) => JSON.parse(line || "null") as Line);
+      const [created, changed] = text.split("\n").map((line) => JSON.parse(line || "null") as WatchMessage);
       assert.equal(created?.result.created, true);
       assert.equal(changed?.result.events?.[0]?.kv.key, a);
       await reader?.cancel();
@@ -142,7 +142,7 @@ describe("the JSON gateway", { skip: missing(ETCD) }, () => {
   });
 });
 
-interface Line {
+interface WatchMessage {
   readonly result: {
     readonly created?: boolean;
     readonly events?: readonly { readonly kv: { readonly key: string } }[];
@@ -150,7 +150,7 @@ interface Line {
 }
 
 /** Without what must differ. */
-function normal(text: string, hidden: readonly string[]): unknown {
+function normalize(text: string, hidden: readonly string[]): unknown {
   return JSON.parse(text, (name, value: unknown) =>
     ["cluster_id", "member_id", "raft_term", ...hidden].includes(name) ? undefined : value,
   ) as unknown;

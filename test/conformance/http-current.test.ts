@@ -17,8 +17,8 @@ const ALL = { key: btoa("a"), range_end: btoa("z") };
 describe("HTTP, gzip and RangeStream", { skip: missingTarget("etcd-current") }, () => {
   const clusters: ClusterUnderTest[] = [];
   /** The results of etcd and of Quorate. */
-  const both = <T>(ask: (endpoint: string) => Promise<T>): Promise<T[]> =>
-    Promise.all(clusters.map((cluster) => ask(cluster.member(0).endpoint)));
+  const both = <T>(send: (endpoint: string) => Promise<T>): Promise<T[]> =>
+    Promise.all(clusters.map((cluster) => send(cluster.member(0).endpoint)));
   const post = (endpoint: string, path: string, body: unknown, origin = ORIGIN): Promise<Response> =>
     fetch(`http://${endpoint}${path}`, {
       method: "POST",

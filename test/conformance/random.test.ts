@@ -24,7 +24,7 @@ import {
 } from "../../src/shared/wire/gen/etcdserverpb/lease_pb.ts";
 import { ETCD, missing } from "../support/programs.ts";
 import { type Seeded, seeded } from "../support/seeded.ts";
-import { type Answer, Twins } from "./differential.ts";
+import { type NormalizedResponse, ServerPair } from "./differential.ts";
 
 const REQUESTS = 2_000;
 
@@ -39,22 +39,22 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const KEYS = ["a", "b", "ba", "bb", "c", "d"];
 const ENDS = ["", "", "", "\0", "b", "bb", "c", "z"];
 
-class Draws {
+class RequestGenerator {
   readonly #random: Seeded;
   revision = 1;
   /** What may be wrong with a request that is being drawn. */
-  #faults: "revisions" | "puts" | "both" = "both";
+  #allowedErrors: "revisions" | "puts" | "both" = "both";
 
   constructor(random: Seeded) {
     this.#random = random;
   }
 
-  anyFault(): void {
-    this.#faults = "both";
+  allowAllErrors(): void {
+    this.#allowedErrors = "both";
   }
 
-  chance(oneIn: number): boolean {
-    return this.#random.below(oneIn) === 0;
+  oneIn(n: number): boolean {
+    return this.#random.below(n) === 0;
   }
 
   below(limit: number): number {
@@ -70,26 +70,26 @@ class Draws {
   }
 
   lease(): bigint {
-    if (this.#faults === "revisions") return 0n;
-    return this.chance(4) ? BigInt(this.below(4)) : 0n;
+    if (this.#allowedErrors === "revisions") return 0n;
+    return this.oneIn(4) ? BigInt(this.below(4)) : 0n;
   }
 
   put(): Put {
-    const faulty = this.#faults !== "revisions";
-    const keepValue = faulty && this.chance(10);
+    const mayBeInvalid = this.#allowedErrors !== "revisions";
+    const keepValue = mayBeInvalid && this.oneIn(10);
     const lease = this.lease();
     return {
       key: this.key(),
-      value: keepValue && !this.chance(5) ? bytes("") : bytes("v".repeat(this.below(4))),
+      value: keepValue && !this.oneIn(5) ? bytes("") : bytes("v".repeat(this.below(4))),
       lease,
-      prevKv: this.chance(2),
+      prevKv: this.oneIn(2),
       ignoreValue: keepValue,
-      ignoreLease: faulty && this.chance(10),
+      ignoreLease: mayBeInvalid && this.oneIn(10),
     };
   }
 
   delete(): Delete {
-    return { ...this.keys(), prevKv: this.chance(2) };
+    return { ...this.keys(), prevKv: this.oneIn(2) };
   }
 
   /**
@@ -103,24 +103,24 @@ class Draws {
 
   /** Sorted by anything: of so few keys, etcd keeps those in order that are equal in it. */
   range(): Range {
-    const old = this.#faults !== "puts" && this.chance(3) ? Math.max(0, this.revision - this.below(12)) : 0;
+    const old = this.#allowedErrors !== "puts" && this.oneIn(3) ? Math.max(0, this.revision - this.below(12)) : 0;
     return {
       ...this.keys(),
       revision: BigInt(old),
-      limit: this.chance(2) ? BigInt(this.below(4)) : 0n,
+      limit: this.oneIn(2) ? BigInt(this.below(4)) : 0n,
       sortOrder: this.below(3) as 0,
       sortTarget: this.below(5) as 0,
-      countOnly: this.chance(8),
-      keysOnly: this.chance(8),
-      serializable: this.chance(3),
-      minModRevision: this.chance(8) ? BigInt(this.below(this.revision + 1)) : 0n,
-      maxCreateRevision: this.chance(8) ? BigInt(this.below(this.revision + 1)) : 0n,
+      countOnly: this.oneIn(8),
+      keysOnly: this.oneIn(8),
+      serializable: this.oneIn(3),
+      minModRevision: this.oneIn(8) ? BigInt(this.below(this.revision + 1)) : 0n,
+      maxCreateRevision: this.oneIn(8) ? BigInt(this.below(this.revision + 1)) : 0n,
     };
   }
 
   compare(): Compare {
     const result = this.below(4) as 0;
-    const range = this.chance(3) ? this.keys() : { key: this.key() };
+    const range = this.oneIn(3) ? this.keys() : { key: this.key() };
     switch (this.below(5)) {
       case 0:
         return { ...range, result, target: 0, targetUnion: { case: "version", value: BigInt(this.below(4)) } };
@@ -164,8 +164,8 @@ class Draws {
 
   /** With at most one kind of fault: of several, etcd names those of puts first, wherever they stand. */
   txn(depth = 2): Txn {
-    if (depth === 2) this.#faults = this.chance(2) ? "revisions" : "puts";
-    const list = <T>(most: number, draw: () => T): T[] => Array.from({ length: this.below(most + 1) }, draw);
+    if (depth === 2) this.#allowedErrors = this.oneIn(2) ? "revisions" : "puts";
+    const list = <T>(max: number, generate: () => T): T[] => Array.from({ length: this.below(max + 1) }, generate);
     return {
       compare: list(2, () => this.compare()),
       success: list(3, () => this.op(depth)),
@@ -175,115 +175,119 @@ class Draws {
 }
 
 describe("random requests, as etcd answers them", { skip: missing(ETCD), timeout: 300_000 }, () => {
-  let twins: Twins;
+  let servers: ServerPair;
   before(async () => {
-    twins = await Twins.start();
+    servers = await ServerPair.start();
   });
-  after(() => twins?.stop());
+  after(() => servers?.stop());
 
   test(`${REQUESTS} requests have the same answers`, async (t) => {
     const random = seeded();
     t.diagnostic(`QUORATE_CHAOS_SEED=${random.seed}`);
-    const draws = new Draws(random);
+    const generator = new RequestGenerator(random);
     const seen = new Map<string, number>();
     for (let n = 0; n < REQUESTS; n++) {
-      const { what, request, answers } = ask(twins, draws);
-      const { etcd, quorate } = await answers;
-      assert.deepEqual(quorate, etcd, `request ${n} of seed ${random.seed}: ${what} ${show(request)}`);
-      const outcome = "code" in etcd ? `${what}: ${String(etcd["details"])}` : what;
+      const { description, request, responses } = sendRandomRequest(servers, generator);
+      const { etcd, quorate } = await responses;
+      assert.deepEqual(quorate, etcd, `request ${n} of seed ${random.seed}: ${description} ${show(request)}`);
+      const outcome = "code" in etcd ? `${description}: ${String(etcd["details"])}` : description;
       seen.set(outcome, (seen.get(outcome) ?? 0) + 1);
       const header = etcd["header"] as { revision?: string } | undefined;
-      draws.revision = Math.max(draws.revision, Number(header?.revision ?? 0));
+      generator.revision = Math.max(generator.revision, Number(header?.revision ?? 0));
     }
     // A generator that never gets beyond errors would prove nothing.
-    for (const what of ["put", "delete", "range", "txn", "compact", "grant", "revoke", "time to live"]) {
-      assert.ok((seen.get(what) ?? 0) > 10, `${what} succeeded ${seen.get(what) ?? 0} times`);
+    for (const description of ["put", "delete", "range", "txn", "compact", "grant", "revoke", "time to live"]) {
+      assert.ok((seen.get(description) ?? 0) > 10, `${description} succeeded ${seen.get(description) ?? 0} times`);
     }
   });
 });
 
-function ask(
-  twins: Twins,
-  draws: Draws,
-): { what: string; request: unknown; answers: Promise<{ etcd: Answer; quorate: Answer }> } {
-  const dice = draws.below(42);
-  if (dice < 12) {
-    const request = draws.txn();
-    draws.anyFault();
+function sendRandomRequest(
+  servers: ServerPair,
+  generator: RequestGenerator,
+): {
+  description: string;
+  request: unknown;
+  responses: Promise<{ etcd: NormalizedResponse; quorate: NormalizedResponse }>;
+} {
+  const roll = generator.below(42);
+  if (roll < 12) {
+    const request = generator.txn();
+    generator.allowAllErrors();
     return {
-      what: "txn",
+      description: "txn",
       request,
-      answers: twins.ask("/etcdserverpb.KV/Txn", TxnRequestSchema, TxnResponseSchema, request),
+      responses: servers.send("/etcdserverpb.KV/Txn", TxnRequestSchema, TxnResponseSchema, request),
     };
   }
-  if (dice < 20) {
-    const request = draws.put();
+  if (roll < 20) {
+    const request = generator.put();
     return {
-      what: "put",
+      description: "put",
       request,
-      answers: twins.ask("/etcdserverpb.KV/Put", PutRequestSchema, PutResponseSchema, request),
+      responses: servers.send("/etcdserverpb.KV/Put", PutRequestSchema, PutResponseSchema, request),
     };
   }
-  if (dice < 24) {
-    const request = draws.delete();
+  if (roll < 24) {
+    const request = generator.delete();
     const path = "/etcdserverpb.KV/DeleteRange";
     return {
-      what: "delete",
+      description: "delete",
       request,
-      answers: twins.ask(path, DeleteRangeRequestSchema, DeleteRangeResponseSchema, request),
+      responses: servers.send(path, DeleteRangeRequestSchema, DeleteRangeResponseSchema, request),
     };
   }
-  if (dice < 36) {
-    const request = draws.range();
+  if (roll < 36) {
+    const request = generator.range();
     return {
-      what: "range",
+      description: "range",
       request,
-      answers: twins.ask("/etcdserverpb.KV/Range", RangeRequestSchema, RangeResponseSchema, request),
+      responses: servers.send("/etcdserverpb.KV/Range", RangeRequestSchema, RangeResponseSchema, request),
     };
   }
-  if (dice === 36) {
-    const request = { revision: BigInt(Math.max(0, draws.revision + 1 - draws.below(20))) };
+  if (roll === 36) {
+    const request = { revision: BigInt(Math.max(0, generator.revision + 1 - generator.below(20))) };
     const path = "/etcdserverpb.KV/Compact";
     return {
-      what: "compact",
+      description: "compact",
       request,
-      answers: twins.ask(path, CompactionRequestSchema, CompactionResponseSchema, request),
+      responses: servers.send(path, CompactionRequestSchema, CompactionResponseSchema, request),
     };
   }
-  const ID = BigInt(1 + draws.below(3));
-  if (dice < 39) {
+  const ID = BigInt(1 + generator.below(3));
+  if (roll < 39) {
     const request = { TTL: 3_600n, ID };
     const path = "/etcdserverpb.Lease/LeaseGrant";
     return {
-      what: "grant",
+      description: "grant",
       request,
-      answers: twins.ask(path, LeaseGrantRequestSchema, LeaseGrantResponseSchema, request),
+      responses: servers.send(path, LeaseGrantRequestSchema, LeaseGrantResponseSchema, request),
     };
   }
-  if (dice < 40) {
+  if (roll < 40) {
     const path = "/etcdserverpb.Lease/LeaseRevoke";
     return {
-      what: "revoke",
+      description: "revoke",
       request: { ID },
-      answers: twins.ask(path, LeaseRevokeRequestSchema, LeaseRevokeResponseSchema, { ID }),
+      responses: servers.send(path, LeaseRevokeRequestSchema, LeaseRevokeResponseSchema, { ID }),
     };
   }
-  const request = { ID, keys: draws.chance(2) };
-  return { what: "time to live", request, answers: timeToLive(twins, request) };
+  const request = { ID, keys: generator.oneIn(2) };
+  return { description: "time to live", request, responses: timeToLive(servers, request) };
 }
 
 /** Which keys are on a lease has no order in etcd, and some of its time may be over for one of the two. */
 async function timeToLive(
-  twins: Twins,
+  servers: ServerPair,
   request: MessageInitShape<typeof LeaseTimeToLiveRequestSchema>,
-): Promise<{ etcd: Answer; quorate: Answer }> {
+): Promise<{ etcd: NormalizedResponse; quorate: NormalizedResponse }> {
   const path = "/etcdserverpb.Lease/LeaseTimeToLive";
-  const answers = await twins.ask(path, LeaseTimeToLiveRequestSchema, LeaseTimeToLiveResponseSchema, request);
-  for (const answer of [answers.etcd, answers.quorate]) {
-    if (answer["TTL"] !== "-1") delete answer["TTL"];
-    (answer["keys"] as string[] | undefined)?.sort();
+  const responses = await servers.send(path, LeaseTimeToLiveRequestSchema, LeaseTimeToLiveResponseSchema, request);
+  for (const response of [responses.etcd, responses.quorate]) {
+    if (response["TTL"] !== "-1") delete response["TTL"];
+    (response["keys"] as string[] | undefined)?.sort();
   }
-  return answers;
+  return responses;
 }
 
 function show(request: unknown): string {

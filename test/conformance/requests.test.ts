@@ -40,7 +40,7 @@ import {
 } from "../../src/shared/wire/gen/etcdserverpb/maintenance_pb.ts";
 import { eventually } from "../support/eventually.ts";
 import { ETCD, missing } from "../support/programs.ts";
-import { Twins } from "./differential.ts";
+import { ServerPair } from "./differential.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -59,7 +59,7 @@ const deleteOp = (key: string, rangeEnd = ""): Op => ({
 const txnOp = (value: Txn): Op => ({ request: { case: "requestTxn", value } });
 
 interface Step {
-  readonly what: string;
+  readonly description: string;
   readonly path: string;
   readonly input: DescMessage;
   readonly output: DescMessage;
@@ -70,8 +70,8 @@ function step<I extends DescMessage>(
   path: string,
   input: I,
   output: DescMessage,
-): (what: string, request: MessageInitShape<I>) => Step {
-  return (what, request) => ({ what, path, input, output, request });
+): (description: string, request: MessageInitShape<I>) => Step {
+  return (description, request) => ({ description, path, input, output, request });
 }
 
 const range = step("/etcdserverpb.KV/Range", RangeRequestSchema, RangeResponseSchema);
@@ -306,17 +306,17 @@ const alarmSteps: readonly Step[] = [
 ];
 
 describe("requests, as etcd answers them", { skip: missing(ETCD), timeout: 600_000 }, () => {
-  let twins: Twins;
+  let servers: ServerPair;
   before(async () => {
-    twins = await Twins.start();
+    servers = await ServerPair.start();
   });
-  after(() => twins?.stop());
+  after(() => servers?.stop());
 
-  const compare = async (t: TestContext, { what, path, input, output, request }: Step): Promise<void> => {
-    const { etcd, quorate } = await twins.ask(path, input, output, request as MessageInitShape<DescMessage>);
+  const compare = async (t: TestContext, { description, path, input, output, request }: Step): Promise<void> => {
+    const { etcd, quorate } = await servers.send(path, input, output, request as MessageInitShape<DescMessage>);
     // etcd has a header here from 3.5 on.
     if (input === AlarmRequestSchema) delete quorate["header"];
-    await t.test(`${path.split("/")[2]}: ${what}`, () => assert.deepEqual(quorate, etcd));
+    await t.test(`${path.split("/")[2]}: ${description}`, () => assert.deepEqual(quorate, etcd));
   };
 
   // One test: every step stands on those before it.
@@ -326,7 +326,7 @@ describe("requests, as etcd answers them", { skip: missing(ETCD), timeout: 600_0
 
   test("under an alarm", async (t) => {
     // The leader takes NOSPACE back by itself about once a second, when there is space: start as far as can be from that.
-    const { client } = twins.quorate;
+    const { client } = servers.quorate;
     const raise = { action: 1 as const, memberID: 5n, alarm: 1 as const };
     await client.call(ALARM, AlarmRequestSchema, AlarmResponseSchema, raise);
     await eventually(

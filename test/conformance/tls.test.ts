@@ -22,7 +22,7 @@ import { missing } from "../support/programs.ts";
 import { ServerProcess } from "../support/server-process.ts";
 
 const MAIN = join(import.meta.dirname, "../../src/cli/main.ts");
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 const pki = new Pki();
 after(() => pki.remove());
@@ -37,9 +37,9 @@ async function freeTlsUrl(): Promise<string> {
 }
 
 async function assertServesGrpc(url: string | URL, options: Partial<ConnectOptions> = {}): Promise<void> {
-  await using q = await connect(url, { connectTimeoutMs: PATIENCE_MS, ...options });
-  await q.kv.put("url", String(url), { timeoutMs: PATIENCE_MS });
-  assert.equal((await q.kv.get("url", { timeoutMs: PATIENCE_MS }))?.value, String(url));
+  await using q = await connect(url, { connectTimeoutMs: TIMEOUT_MS, ...options });
+  await q.kv.put("url", String(url), { timeoutMs: TIMEOUT_MS });
+  assert.equal((await q.kv.get("url", { timeoutMs: TIMEOUT_MS }))?.value, String(url));
 }
 
 /** Whether a GET over HTTP/2 returns 200. */
@@ -95,7 +95,7 @@ for (const name of ["etcd", "quorate"]) {
       ...nodeNetwork,
       connect: async () => connectionOver(tls.connect({ ...address, ca, ...options })),
     };
-    return queryCluster(nodeEnvironment({ network }), address, PATIENCE_MS).then(
+    return queryCluster(nodeEnvironment({ network }), address, TIMEOUT_MS).then(
       () => true,
       () => false,
     );
@@ -192,10 +192,10 @@ for (const name of ["etcd", "quorate"]) {
         "any usage, excluded name": [leaf([sub(CA, "nameConstraints=excluded;IP:127.0.0.0/255.0.0.0")], ANY), false],
         "any usage, unknown critical extension": [leaf([issuing], ANY, "1.2.3.4=critical,DER:0500"), false],
       };
-      for (const [what, [{ cert, key }, expected]] of Object.entries(cases)) {
+      for (const [description, [{ cert, key }, expected]] of Object.entries(cases)) {
         const options = { cert, key, rejectUnauthorized: false };
-        assert.equal(await responds(`${url}/version`, options), expected, what);
-        assert.equal(await acceptsPeer(peer, options), expected, `peer: ${what}`);
+        assert.equal(await responds(`${url}/version`, options), expected, description);
+        assert.equal(await acceptsPeer(peer, options), expected, `peer: ${description}`);
       }
       for (const bits of [512, 1_024]) {
         const { cert, key } = pki.custom("leaf", issuing, [HOST, ANY], undefined, bits);
@@ -210,7 +210,7 @@ for (const name of ["etcd", "quorate"]) {
       }
       for (const wrong of [{ ca: pinned.cert }, { ca: new Uint8Array(0) }, { ca: issuing.cert, serverName: "other" }]) {
         const dialler = grpcDialler(readEndpoint(url) as Endpoint, { tls: { ...identity, ...wrong } });
-        await assert.rejects(dialler.dial(PATIENCE_MS), /certificate/);
+        await assert.rejects(dialler.dial(TIMEOUT_MS), /certificate/);
       }
     });
 

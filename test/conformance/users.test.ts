@@ -88,15 +88,15 @@ describe("users and roles", { skip: missing(ETCD) || missing(ETCDCTL), timeout: 
   test("etcdctl has the same answers", async () => {
     const [etcd, quorate] = clusters.map(({ endpoints }) => new Etcdctl(endpoints));
     assert.ok(etcd !== undefined && quorate !== undefined);
-    for (const words of commands) {
-      const expected = shown(await etcd.try([...words]));
-      assert.deepEqual(shown(await quorate.try([...words])), expected, words.join(" "));
+    for (const args of commands) {
+      const expected = normalize(await etcd.try([...args]));
+      assert.deepEqual(normalize(await quorate.try([...args])), expected, args.join(" "));
     }
   });
 });
 
 /** Without what differs from run to run: times, and where a log line comes from. */
-function shown({ code, stdout, stderr }: Outcome): unknown {
+function normalize({ code, stdout, stderr }: Outcome): unknown {
   const lines = stderr.split("\n").filter((line) => !line.startsWith("{"));
   return { code, stdout, stderr: lines.join("\n") };
 }

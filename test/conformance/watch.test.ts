@@ -22,7 +22,7 @@ import {
 import { eventually } from "../support/eventually.ts";
 import { ETCD, missing } from "../support/programs.ts";
 import { seeded } from "../support/seeded.ts";
-import { type Answer, normal, type Twin, Twins } from "./differential.ts";
+import { type ComparedServer, type NormalizedResponse, normalize, ServerPair } from "./differential.ts";
 
 const ROUNDS = 30;
 
@@ -31,67 +31,74 @@ type Create = MessageInitShape<typeof WatchCreateRequestSchema>;
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 }, () => {
-  let twins: Twins;
+  let servers: ServerPair;
   before(async () => {
-    twins = await Twins.start();
+    servers = await ServerPair.start();
   });
-  after(() => twins?.stop());
+  after(() => servers?.stop());
 
   /** Each of these answers with the revision after it. */
   const put = async (key: string, value: string): Promise<bigint> =>
     revisionOf(
-      await twins.ask("/etcdserverpb.KV/Put", PutRequestSchema, PutResponseSchema, {
+      await servers.send("/etcdserverpb.KV/Put", PutRequestSchema, PutResponseSchema, {
         key: bytes(key),
         value: bytes(value),
       }),
     );
   const remove = async (key: string, rangeEnd = ""): Promise<bigint> =>
     revisionOf(
-      await twins.ask("/etcdserverpb.KV/DeleteRange", DeleteRangeRequestSchema, DeleteRangeResponseSchema, {
+      await servers.send("/etcdserverpb.KV/DeleteRange", DeleteRangeRequestSchema, DeleteRangeResponseSchema, {
         key: bytes(key),
         rangeEnd: bytes(rangeEnd),
       }),
     );
   const putAll = async (...keys: string[]): Promise<bigint> =>
     revisionOf(
-      await twins.ask("/etcdserverpb.KV/Txn", TxnRequestSchema, TxnResponseSchema, {
+      await servers.send("/etcdserverpb.KV/Txn", TxnRequestSchema, TxnResponseSchema, {
         success: keys.map((key) => ({
           request: { case: "requestPut" as const, value: { key: bytes(key), value: bytes("t") } },
         })),
       }),
     );
   const compact = (revision: bigint): Promise<unknown> =>
-    twins.ask("/etcdserverpb.KV/Compact", CompactionRequestSchema, CompactionResponseSchema, { revision });
+    servers.send("/etcdserverpb.KV/Compact", CompactionRequestSchema, CompactionResponseSchema, { revision });
 
   /** Makes watchers on a stream to each, runs `act`, and compares what is told until `isAll` of it. */
   const compareUntil = async (
-    isAll: (answers: readonly Answer[]) => boolean,
+    isComplete: (responses: readonly NormalizedResponse[]) => boolean,
     creates: readonly Create[],
     act: () => Promise<unknown>,
-  ): Promise<Answer[]> => {
-    const streams = twins.both.map(
-      ({ client }: Twin): Stream => client.open("/etcdserverpb.Watch/Watch", WatchRequestSchema, WatchResponseSchema),
+  ): Promise<NormalizedResponse[]> => {
+    const streams = servers.both.map(
+      ({ client }: ComparedServer): Stream =>
+        client.open("/etcdserverpb.Watch/Watch", WatchRequestSchema, WatchResponseSchema),
     );
-    const heard: Answer[][] = streams.map(() => []);
-    const listening = streams.map(async (stream, at) => {
-      for (;;) heard[at]?.push(normal(toJson(WatchResponseSchema, await stream.next())));
+    const received: NormalizedResponse[][] = streams.map(() => []);
+    const listening = streams.map(async (stream, index) => {
+      for (;;) received[index]?.push(normalize(toJson(WatchResponseSchema, await stream.next())));
     });
-    const bothHave = (what: string, check: (answers: readonly Answer[]) => boolean): Promise<void> =>
-      eventually(what, () => assert.ok(heard.every(check)), { withinMs: 10_000, everyMs: 5 });
+    const waitForBoth = (
+      description: string,
+      check: (responses: readonly NormalizedResponse[]) => boolean,
+    ): Promise<void> =>
+      eventually(description, () => assert.ok(received.every(check)), { withinMs: 10_000, everyMs: 5 });
     // One after the other: etcd's answers to watchers that are made together come in any order.
-    for (const [at, create] of creates.entries()) {
+    for (const [index, create] of creates.entries()) {
       for (const stream of streams) stream.send({ requestUnion: { case: "createRequest", value: create } });
-      await bothHave(`watcher ${at} is answered`, (answers) => answers.filter(({ created }) => created).length > at);
+      await waitForBoth(
+        `watcher ${index} is answered`,
+        (responses) => responses.filter(({ created }) => created).length > index,
+      );
     }
     await act();
     // What is replayed comes some time later.
-    const compareNow = (): Answer[] => {
-      const [etcd = [], quorate = []] = heard.map(perWatcher);
+    const compareNow = (): NormalizedResponse[] => {
+      const [etcd = [], quorate = []] = received.map(perWatcher);
       assert.deepEqual(quorate, etcd);
       return etcd;
     };
-    await eventually("both were told the same", () => assert.ok(isAll(compareNow())), { withinMs: 10_000 }).catch(() =>
-      compareNow(),
+    await eventually("both were told the same", () => assert.ok(isComplete(compareNow())), { withinMs: 10_000 }).catch(
+      () => compareNow(),
     );
     for (const stream of streams) stream.cancel();
     await Promise.allSettled(listening);
@@ -102,8 +109,8 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
     expected: number,
     act: () => Promise<unknown> = () => Promise.resolve(),
   ): Promise<void> => {
-    const told = await compareUntil((answers) => answers.length >= expected, creates, act);
-    assert.equal(told.length, expected);
+    const responses = await compareUntil((responses) => responses.length >= expected, creates, act);
+    assert.equal(responses.length, expected);
   };
 
   test("changes, deletions, transactions, filters, previous values", async () => {
@@ -174,27 +181,27 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
       if (random.below(3) === 0 && to > compacted) await compact((compacted = to));
       /** From what is compacted to what is to come. Not the compacted revision: etcd 3.4 forgets what was deleted by it. */
       const start = (): bigint => {
-        const drawn = compacted - 1n + BigInt(random.below(Number(revision - compacted) + 4));
-        return drawn < 0n || drawn === compacted ? 0n : drawn;
+        const candidate = compacted - 1n + BigInt(random.below(Number(revision - compacted) + 4));
+        return candidate < 0n || candidate === compacted ? 0n : candidate;
       };
       const filters = random.pick([[], [FilterType.NOPUT], [FilterType.NODELETE]]);
-      const creates = Array.from({ length: 1 + random.below(5) }, (_, at) => ({
+      const creates = Array.from({ length: 1 + random.below(5) }, (_, index) => ({
         key: bytes(random.pick(keys)),
         rangeEnd: bytes(random.pick(["", "\0", "b", "bb", "z"])),
         startRevision: start(),
-        watchId: random.below(2) === 0 ? 0n : BigInt(10 + at),
+        watchId: random.below(2) === 0 ? 0n : BigInt(10 + index),
         prevKv: random.below(2) === 0,
         fragment: random.below(2) === 0,
         filters,
       }));
       let last = "";
       /** Each watcher was refused, is over, or has heard of the last change, which each of them hears of. */
-      const isAll = (answers: readonly Answer[]): boolean => {
-        const over = answers.filter(({ canceled }) => canceled === true).length;
-        const upToDate = answers.filter(({ event }) => (event as Event | undefined)?.kv.modRevision === last);
-        return over + new Set(upToDate.map(({ watchId }) => watchId)).size === creates.length;
+      const isComplete = (responses: readonly NormalizedResponse[]): boolean => {
+        const cancelledCount = responses.filter(({ canceled }) => canceled === true).length;
+        const upToDate = responses.filter(({ event }) => (event as Event | undefined)?.kv.modRevision === last);
+        return cancelledCount + new Set(upToDate.map(({ watchId }) => watchId)).size === creates.length;
       };
-      await compareUntil(isAll, creates, async () => {
+      await compareUntil(isComplete, creates, async () => {
         for (const value of ["1", "2", "3"]) await put("c", value);
         for (let n = random.below(6); n > 0; n--) await change();
         const everything = await putAll(...keys);
@@ -208,15 +215,15 @@ interface Event {
   readonly kv: { readonly modRevision: string };
 }
 
-function revisionOf({ etcd }: { readonly etcd: Answer }): bigint {
+function revisionOf({ etcd }: { readonly etcd: NormalizedResponse }): bigint {
   return BigInt((etcd["header"] as { readonly revision: string }).revision);
 }
 
 /** What each watcher was told: events one by one, because how many come in one message is not promised. */
-function perWatcher(answers: readonly Answer[]): Answer[] {
-  const single = answers.flatMap((answer): Answer[] => {
-    const { events, header: _header, ...rest } = answer;
-    if (!Array.isArray(events)) return [answer];
+function perWatcher(responses: readonly NormalizedResponse[]): NormalizedResponse[] {
+  const single = responses.flatMap((response): NormalizedResponse[] => {
+    const { events, header: _header, ...rest } = response;
+    if (!Array.isArray(events)) return [response];
     return events.map((event: unknown) => ({ ...rest, event }));
   });
   return single.sort((a, b) => Number(a["watchId"] ?? 0) - Number(b["watchId"] ?? 0));

@@ -4,68 +4,68 @@ import { test } from "node:test";
 import { storeErrors } from "../../src/client/connection/errors.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import type { RequestOp } from "../../src/shared/wire/kv.ts";
-import { type Program, placed, TransactionWorld } from "./world.ts";
+import { type ClientProcess, placeOrder, TransactionWorld } from "./world.ts";
 
 const AFTER_AUDIT_MS = 3 * 3_600_000;
 
 async function assertCommitRefused(world: TransactionWorld, message: RegExp): Promise<void> {
   const [name = ""] = world.orders.inDoubt;
-  const { q, orders, stock } = world.program();
-  await assert.rejects(world.play(q.transactions.resolve(name, "committed")), { code: "CONTRADICTION", message });
+  const { q, orders, stock } = world.startProcess();
+  await assert.rejects(world.runUntil(q.transactions.resolve(name, "committed")), { code: "CONTRADICTION", message });
   q.transactions.use(orders, stock);
-  await world.pass(30_000);
-  assert.equal(world.assertWhole(1), false);
+  await world.advance(30_000);
+  assert.equal(world.assertAtomic(1), false);
   world.assertClean();
 }
 
 for (const laterMs of [20_000, AFTER_AUDIT_MS]) {
   test(`a manual commit is refused ${laterMs} ms after the coordinator rolled back one branch and died`, async () => {
     const world = new TransactionWorld();
-    const one = world.program();
-    one.stock.next("prepare", "lost");
+    const one = world.startProcess();
+    one.stock.injectFault("prepare", "lost");
     one.orders.abort = () => Promise.reject(new Error("unreachable"));
-    placed(one, 1).catch(() => undefined);
-    while (!world.stock.log.some((line) => line.startsWith("abort"))) await world.pass(0.5);
+    placeOrder(one, 1).catch(() => undefined);
+    while (!world.stock.log.some((line) => line.startsWith("abort"))) await world.advance(0.5);
     one.die();
-    await world.pass(laterMs);
+    await world.advance(laterMs);
     await assertCommitRefused(world, /recorded as aborted/);
   });
 }
 
 test("an abort by recovery outlasts the audit log", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
-  placed(one, 1).catch(() => undefined);
-  while (world.stock.inDoubt.length === 0) await world.pass(0.5);
+  const [one, two] = [world.startProcess(), world.startProcess()];
+  placeOrder(one, 1).catch(() => undefined);
+  while (world.stock.inDoubt.length === 0) await world.advance(0.5);
   one.die();
   two.q.transactions.use(two.stock);
-  await world.pass(30_000);
+  await world.advance(30_000);
   two.die();
-  await world.pass(AFTER_AUDIT_MS);
+  await world.advance(AFTER_AUDIT_MS);
   await assertCommitRefused(world, /recorded as aborted/);
 });
 
 test("a manual commit is refused if a participant had not voted, also after the slot was taken over", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
+  const [one, two] = [world.startProcess(), world.startProcess()];
   void one.q.transaction(async (tx) => {
     for (const participant of [one.orders, one.stock]) await tx.on(participant).set("1", "x");
     one.stock.latencyMs = 20_000;
   });
-  await world.pass(5_000);
+  await world.advance(5_000);
   one.die();
   two.q.transactions.use(two.stock);
-  await world.pass(30_000);
+  await world.advance(30_000);
   await assertCommitRefused(world, /no yes vote is recorded for stock/);
 });
 
 test("an abort record expires soon after every participant has rolled back", async () => {
   const world = new TransactionWorld();
-  const one = world.program();
-  one.stock.next("prepare", "refuse");
-  await assert.rejects(world.play(placed(one, 1)), { code: "TRANSACTION_ABORTED" });
+  const one = world.startProcess();
+  one.stock.injectFault("prepare", "refuse");
+  await assert.rejects(world.runUntil(placeOrder(one, 1)), { code: "TRANSACTION_ABORTED" });
   assert.equal(world.keys("txn/outcome/").length, 1);
-  await world.pass(120_000);
+  await world.advance(120_000);
   assert.deepEqual(world.keys("txn/outcome/"), []);
 });
 
@@ -82,7 +82,7 @@ function valuesPut(ops: readonly RequestOp[]): string[] {
 }
 
 /** Fails the commit decision with `first` and later puts with `later`. Returns a function that repairs the store. */
-function failDecision({ store }: Program, first: Error, later: Error, appliedAfterMs: number | null): () => void {
+function failDecision({ store }: ClientProcess, first: Error, later: Error, appliedAfterMs: number | null): () => void {
   const [txn, put] = [store.txn.bind(store), store.put.bind(store)];
   let isBroken = false;
   store.put = (...given) => (isBroken ? Promise.reject(later) : put(...given));
@@ -98,34 +98,34 @@ function failDecision({ store }: Program, first: Error, later: Error, appliedAft
   return () => void Object.assign(store, { txn, put });
 }
 
-for (const [what, first, later, appliedAfterMs, expected] of [
+for (const [description, first, later, appliedAfterMs, expected] of [
   ["applied, then etcd is full", etcdFull, etcdFull, 0, "committed"],
   ["not applied, and etcd is full", etcdFull, etcdFull, null, "TRANSACTION_ABORTED"],
   ["applied, then writes are refused", lost, denied, 0, "committed"],
   ["applied late, while writes are refused", lost, denied, 40_000, "OUTCOME_UNKNOWN"],
   ["lost, then writes are refused", lost, denied, null, "OUTCOME_UNKNOWN"],
 ] as const) {
-  test(`a commit decision that is ${what}: ${expected}`, async () => {
+  test(`a commit decision that is ${description}: ${expected}`, async () => {
     const world = new TransactionWorld();
-    const one = world.program();
+    const one = world.startProcess();
     const repair = failDecision(one, first, later, appliedAfterMs);
-    const told = placed(one, 1).then(
+    const outcome = placeOrder(one, 1).then(
       () => "committed",
       (error: QuorateError) => error.code,
     );
-    assert.equal(await world.play(told), expected);
-    await world.pass(60_000);
+    assert.equal(await world.runUntil(outcome), expected);
+    await world.advance(60_000);
     assert.ok(!world.orders.log.some((line) => line.startsWith("abort")), "rolled back without an abort record");
     repair();
-    await world.pass(60_000);
-    assert.equal(world.assertWhole(1), appliedAfterMs !== null);
+    await world.advance(60_000);
+    assert.equal(world.assertAtomic(1), appliedAfterMs !== null);
     world.assertClean();
   });
 }
 
 test("a commit decision that was refused slowly is not stored by the next write to its slot", async () => {
   const world = new TransactionWorld();
-  const one = world.program();
+  const one = world.startProcess();
   const { store } = one;
   const txn = store.txn.bind(store);
   let decisions = 0;
@@ -134,19 +134,19 @@ test("a commit decision that was refused slowly is not stored by the next write 
     if (!isDecision || ++decisions > 1) return txn(request, call);
     return new Promise((_resolve, reject) => store.clock.after(3_000, () => reject(noSpace)));
   };
-  await assert.rejects(world.play(placed(one, 1)), { code: "TRANSACTION_ABORTED" });
-  await world.pass(30_000);
+  await assert.rejects(world.runUntil(placeOrder(one, 1)), { code: "TRANSACTION_ABORTED" });
+  await world.advance(30_000);
   assert.equal(decisions, 1);
-  assert.equal(world.assertWhole(1), false);
+  assert.equal(world.assertAtomic(1), false);
 });
 
-for (const [what, latencyMs] of [
+for (const [description, latencyMs] of [
   ["idle", 2],
   ["discarded", 3_000],
 ] as const) {
-  test(`a finished decision leaves its ${what} slot once a full store has space again`, async () => {
+  test(`a finished decision leaves its ${description} slot once a full store has space again`, async () => {
     const world = new TransactionWorld();
-    const one = world.program();
+    const one = world.startProcess();
     const { store, stock } = one;
     const [txn, commit] = [store.txn.bind(store), stock.commit.bind(stock)];
     stock.latencyMs = latencyMs;
@@ -155,11 +155,11 @@ for (const [what, latencyMs] of [
       store.txn = (request, call) =>
         valuesPut(request.success).length > 0 ? Promise.reject(noSpace) : txn(request, call);
     };
-    await world.play(placed(one, 1));
-    await world.pass(10_000);
-    assert.equal((await world.play(one.q.transactions.list())).length, 1);
+    await world.runUntil(placeOrder(one, 1));
+    await world.advance(10_000);
+    assert.equal((await world.runUntil(one.q.transactions.list())).length, 1);
     store.txn = txn;
-    await world.pass(10_000);
-    assert.deepEqual(await world.play(one.q.transactions.list()), []);
+    await world.advance(10_000);
+    assert.deepEqual(await world.runUntil(one.q.transactions.list()), []);
   });
 }

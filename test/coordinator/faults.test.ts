@@ -3,13 +3,13 @@ import { test } from "node:test";
 import { prefixRange, rangeRequest } from "../../src/client/kv/requests.ts";
 import type { CallFault, CallName } from "../../src/client/transactions/testing/memory-participant.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
-import { type Program, placed, TransactionWorld } from "./world.ts";
+import { type ClientProcess, placeOrder, TransactionWorld } from "./world.ts";
 
 function outcomeOf(world: TransactionWorld, promise: Promise<unknown>): Promise<string> {
-  return world.play(told(promise));
+  return world.runUntil(outcomeCode(promise));
 }
 
-async function told(promise: Promise<unknown>): Promise<string> {
+async function outcomeCode(promise: Promise<unknown>): Promise<string> {
   try {
     await promise;
     return "committed";
@@ -22,18 +22,18 @@ test("an answer that the store did not give does not change how it ends", async 
   for (const fault of ["lost", "applied", { lateMs: 3 }, { lateMs: 20_000 }] as const) {
     for (let write = 0; write < 9; write++) {
       const world = new TransactionWorld();
-      const one = world.program();
-      await world.play(one.q.kv.put("warm", "up"));
+      const one = world.startProcess();
+      await world.runUntil(one.q.kv.put("warm", "up"));
       // Writes of the store, in their order: lease, realm, owner, slot, prepare, decision, commit, …
       let count = 0;
       const { faults } = one.store;
       const take = faults.takeUnknown.bind(faults);
       faults.takeUnknown = () => (count++ === write ? fault : take());
-      const outcome = await outcomeOf(world, placed(one, 1));
-      await world.pass(60_000);
-      const said = `write ${write}, ${JSON.stringify(fault)}: ${outcome}`;
-      assert.equal(outcome === "committed", world.assertWhole(1), said);
-      assert.notEqual(outcome, "OUTCOME_UNKNOWN", said);
+      const outcome = await outcomeOf(world, placeOrder(one, 1));
+      await world.advance(60_000);
+      const description = `write ${write}, ${JSON.stringify(fault)}: ${outcome}`;
+      assert.equal(outcome === "committed", world.assertAtomic(1), description);
+      assert.notEqual(outcome, "OUTCOME_UNKNOWN", description);
       world.assertClean();
     }
   }
@@ -42,15 +42,15 @@ test("an answer that the store did not give does not change how it ends", async 
 test("a store that can't be reached for longer than the session lives leaves no doubt about the outcome", async () => {
   for (let afterMs = 0; afterMs < 16; afterMs++) {
     const world = new TransactionWorld();
-    const [one, two] = [world.program(), world.program()];
+    const [one, two] = [world.startProcess(), world.startProcess()];
     two.q.transactions.use(two.orders, two.stock);
-    await world.pass(10);
-    const promise = told(placed(one, 1));
-    await world.pass(afterMs);
+    await world.advance(10);
+    const promise = outcomeCode(placeOrder(one, 1));
+    await world.advance(afterMs);
     one.store.faults.refuse(15_000);
-    await world.pass(120_000);
+    await world.advance(120_000);
     const outcome = await promise;
-    assert.equal(outcome === "committed", world.assertWhole(1), `${afterMs}: ${outcome}`);
+    assert.equal(outcome === "committed", world.assertAtomic(1), `${afterMs}: ${outcome}`);
     assert.notEqual(outcome, "OUTCOME_UNKNOWN");
     world.assertClean();
   }
@@ -69,15 +69,15 @@ test("participants that refuse, or whose answers are lost or late", async () => 
     ["commit", { lateMs: 20_000 }, "committed"],
   ];
   for (const [call, fault, expected] of cases) {
-    for (const place of ["orders", "stock"] as const) {
+    for (const participant of ["orders", "stock"] as const) {
       const world = new TransactionWorld();
-      const one = world.program();
-      one[place].next(call, fault);
-      const outcome = await outcomeOf(world, placed(one, 1));
-      await world.pass(60_000);
-      const said = `${call} of ${place}: ${JSON.stringify(fault)}`;
-      assert.equal(outcome, expected === "committed" ? "committed" : "TRANSACTION_ABORTED", said);
-      assert.equal(world.assertWhole(1), expected === "committed", said);
+      const one = world.startProcess();
+      one[participant].injectFault(call, fault);
+      const outcome = await outcomeOf(world, placeOrder(one, 1));
+      await world.advance(60_000);
+      const description = `${call} of ${participant}: ${JSON.stringify(fault)}`;
+      assert.equal(outcome, expected === "committed" ? "committed" : "TRANSACTION_ABORTED", description);
+      assert.equal(world.assertAtomic(1), expected === "committed", description);
       world.assertClean();
     }
   }
@@ -85,18 +85,18 @@ test("participants that refuse, or whose answers are lost or late", async () => 
 
 test("aborts that are lost are made up for by the sweep", async () => {
   const world = new TransactionWorld();
-  const one = world.program();
-  one.orders.next("prepare", "refuse");
-  for (let i = 0; i < 20; i++) one.stock.next("abort", "refuse");
-  assert.equal(await outcomeOf(world, placed(one, 1)), "TRANSACTION_ABORTED");
-  await world.pass(300_000);
+  const one = world.startProcess();
+  one.orders.injectFault("prepare", "refuse");
+  for (let i = 0; i < 20; i++) one.stock.injectFault("abort", "refuse");
+  assert.equal(await outcomeOf(world, placeOrder(one, 1)), "TRANSACTION_ABORTED");
+  await world.advance(300_000);
   world.assertClean();
 });
 
 test("a participant that is away when it is decided is told when it is back, by whoever lives then", async () => {
   for (const dies of [false, true]) {
     const world = new TransactionWorld();
-    const [one, two] = [world.program(), world.program()];
+    const [one, two] = [world.startProcess(), world.startProcess()];
     two.q.transactions.use(two.orders, two.stock);
     const { stock } = one;
     const commit = stock.commit.bind(stock);
@@ -105,35 +105,35 @@ test("a participant that is away when it is decided is told when it is back, by 
       for (const each of [one, two]) each.stock.unreachable = true;
       await commit(name, call);
     };
-    assert.equal(await outcomeOf(world, placed(one, 1)), "committed");
-    assert.deepEqual(world.places(1), [true, false, true]);
+    assert.equal(await outcomeOf(world, placeOrder(one, 1)), "committed");
+    assert.deepEqual(world.visibility(1), [true, false, true]);
     if (dies) one.die();
-    await world.pass(30_000);
+    await world.advance(30_000);
     assert.equal(world.stock.inDoubt.length, 1);
     for (const each of [one, two]) each.stock.unreachable = false;
-    await world.pass(120_000);
-    assert.ok(world.assertWhole(1));
+    await world.advance(120_000);
+    assert.ok(world.assertAtomic(1));
     world.assertClean();
   }
 });
 
 test("each process finishes what it can: participants need not all be known to one", async () => {
   const world = new TransactionWorld();
-  const [one, two, three] = [world.program(), world.program(), world.program()];
+  const [one, two, three] = [world.startProcess(), world.startProcess(), world.startProcess()];
   one.orders.commit = () => Promise.reject(new Error("away"));
   one.stock.commit = () => Promise.reject(new Error("away"));
-  const run = placed(one, 1);
+  const run = placeOrder(one, 1);
   run.catch(() => undefined);
-  await world.pass(40);
+  await world.advance(40);
   one.die();
-  await world.pass(20_000);
+  await world.advance(20_000);
   two.q.transactions.use(two.orders);
-  await world.pass(40_000);
+  await world.advance(40_000);
   assert.deepEqual(world.orders.inDoubt, []);
   assert.equal(world.stock.inDoubt.length, 1);
   three.q.transactions.use(three.stock);
-  await world.pass(40_000);
-  assert.ok(world.assertWhole(1));
+  await world.advance(40_000);
+  assert.ok(world.assertAtomic(1));
   world.assertClean();
 });
 
@@ -144,21 +144,21 @@ test("the only participant decides alone, and only it may leave the outcome unkn
     ["lost", "OUTCOME_UNKNOWN"],
   ] as const) {
     const world = new TransactionWorld();
-    const one = world.program();
-    if (fault !== null) one.orders.next("commitAlone", fault);
+    const one = world.startProcess();
+    if (fault !== null) one.orders.injectFault("commitAlone", fault);
     const run = one.q.transaction(async (tx) => await tx.on(one.orders).set("1", "placed"));
     assert.equal(await outcomeOf(world, run), expected);
     assert.ok(world.orders.log.every((line) => !line.startsWith("prepare ")));
-    await world.pass(30_000);
+    await world.advance(30_000);
     world.assertClean();
     // The slot is free again.
-    assert.equal(await outcomeOf(world, placed(one, 2)), "committed");
+    assert.equal(await outcomeOf(world, placeOrder(one, 2)), "committed");
   }
 });
 
 test("who only reads takes no part in the second phase", async () => {
   const world = new TransactionWorld();
-  const one = world.program();
+  const one = world.startProcess();
   const run = one.q.transaction(async (tx) => {
     await tx.on(one.orders).get("1");
     await tx.on(one.stock).set("1", "taken");
@@ -170,7 +170,7 @@ test("who only reads takes no part in the second phase", async () => {
 
 test("work that fails, is given up, or takes too long changes nothing, and says why", async () => {
   const world = new TransactionWorld();
-  const one = world.program();
+  const one = world.startProcess();
   const work = async (end: () => Promise<void>): Promise<void> => {
     await one.q.transaction(
       async (tx) => {
@@ -182,8 +182,11 @@ test("work that fails, is given up, or takes too long changes nothing, and says 
     );
   };
   const thrown = new Error("no apples");
-  await assert.rejects(world.play(work(() => Promise.reject(thrown))), { code: "TRANSACTION_ABORTED", cause: thrown });
-  await assert.rejects(world.play(work(() => new Promise(() => undefined))), (error: QuorateError) => {
+  await assert.rejects(world.runUntil(work(() => Promise.reject(thrown))), {
+    code: "TRANSACTION_ABORTED",
+    cause: thrown,
+  });
+  await assert.rejects(world.runUntil(work(() => new Promise(() => undefined))), (error: QuorateError) => {
     return error.code === "TRANSACTION_ABORTED" && (error.cause as QuorateError).code === "TIMEOUT" && error.retryable;
   });
   const stop = new AbortController();
@@ -194,46 +197,46 @@ test("work that fails, is given up, or takes too long changes nothing, and says 
     },
     { signal: stop.signal },
   );
-  await assert.rejects(world.play(run), (error: QuorateError) => (error.cause as QuorateError).code === "ABORTED");
-  await world.pass(20_000);
-  assert.equal(world.assertWhole(1), false);
+  await assert.rejects(world.runUntil(run), (error: QuorateError) => (error.cause as QuorateError).code === "ABORTED");
+  await world.advance(20_000);
+  assert.equal(world.assertAtomic(1), false);
   world.assertClean();
   assert.deepEqual(one.q.transactions.stats.aborted, 3);
 });
 
 test("who is given up between two attempts is told how the last one ended", async () => {
   const world = new TransactionWorld();
-  const one = world.program();
+  const one = world.startProcess();
   const conflict = new QuorateError("CONFLICT", GrpcStatus.aborted, "others were quicker", { retryable: true });
   const run = one.q.transaction(() => Promise.reject(conflict), { attempts: 1_000, timeoutMs: 1_000 });
-  await assert.rejects(world.play(run), { code: "TRANSACTION_ABORTED", cause: conflict });
+  await assert.rejects(world.runUntil(run), { code: "TRANSACTION_ABORTED", cause: conflict });
 });
 
 test("many at once, each in a slot of its own, with few writes of the store", async () => {
   const world = new TransactionWorld();
-  const one = world.program();
-  await world.play(placed(one, 0));
+  const one = world.startProcess();
+  await world.runUntil(placeOrder(one, 0));
   const before = world.server.keyspace.revision;
-  await world.play(Promise.all(Array.from({ length: 50 }, (_, at) => placed(one, at + 1))));
-  for (let number = 0; number <= 50; number++) assert.ok(world.assertWhole(number));
+  await world.runUntil(Promise.all(Array.from({ length: 50 }, (_, at) => placeOrder(one, at + 1))));
+  for (let number = 0; number <= 50; number++) assert.ok(world.assertAtomic(number));
   // A prepare and a commit of the store each; reservations and decisions of many leave together.
   assert.ok(world.server.keyspace.revision - before < 130, `${world.server.keyspace.revision - before}`);
-  await world.play(one.q.close());
+  await world.runUntil(one.q.close());
   assert.deepEqual(world.keys("txn/slot/"), []);
   assert.deepEqual(world.keys("txn/owner/"), []);
 });
 
 test("recovery goes on when the lease of what it keeps has gone before its time", async () => {
   const world = new TransactionWorld();
-  const two = world.program();
+  const two = world.startProcess();
   two.q.transactions.use(two.orders, two.stock);
   for (const number of [1, 2]) {
-    const one = world.program();
-    placed(one, number).catch(() => undefined);
-    while (world.stock.inDoubt.length === 0) await world.pass(0.5);
+    const one = world.startProcess();
+    placeOrder(one, number).catch(() => undefined);
+    while (world.stock.inDoubt.length === 0) await world.advance(0.5);
     one.die();
-    await world.pass(40_000);
-    assert.equal(world.assertWhole(number), false);
+    await world.advance(40_000);
+    assert.equal(world.assertAtomic(number), false);
     world.assertClean();
     const { key, rangeEnd } = prefixRange("txn/outcome/");
     for (const { lease } of world.server.keyspace.range(rangeRequest(key, { rangeEnd })).kvs) {
@@ -244,85 +247,87 @@ test("recovery goes on when the lease of what it keeps has gone before its time"
 
 test("recovery does not take for aborted what is committed while it looks", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
+  const [one, two] = [world.startProcess(), world.startProcess()];
   two.q.transactions.use(two.orders, two.stock);
-  await world.play(placed(one, 0));
+  await world.runUntil(placeOrder(one, 0));
   // More than the slots that are kept: some are deleted at once.
-  const all = Promise.all(Array.from({ length: 100 }, (_, at) => placed(one, at + 1)));
+  const all = Promise.all(Array.from({ length: 100 }, (_, at) => placeOrder(one, at + 1)));
   for (let ms = 0; ms < 60; ms++) {
-    await world.pass(1);
+    await world.advance(1);
     for (const { q } of [one, two]) void q.transactions.recover();
   }
-  await world.play(all);
-  await world.pass(5_000);
+  await world.runUntil(all);
+  await world.advance(5_000);
   assert.deepEqual(world.keys("txn/outcome/"), []);
   for (const { q } of [one, two]) assert.equal(q.transactions.stats.recoveredAborted, 0);
-  const ends = world.keys("txn/audit/").flatMap((key) => JSON.parse(world.value(key) ?? "") as { outcome: string }[]);
-  assert.deepEqual([...new Set(ends.map(({ outcome }) => outcome))], ["committed"]);
+  const auditRecords = world
+    .keys("txn/audit/")
+    .flatMap((key) => JSON.parse(world.value(key) ?? "") as { outcome: string }[]);
+  assert.deepEqual([...new Set(auditRecords.map(({ outcome }) => outcome))], ["committed"]);
 });
 
 test("slots of a process that is gone are finished some at a time, and not looked at again", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
-  await world.play(placed(one, 0));
+  const [one, two] = [world.startProcess(), world.startProcess()];
+  await world.runUntil(placeOrder(one, 0));
   one.orders.commit = () => Promise.reject(new Error("away"));
-  for (let number = 1; number <= 200; number++) placed(one, number).catch(() => undefined);
-  await world.pass(1_000);
+  for (let number = 1; number <= 200; number++) placeOrder(one, number).catch(() => undefined);
+  await world.advance(1_000);
   one.die();
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.equal(world.orders.inDoubt.length, 200);
-  const begunAt = two.store.clock.now();
+  const startedAt = two.store.clock.now();
   two.q.transactions.use(two.orders, two.stock);
-  while (world.orders.inDoubt.length > 0) await world.pass(10);
+  while (world.orders.inDoubt.length > 0) await world.advance(10);
   // Each takes five answers of a millisecond.
-  assert.ok(two.store.clock.now() - begunAt < 400, `${two.store.clock.now() - begunAt} ms`);
-  await world.pass(20_000);
+  assert.ok(two.store.clock.now() - startedAt < 400, `${two.store.clock.now() - startedAt} ms`);
+  await world.advance(20_000);
   let reads = 0;
   const range = two.store.range.bind(two.store);
   two.store.range = (...given) => {
     reads += 1;
     return range(...given);
   };
-  await world.pass(60_000);
+  await world.advance(60_000);
   assert.ok(reads < 50, `${reads} reads`);
 });
 
 test("clusters that share a database leave each other's branches alone", async () => {
   const world = new TransactionWorld();
   const other = new TransactionWorld(2);
-  const one = world.program();
+  const one = world.startProcess();
   one.stock.commit = () => Promise.reject(new Error("away"));
-  assert.equal(await outcomeOf(world, placed(one, 1)), "committed");
-  const foreign = other.program();
-  await other.play(placed(foreign, 2));
+  assert.equal(await outcomeOf(world, placeOrder(one, 1)), "committed");
+  const foreign = other.startProcess();
+  await other.runUntil(placeOrder(foreign, 2));
   const [name = ""] = world.stock.inDoubt;
-  other.stock.share(name).writes.set("1", "taken");
+  other.stock.getOrCreateBranch(name).writes.set("1", "taken");
   other.stock.prepare(name);
-  await other.pass(60_000);
+  await other.advance(60_000);
   assert.deepEqual(other.stock.inDoubt, [name]);
 });
 
 test("closing gives up what is not decided, and waits for what is", async () => {
   for (let afterMs = 0; afterMs < 20; afterMs++) {
     const world = new TransactionWorld();
-    const [one, two]: Program[] = [world.program(), world.program()];
+    const [one, two]: ClientProcess[] = [world.startProcess(), world.startProcess()];
     assert.ok(one !== undefined && two !== undefined);
     two.q.transactions.use(two.orders, two.stock);
-    await world.pass(10);
-    const outcome = told(placed(one, 1));
-    await world.pass(afterMs);
-    await world.play(one.q.close());
-    const said = await outcome;
-    await world.pass(60_000);
-    assert.equal(said === "committed", world.assertWhole(1), `${afterMs}: ${said}`);
-    assert.ok(["committed", "TRANSACTION_ABORTED", "CLOSED"].includes(said), said);
+    await world.advance(10);
+    const outcome = outcomeCode(placeOrder(one, 1));
+    await world.advance(afterMs);
+    await world.runUntil(one.q.close());
+    const code = await outcome;
+    await world.advance(60_000);
+    assert.equal(code === "committed", world.assertAtomic(1), `${afterMs}: ${code}`);
+    assert.ok(["committed", "TRANSACTION_ABORTED", "CLOSED"].includes(code), code);
     world.assertClean();
   }
 });
 
 test("invalid transaction options are rejected", async () => {
   const world = new TransactionWorld();
-  const { q } = world.program();
+  const { q } = world.startProcess();
   const options = { protocol: "4pc" } as unknown as { readonly protocol: "2pc" };
   await assert.rejects(
     q.transaction(async () => undefined, options),

@@ -2,12 +2,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { putRequest } from "../../src/client/kv/requests.ts";
-import { type Program, placed, TransactionWorld } from "./world.ts";
+import { type ClientProcess, placeOrder, TransactionWorld } from "./world.ts";
 
 /** A transaction whose coordinator dies when all have promised, and nobody else knows the participants. */
-async function leftInDoubt(isDecided: boolean): Promise<{ world: TransactionWorld; name: string; operator: Program }> {
+async function leaveInDoubt(
+  isDecided: boolean,
+): Promise<{ world: TransactionWorld; name: string; operator: ClientProcess }> {
   const world = new TransactionWorld();
-  const one = world.program();
+  const one = world.startProcess();
   if (isDecided) one.stock.commit = () => Promise.reject(new Error("away"));
   else {
     one.store.faults.latencyMs = () => 0.5;
@@ -17,62 +19,62 @@ async function leftInDoubt(isDecided: boolean): Promise<{ world: TransactionWorl
       return prepare(name);
     };
   }
-  placed(one, 1).catch(() => undefined);
-  for (let i = 0; i < 400 && world.stock.inDoubt.length === 0; i++) await world.pass(0.5);
-  if (isDecided) await world.pass(5_000);
+  placeOrder(one, 1).catch(() => undefined);
+  for (let i = 0; i < 400 && world.stock.inDoubt.length === 0; i++) await world.advance(0.5);
+  if (isDecided) await world.advance(5_000);
   const [name = ""] = world.stock.inDoubt;
   one.die();
-  await world.pass(20_000);
-  return { world, name, operator: world.program() };
+  await world.advance(20_000);
+  return { world, name, operator: world.startProcess() };
 }
 
 test("what waits for a participant is listed, with age, votes and owner, and shown when it is over", async () => {
-  const { world, name, operator } = await leftInDoubt(true);
-  const [view, ...more] = await world.play(operator.q.transactions.list());
+  const { world, name, operator } = await leaveInDoubt(true);
+  const [view, ...more] = await world.runUntil(operator.q.transactions.list());
   assert.ok(view !== undefined);
   assert.deepEqual(more, []);
   assert.deepEqual([view.name, view.state, view.waiting, view.ownerLives], [name, "committing", ["stock"], false]);
   assert.deepEqual(view.votes, { kv: "yes", orders: "yes", stock: "yes" });
   assert.notEqual(view.at, null);
   operator.q.transactions.use(operator.orders, operator.stock);
-  await world.pass(30_000);
-  assert.deepEqual(await world.play(operator.q.transactions.list()), []);
-  const over = await world.play(operator.q.transactions.show(name));
-  assert.equal(over.state, "committed");
+  await world.advance(30_000);
+  assert.deepEqual(await world.runUntil(operator.q.transactions.list()), []);
+  const finished = await world.runUntil(operator.q.transactions.show(name));
+  assert.equal(finished.state, "committed");
   assert.equal(operator.q.transactions.stats.recoveredCommitted > 0, true);
   world.assertClean();
 });
 
 test("an operator does not contradict what is recorded, and may say the same again", async () => {
-  const { world, name, operator } = await leftInDoubt(true);
+  const { world, name, operator } = await leaveInDoubt(true);
   const { transactions } = operator.q;
-  await assert.rejects(world.play(transactions.resolve(name, "aborted")), { code: "CONTRADICTION" });
-  assert.equal((await world.play(transactions.resolve(name, "committed", { note: "seen" }))).state, "committing");
-  await assert.rejects(world.play(transactions.resolve("orders-1", "aborted")), { code: "INVALID_ARGUMENT" });
+  await assert.rejects(world.runUntil(transactions.resolve(name, "aborted")), { code: "CONTRADICTION" });
+  assert.equal((await world.runUntil(transactions.resolve(name, "committed", { note: "seen" }))).state, "committing");
+  await assert.rejects(world.runUntil(transactions.resolve("orders-1", "aborted")), { code: "INVALID_ARGUMENT" });
   const foreign = name.replace(/^quorate-.{16}/, `quorate-${"0".repeat(16)}`);
-  await assert.rejects(world.play(transactions.resolve(foreign, "aborted")), /another cluster/);
+  await assert.rejects(world.runUntil(transactions.resolve(foreign, "aborted")), /another cluster/);
 });
 
 test("what an operator brought in order by hand is not waited for any more", async () => {
-  const { world, name, operator } = await leftInDoubt(true);
-  const view = await world.play(
+  const { world, name, operator } = await leaveInDoubt(true);
+  const view = await world.runUntil(
     operator.q.transactions.resolve(name, "committed", { without: ["stock"], note: "by hand" }),
   );
   assert.deepEqual([view.state, view.by, view.note], ["committed", "operator", "by hand"]);
-  assert.deepEqual(await world.play(operator.q.transactions.list()), []);
+  assert.deepEqual(await world.runUntil(operator.q.transactions.list()), []);
 });
 
 test("an operator's word about what was not decided is carried out, by whoever knows the participants", async () => {
   for (const outcome of ["committed", "aborted"] as const) {
-    const { world, name, operator } = await leftInDoubt(false);
+    const { world, name, operator } = await leaveInDoubt(false);
     assert.deepEqual(world.stock.inDoubt, [name]);
-    const view = await world.play(operator.q.transactions.resolve(name, outcome, { note: "as told by phone" }));
+    const view = await world.runUntil(operator.q.transactions.resolve(name, outcome, { note: "as told by phone" }));
     assert.deepEqual([view.state, view.by, view.note], [outcome, "operator", "as told by phone"]);
     const other = outcome === "committed" ? "aborted" : "committed";
-    await assert.rejects(world.play(operator.q.transactions.resolve(name, other)), { code: "CONTRADICTION" });
-    assert.equal((await world.play(operator.q.transactions.resolve(name, outcome))).state, outcome);
+    await assert.rejects(world.runUntil(operator.q.transactions.resolve(name, other)), { code: "CONTRADICTION" });
+    assert.equal((await world.runUntil(operator.q.transactions.resolve(name, outcome))).state, outcome);
     operator.q.transactions.use(operator.orders, operator.stock);
-    await world.pass(30_000);
+    await world.advance(30_000);
     assert.equal(world.stock.values.has("1"), outcome === "committed");
     world.assertClean();
   }
@@ -80,50 +82,50 @@ test("an operator's word about what was not decided is carried out, by whoever k
 
 for (const outcome of ["committed", "aborted"] as const) {
   test(`a coordinator that stood still while an operator decided follows, whenever that was: ${outcome}`, async () => {
-    const told = new Set<string>();
+    const results = new Set<string>();
     for (let afterMs = 0; afterMs < 30; afterMs += 0.5) {
       const world = new TransactionWorld();
-      const [one, operator] = [world.program(), world.program()];
+      const [one, operator] = [world.startProcess(), world.startProcess()];
       one.store.faults.latencyMs = () => 1.5;
-      await world.pass(10);
+      await world.advance(10);
       let state = "pending";
-      placed(one, 1).then(
+      placeOrder(one, 1).then(
         () => (state = "committed"),
         (error: { code: string }) => (state = error.code),
       );
-      await world.pass(afterMs);
+      await world.advance(afterMs);
       one.process.pause();
-      await world.pass(60_000);
+      await world.advance(60_000);
       const [name = ""] = world.stock.inDoubt;
-      const promised = [...world.orders.inDoubt, ...world.keys("txn/branch/").map((key) => key.split("/").at(-1))];
+      const prepared = [...world.orders.inDoubt, ...world.keys("txn/branch/").map((key) => key.split("/").at(-1))];
       // Else who commits by hand tears it.
-      if (promised.length < 2 || name === "") continue;
-      const view = await world.play(operator.q.transactions.show(name));
-      if (view.state === "prepared") await world.play(operator.q.transactions.resolve(name, outcome));
+      if (prepared.length < 2 || name === "") continue;
+      const view = await world.runUntil(operator.q.transactions.show(name));
+      if (view.state === "prepared") await world.runUntil(operator.q.transactions.resolve(name, outcome));
       one.process.resume();
-      await world.pass(60_000);
+      await world.advance(60_000);
       operator.q.transactions.use(operator.orders, operator.stock);
-      await world.pass(60_000);
-      assert.equal(state === "committed", world.assertWhole(1), `${afterMs}: ${state}`);
+      await world.advance(60_000);
+      assert.equal(state === "committed", world.assertAtomic(1), `${afterMs}: ${state}`);
       world.assertClean();
-      told.add(`${view.state}, then ${state}`);
+      results.add(`${view.state}, then ${state}`);
     }
     const end = outcome === "committed" ? "committed" : "TRANSACTION_ABORTED";
-    assert.deepEqual([...told].sort(), ["committing, then committed", `prepared, then ${end}`]);
+    assert.deepEqual([...results].sort(), ["committing, then committed", `prepared, then ${end}`]);
   });
 }
 
 test("a decision that recovery has presumed is not the operator's any more", async () => {
-  const { world, name, operator } = await leftInDoubt(false);
+  const { world, name, operator } = await leaveInDoubt(false);
   operator.q.transactions.use(operator.stock);
-  await world.pass(30_000);
+  await world.advance(30_000);
   assert.deepEqual(world.stock.inDoubt, []);
-  await assert.rejects(world.play(operator.q.transactions.resolve(name, "committed")), { code: "CONTRADICTION" });
+  await assert.rejects(world.runUntil(operator.q.transactions.resolve(name, "committed")), { code: "CONTRADICTION" });
 });
 
 test("a living coordinator decides; what takes long is seen, and may be aborted", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
+  const [one, two] = [world.startProcess(), world.startProcess()];
   const run = one.q.transaction(
     async (tx) => {
       await tx.on(one.orders).set("1", "placed");
@@ -134,72 +136,72 @@ test("a living coordinator decides; what takes long is seen, and may be aborted"
     { timeoutMs: 100_000 },
   );
   run.catch(() => undefined);
-  await world.pass(50_000);
-  const [view] = await world.play(two.q.transactions.list());
+  await world.advance(50_000);
+  const [view] = await world.runUntil(two.q.transactions.list());
   assert.deepEqual([view?.state, view?.ownerLives, view?.votes["stock"]], ["preparing", true, "none"]);
   const name = view?.name ?? "";
-  await assert.rejects(world.play(two.q.transactions.resolve(name, "committed")), { code: "INVALID_ARGUMENT" });
-  assert.equal((await world.play(two.q.transactions.resolve(name, "aborted"))).state, "aborted");
-  await assert.rejects(world.play(run), { code: "TRANSACTION_ABORTED" });
-  await world.pass(200_000);
-  assert.equal(world.assertWhole(1), false);
+  await assert.rejects(world.runUntil(two.q.transactions.resolve(name, "committed")), { code: "INVALID_ARGUMENT" });
+  assert.equal((await world.runUntil(two.q.transactions.resolve(name, "aborted"))).state, "aborted");
+  await assert.rejects(world.runUntil(run), { code: "TRANSACTION_ABORTED" });
+  await world.advance(200_000);
+  assert.equal(world.assertAtomic(1), false);
   world.assertClean();
 });
 
 test("what is kept is forgotten after its time", async () => {
   const world = new TransactionWorld();
-  const one = world.program();
-  await world.play(placed(one, 1));
-  await world.pass(2_000);
+  const one = world.startProcess();
+  await world.runUntil(placeOrder(one, 1));
+  await world.advance(2_000);
   const [audit] = world.keys("txn/audit/");
   assert.ok(audit !== undefined);
-  await world.play(one.q.close());
-  await world.pass(3 * 3_600_000);
+  await world.runUntil(one.q.close());
+  await world.advance(3 * 3_600_000);
   assert.deepEqual(world.keys("txn/"), ["txn/realm"]);
 });
 
 test("what is settled by hand while its coordinator lives is left by that one, too, which goes on with others", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
+  const [one, two] = [world.startProcess(), world.startProcess()];
   const commit = one.stock.commit.bind(one.stock);
   one.stock.commit = () => Promise.reject(new Error("away for good"));
-  await world.play(placed(one, 1));
-  await world.pass(5_000);
+  await world.runUntil(placeOrder(one, 1));
+  await world.advance(5_000);
   const [name = ""] = world.stock.inDoubt;
-  await world.play(two.q.transactions.resolve(name, "committed", { without: ["stock"] }));
+  await world.runUntil(two.q.transactions.resolve(name, "committed", { without: ["stock"] }));
   assert.equal(one.q.transactions.stats.underWay, 1);
-  await world.pass(60_000);
+  await world.advance(60_000);
   assert.equal(one.q.transactions.stats.underWay, 0);
   one.stock.commit = commit;
-  await world.play(placed(one, 2));
-  assert.ok(world.assertWhole(2));
+  await world.runUntil(placeOrder(one, 2));
+  assert.ok(world.assertAtomic(2));
 });
 
 test("what remains after an operator has settled a part is carried out, and listed no longer", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
+  const [one, two] = [world.startProcess(), world.startProcess()];
   const commit = one.orders.commit.bind(one.orders);
   for (const each of [one.orders, one.stock]) each.commit = () => Promise.reject(new Error("away"));
-  await world.play(placed(one, 1));
-  await world.pass(5_000);
+  await world.runUntil(placeOrder(one, 1));
+  await world.advance(5_000);
   const [name = ""] = world.stock.inDoubt;
-  await world.play(two.q.transactions.resolve(name, "committed", { without: ["stock"] }));
-  await world.pass(70_000);
+  await world.runUntil(two.q.transactions.resolve(name, "committed", { without: ["stock"] }));
+  await world.advance(70_000);
   one.orders.commit = commit;
-  await world.pass(30_000);
+  await world.advance(30_000);
   assert.deepEqual(world.orders.inDoubt, []);
-  assert.deepEqual(await world.play(two.q.transactions.list()), []);
+  assert.deepEqual(await world.runUntil(two.q.transactions.list()), []);
 });
 
 /** A transaction that hangs in its first phase for long enough to be listed. */
-function hanging({ q, orders }: Program, isAlone: boolean): Promise<void> {
+function startHangingTransaction({ q, orders }: ClientProcess, hasOneParticipant: boolean): Promise<void> {
   const run = q.transaction(
     async (tx) => {
       await tx.on(orders).set("1", "placed");
-      if (!isAlone) await tx.on(q.kv).put("order/1", "placed");
+      if (!hasOneParticipant) await tx.on(q.kv).put("order/1", "placed");
       orders.latencyMs = 8_000;
     },
-    { timeoutMs: isAlone ? 15_000 : 5_000 },
+    { timeoutMs: hasOneParticipant ? 15_000 : 5_000 },
   );
   run.catch(() => undefined);
   return run;
@@ -207,57 +209,57 @@ function hanging({ q, orders }: Program, isAlone: boolean): Promise<void> {
 
 test("an operator who aborts a transaction aborts no other one of its program", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
-  const run = hanging(one, false);
-  await world.pass(4_000);
-  const [view] = await world.play(two.q.transactions.list());
-  await world.play(two.q.transactions.resolve(view?.name ?? "", "aborted"));
-  await assert.rejects(world.play(run), { code: "TRANSACTION_ABORTED" });
+  const [one, two] = [world.startProcess(), world.startProcess()];
+  const run = startHangingTransaction(one, false);
+  await world.advance(4_000);
+  const [view] = await world.runUntil(two.q.transactions.list());
+  await world.runUntil(two.q.transactions.resolve(view?.name ?? "", "aborted"));
+  await assert.rejects(world.runUntil(run), { code: "TRANSACTION_ABORTED" });
   one.orders.latencyMs = 2;
-  await world.pass(20_000);
-  await world.play(placed(one, 2));
-  assert.ok(world.assertWhole(2));
+  await world.advance(20_000);
+  await world.runUntil(placeOrder(one, 2));
+  assert.ok(world.assertAtomic(2));
 });
 
 test("nobody decides for the only participant, which has perhaps committed already", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
-  const run = hanging(one, true);
-  await world.pass(4_000);
-  const [view] = await world.play(two.q.transactions.list());
+  const [one, two] = [world.startProcess(), world.startProcess()];
+  const run = startHangingTransaction(one, true);
+  await world.advance(4_000);
+  const [view] = await world.runUntil(two.q.transactions.list());
   const name = view?.name ?? "";
-  await assert.rejects(world.play(two.q.transactions.resolve(name, "aborted")), /one participant/);
-  await world.play(run);
-  await world.pass(2_000);
-  assert.equal((await world.play(two.q.transactions.show(name))).state, "committed");
+  await assert.rejects(world.runUntil(two.q.transactions.resolve(name, "aborted")), /one participant/);
+  await world.runUntil(run);
+  await world.advance(2_000);
+  assert.equal((await world.runUntil(two.q.transactions.show(name))).state, "committed");
 });
 
 test("what was given up with its process is not listed as if it went on", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
-  void hanging(one, false);
-  await world.pass(4_000);
+  const [one, two] = [world.startProcess(), world.startProcess()];
+  void startHangingTransaction(one, false);
+  await world.advance(4_000);
   one.die();
   two.q.transactions.use(two.orders);
-  assert.equal((await world.play(two.q.transactions.list())).length, 1);
-  await world.pass(30_000);
+  assert.equal((await world.runUntil(two.q.transactions.list())).length, 1);
+  await world.advance(30_000);
   world.assertClean();
-  assert.deepEqual(await world.play(two.q.transactions.list()), []);
+  assert.deepEqual(await world.runUntil(two.q.transactions.list()), []);
 });
 
 test("an operator sees and decides one also when the audit is larger than an answer of the store may be", async () => {
-  const { world, name, operator } = await leftInDoubt(false);
+  const { world, name, operator } = await leaveInDoubt(false);
   const { store } = operator;
   const lines = JSON.stringify([{ name: "quorate-other", outcome: "committed", note: "x".repeat(1_000) }]);
-  for (let at = 0; at < 300; at++) await world.play(store.put(putRequest(`txn/audit/${at}`, lines)));
-  const small = <T>(answer: T): T => {
-    const text = JSON.stringify(answer, (_key, value: unknown) => (typeof value === "bigint" ? `${value}` : value));
+  for (let at = 0; at < 300; at++) await world.runUntil(store.put(putRequest(`txn/audit/${at}`, lines)));
+  const assertSmall = <T>(response: T): T => {
+    const text = JSON.stringify(response, (_key, value: unknown) => (typeof value === "bigint" ? `${value}` : value));
     assert.ok(text.length < 100_000, `an answer of ${text.length} bytes`);
-    return answer;
+    return response;
   };
   const [txn, range] = [store.txn.bind(store), store.range.bind(store)];
-  store.txn = async (...given) => small(await txn(...given));
-  store.range = async (...given) => small(await range(...given));
-  const view = await world.play(operator.q.transactions.resolve(name, "aborted"));
+  store.txn = async (...given) => assertSmall(await txn(...given));
+  store.range = async (...given) => assertSmall(await range(...given));
+  const view = await world.runUntil(operator.q.transactions.resolve(name, "aborted"));
   assert.equal(view.by, "operator");
 });

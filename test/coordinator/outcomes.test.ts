@@ -7,38 +7,38 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { twoPhaseModel } from "../../src/client/transactions/protocol/testing/two-phase-model.ts";
 import type { QuorateError } from "../../src/errors.ts";
-import { type Failure, ProtocolLife } from "./protocol-run.ts";
-import { type Program, placed, TransactionWorld } from "./world.ts";
+import { type Failure, ProtocolRun } from "./protocol-run.ts";
+import { type ClientProcess, placeOrder, TransactionWorld } from "./world.ts";
 
 interface Case {
-  readonly what: string;
+  readonly description: string;
   readonly twoPhase: Failure;
   /** Sets it up; the result lets it go wrong at its time. */
-  readonly spoil: (one: Program, world: TransactionWorld) => void;
+  readonly injectFailure: (one: ClientProcess, world: TransactionWorld) => void;
   /** Goes on after the time that others take to take over. */
-  readonly later?: (one: Program) => void;
+  readonly afterTakeover?: (one: ClientProcess) => void;
 }
 
 const NEVER = null;
 
 const CASES: readonly Case[] = [
-  { what: "None", twoPhase: {}, spoil: () => undefined },
+  { description: "None", twoPhase: {}, injectFailure: () => undefined },
   {
-    what: "Participant votes no",
+    description: "Participant votes no",
     twoPhase: { refuses: "p2" },
-    spoil: (one) => one.stock.next("prepare", "refuse"),
+    injectFailure: (one) => one.stock.injectFault("prepare", "refuse"),
   },
   {
-    what: "Participant crashes before preparing",
-    twoPhase: { dies: { process: "p2", in: "voting", backAfterMs: NEVER } },
-    spoil: (one) => {
-      one.stock.next("prepare", { lateMs: 10_000_000 });
+    description: "Participant crashes before preparing",
+    twoPhase: { dies: { process: "p2", in: "voting", restartAfterMs: NEVER } },
+    injectFailure: (one) => {
+      one.stock.injectFault("prepare", { lateMs: 10_000_000 });
     },
   },
   {
-    what: "Participant restarts after preparing",
-    twoPhase: { dies: { process: "p2", in: "prepared", backAfterMs: 200 } },
-    spoil: (one) => {
+    description: "Participant restarts after preparing",
+    twoPhase: { dies: { process: "p2", in: "prepared", restartAfterMs: 200 } },
+    injectFailure: (one) => {
       const commit = one.stock.commit.bind(one.stock);
       one.stock.commit = () => Promise.reject(new Error("gone"));
       one.store.clock.after(30_000, () => {
@@ -47,14 +47,14 @@ const CASES: readonly Case[] = [
     },
   },
   {
-    what: "Coordinator lost after prepare, before deciding",
-    twoPhase: { dies: { process: "c", in: "committing", backAfterMs: NEVER } },
-    spoil: (one, world) => afterPromise(one, world, () => one.die()),
+    description: "Coordinator lost after prepare, before deciding",
+    twoPhase: { dies: { process: "c", in: "committing", restartAfterMs: NEVER } },
+    injectFailure: (one, world) => afterPrepare(one, world, () => one.die()),
   },
   {
-    what: "Coordinator lost before announcing its decision",
-    twoPhase: { dies: { process: "c", in: "committing", backAfterMs: NEVER } },
-    spoil: (one) => {
+    description: "Coordinator lost before announcing its decision",
+    twoPhase: { dies: { process: "c", in: "committing", restartAfterMs: NEVER } },
+    injectFailure: (one) => {
       for (const each of [one.orders, one.stock]) each.commit = () => new Promise(() => undefined);
       one.orders.commit = () => {
         one.die();
@@ -63,16 +63,16 @@ const CASES: readonly Case[] = [
     },
   },
   {
-    what: "Coordinator pauses past its timeout",
-    twoPhase: { dies: { process: "c", in: "committing", backAfterMs: 2_000 } },
-    spoil: (one, world) => afterPromise(one, world, () => one.process.pause()),
-    later: (one) => one.process.resume(),
+    description: "Coordinator pauses past its timeout",
+    twoPhase: { dies: { process: "c", in: "committing", restartAfterMs: 2_000 } },
+    injectFailure: (one, world) => afterPrepare(one, world, () => one.process.pause()),
+    afterTakeover: (one) => one.process.resume(),
   },
   {
-    what: "Coordinator temporarily partitioned from prepared participants",
-    twoPhase: { parts: { in: "committing", healsAfterMs: 2_000 } },
-    spoil: (one, world) => {
-      afterPromise(one, world, () => {
+    description: "Coordinator temporarily partitioned from prepared participants",
+    twoPhase: { partition: { in: "committing", healsAfterMs: 2_000 } },
+    injectFailure: (one, world) => {
+      afterPrepare(one, world, () => {
         for (const each of [one.orders, one.stock]) each.unreachable = true;
         one.store.clock.after(30_000, () => {
           for (const each of [one.orders, one.stock]) each.unreachable = false;
@@ -83,39 +83,41 @@ const CASES: readonly Case[] = [
 ];
 
 /** Does something at the moment at which the last participant has promised. */
-function afterPromise(one: Program, world: TransactionWorld, run: () => void): void {
-  const look = (): void => {
-    const isPromised = world.orders.inDoubt.length > 0 && world.stock.inDoubt.length > 0;
-    if (isPromised && world.keys("txn/branch/").length > 0) run();
-    else one.store.clock.after(0.1, look);
+function afterPrepare(one: ClientProcess, world: TransactionWorld, run: () => void): void {
+  const poll = (): void => {
+    const isPrepared = world.orders.inDoubt.length > 0 && world.stock.inDoubt.length > 0;
+    if (isPrepared && world.keys("txn/branch/").length > 0) run();
+    else one.store.clock.after(0.1, poll);
   };
-  look();
+  poll();
 }
 
-async function inQuorate({ spoil, later }: Case, protocol: "2pc" | "3pc"): Promise<string> {
+async function runInQuorate({ injectFailure, afterTakeover }: Case, protocol: "2pc" | "3pc"): Promise<string> {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
+  const [one, two] = [world.startProcess(), world.startProcess()];
   two.q.transactions.use(two.orders, two.stock);
-  await world.pass(100);
-  spoil(one, world);
+  await world.advance(100);
+  injectFailure(one, world);
   let code = "";
-  placed(one, 1, { protocol }).catch((error: unknown) => {
+  placeOrder(one, 1, { protocol }).catch((error: unknown) => {
     ({ code } = error as QuorateError);
   });
-  await world.pass(60_000);
-  later?.(one);
-  await world.pass(120_000);
-  const isWhole = world.assertWhole(1);
+  await world.advance(60_000);
+  afterTakeover?.(one);
+  await world.advance(120_000);
+  const isCommitted = world.assertAtomic(1);
   world.assertClean();
-  assert.equal(code === "TRANSACTION_ABORTED" && isWhole, false);
-  return isWhole ? "committed" : "aborted";
+  assert.equal(code === "TRANSACTION_ABORTED" && isCommitted, false);
+  return isCommitted ? "committed" : "aborted";
 }
 
 test("the table of failures is what happens", async () => {
   const rows: string[] = [];
-  for (const one of CASES) {
-    const classic = new ProtocolLife(twoPhaseModel, one.twoPhase).run();
-    rows.push(`| ${one.what} | ${await inQuorate(one, "2pc")} | ${await inQuorate(one, "3pc")} | ${classic} |`);
+  for (const scenario of CASES) {
+    const classic = new ProtocolRun(twoPhaseModel, scenario.twoPhase).run();
+    rows.push(
+      `| ${scenario.description} | ${await runInQuorate(scenario, "2pc")} | ${await runInQuorate(scenario, "3pc")} | ${classic} |`,
+    );
   }
   const head = ["| Failure | 2PC | 3PC | Classic 2PC |", "| --- | --- | --- | --- |"];
   const table = [...head, ...rows].join("\n");

@@ -2,38 +2,38 @@
 import type { Model, ModelVote } from "../../src/client/transactions/protocol/testing/model.ts";
 import { coordinatorId, participantIds } from "../../src/client/transactions/protocol/testing/model.ts";
 import {
-  crashed,
+  applyEvent,
+  crashProcess,
   type Envelope,
-  fed,
   type Host,
-  installed,
+  newProcess,
   type Process,
-  started,
-  synced,
+  startProcess,
+  syncOldestWrite,
 } from "../../src/client/transactions/protocol/testing/process.ts";
 
 /** What goes wrong. Phases are those of the machines; a process dies when it has entered one, before it says anything. */
 export interface Failure {
   readonly refuses?: string;
-  readonly dies?: { readonly process: string; readonly in: string; readonly backAfterMs: number | null };
+  readonly dies?: { readonly process: string; readonly in: string; readonly restartAfterMs: number | null };
   /** The coordinator and the participants do not hear each other from then on. */
-  readonly parts?: { readonly in: string; readonly healsAfterMs: number };
+  readonly partition?: { readonly in: string; readonly healsAfterMs: number };
 }
 
-const TIMES = { answerMs: 100, patienceMs: 400, resendMs: 50 };
-const LIFE_MS = 5_000;
+const TIMES = { resourceTimeoutMs: 100, voteTimeoutMs: 400, resendMs: 50 };
+const RUN_MS = 5_000;
 const LATENCY_MS = 2;
 const EPOCH_1 = 1 << 1;
 
-export class ProtocolLife {
+export class ProtocolRun {
   readonly #model: Model;
   readonly #failure: Failure;
   readonly #hosts = new Map<string, Host>();
   readonly #processes = new Map<string, Process>();
-  readonly #back = new Map<string, number>();
-  #mail: { readonly at: number; readonly envelope: Envelope }[] = [];
+  readonly #restartTimes = new Map<string, number>();
+  #inFlight: { readonly at: number; readonly envelope: Envelope }[] = [];
   #now = 0;
-  #partedAt: number | null = null;
+  #partitionedAt: number | null = null;
   #hasDied = false;
 
   constructor(model: Model, failure: Failure) {
@@ -42,7 +42,7 @@ export class ProtocolLife {
     for (const id of [coordinatorId, ...participantIds(2)]) {
       const host = { id, model, machine: model.machineOf(id, TIMES) };
       this.#hosts.set(id, host);
-      this.#settle(id, started(host, installed(host), 0).process, []);
+      this.#settle(id, startProcess(host, newProcess(host), 0).process, []);
     }
   }
 
@@ -50,10 +50,10 @@ export class ProtocolLife {
   run(): string {
     const [first = "", second = ""] = participantIds(2);
     this.#feed(coordinatorId, { type: "begin", participants: [first, second] });
-    for (; this.#now < LIFE_MS; this.#now++) {
-      for (const [id, at] of this.#back) if (this.#now >= at) this.#restart(id);
-      const due = this.#mail.filter(({ at }) => at <= this.#now);
-      this.#mail = this.#mail.filter(({ at }) => at > this.#now);
+    for (; this.#now < RUN_MS; this.#now++) {
+      for (const [id, at] of this.#restartTimes) if (this.#now >= at) this.#restart(id);
+      const due = this.#inFlight.filter(({ at }) => at <= this.#now);
+      this.#inFlight = this.#inFlight.filter(({ at }) => at > this.#now);
       for (const { envelope } of due) this.#deliver(envelope);
       for (const id of this.#hosts.keys()) this.#feed(id, { type: "tick" });
     }
@@ -61,18 +61,19 @@ export class ProtocolLife {
   }
 
   #deliver({ from, to, message }: Envelope): void {
-    const { parts } = this.#failure;
-    const isAcross = from === coordinatorId || to === coordinatorId;
-    const isParted = this.#partedAt !== null && this.#now < this.#partedAt + (parts?.healsAfterMs ?? 0);
-    if (!(isParted && isAcross)) this.#feed(to, { type: "message", from, message });
+    const { partition } = this.#failure;
+    const crossesPartition = from === coordinatorId || to === coordinatorId;
+    const isPartitioned =
+      this.#partitionedAt !== null && this.#now < this.#partitionedAt + (partition?.healsAfterMs ?? 0);
+    if (!(isPartitioned && crossesPartition)) this.#feed(to, { type: "message", from, message });
   }
 
-  #feed(id: string, event: Parameters<typeof fed>[2]): void {
+  #feed(id: string, event: Parameters<typeof applyEvent>[2]): void {
     const host = this.#hosts.get(id);
     const process = this.#processes.get(id);
     if (host === undefined || process === undefined || process.state === null) return;
     const before = process.state.phase.name;
-    const { process: after, sent } = fed(host, process, event, this.#now);
+    const { process: after, sent } = applyEvent(host, process, event, this.#now);
     this.#settle(id, after, sent);
     const state = this.#processes.get(id)?.state ?? null;
     if (state !== null && before !== "voting" && state.phase.name === "voting") {
@@ -82,55 +83,55 @@ export class ProtocolLife {
   }
 
   /** What was written is durable, and what was said on its way, unless it dies here. */
-  #settle(id: string, first: Process, said: readonly Envelope[]): void {
+  #settle(id: string, first: Process, outgoing: readonly Envelope[]): void {
     const host = this.#hosts.get(id);
     if (host === undefined) return;
-    const { dies, parts } = this.#failure;
+    const { dies, partition } = this.#failure;
     const phase = first.state === null ? "" : this.#model.phaseOf(first.state);
     let process = first;
-    const sent = [...said];
+    const sent = [...outgoing];
     while (process.pending.length > 0) {
-      const reaction = synced(host, process);
+      const reaction = syncOldestWrite(host, process);
       process = reaction.process;
       sent.push(...reaction.sent);
     }
     if (dies?.process === id && dies.in === phase && !this.#hasDied) {
       this.#hasDied = true;
-      if (dies.backAfterMs !== null) this.#back.set(id, this.#now + dies.backAfterMs);
-      this.#processes.set(id, crashed(process, 1));
+      if (dies.restartAfterMs !== null) this.#restartTimes.set(id, this.#now + dies.restartAfterMs);
+      this.#processes.set(id, crashProcess(process, 1));
       return;
     }
-    if (parts?.in === phase && id === coordinatorId) this.#partedAt ??= this.#now;
+    if (partition?.in === phase && id === coordinatorId) this.#partitionedAt ??= this.#now;
     this.#processes.set(id, process);
-    this.#mail.push(...sent.map((envelope) => ({ at: this.#now + LATENCY_MS, envelope })));
+    this.#inFlight.push(...sent.map((envelope) => ({ at: this.#now + LATENCY_MS, envelope })));
   }
 
   #restart(id: string): void {
-    this.#back.delete(id);
+    this.#restartTimes.delete(id);
     const host = this.#hosts.get(id);
     const process = this.#processes.get(id);
     if (host === undefined || process === undefined) return;
-    const { process: after, sent } = started(host, process, this.#now);
+    const { process: after, sent } = startProcess(host, process, this.#now);
     this.#settle(id, after, sent);
   }
 
   #outcome(): string {
-    const ends = [...this.#processes].map(([id, { state, history }]) => ({
+    const finalStates = [...this.#processes].map(([id, { state, history }]) => ({
       id,
       isCommitted: (history.committed & EPOCH_1) !== 0,
       isAborted: (history.aborted & EPOCH_1) !== 0,
       isInDoubt: state !== null && id !== coordinatorId && this.#model.inDoubt(state),
       isUp: state !== null,
     }));
-    const named = (wanted: (end: (typeof ends)[number]) => boolean): string =>
-      ends
+    const rolesWhere = (wanted: (end: (typeof finalStates)[number]) => boolean): string =>
+      finalStates
         .filter(wanted)
         .map(({ id }) => (id === coordinatorId ? "coordinator" : "participant"))
         .join(", ");
-    const committed = named(({ isCommitted }) => isCommitted);
-    const aborted = named(({ isAborted }) => isAborted);
+    const committed = rolesWhere(({ isCommitted }) => isCommitted);
+    const aborted = rolesWhere(({ isAborted }) => isAborted);
     if (committed !== "" && aborted !== "") return "**inconsistent**";
-    if (ends.some(({ isInDoubt }) => isInDoubt)) return "**blocked**";
+    if (finalStates.some(({ isInDoubt }) => isInDoubt)) return "**blocked**";
     return committed === "" ? "aborted" : "committed";
   }
 }

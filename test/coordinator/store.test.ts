@@ -20,7 +20,7 @@ function twoStores() {
   const clockOf = () =>
     new VirtualClock(world.timeline, new ClockRate(world.timeline), new VirtualProcess(world.timeline));
   const far = new MemoryServer(clockOf());
-  const program = () => {
+  const createClient = () => {
     const { store } = world.client();
     const q = new Quorate(store, { sessionTtlMs: 4_000 });
     const other = new MemoryStore(far, { clock: store.clock, random: new VirtualRandom(streamFrom(world.random)) });
@@ -28,12 +28,12 @@ function twoStores() {
     q.transactions.use(storeParticipant("far", kv));
     return { q, store, far: kv };
   };
-  return { world, program };
+  return { world, createClient };
 }
 
 /** Lets time pass until a transaction has promised. */
-async function locked(world: TransactionWorld, prefix: string): Promise<void> {
-  for (let i = 0; i < 1_000 && world.keys(prefix).length === 0; i++) await world.pass(0.5);
+async function waitForLock(world: TransactionWorld, prefix: string): Promise<void> {
+  for (let i = 0; i < 1_000 && world.keys(prefix).length === 0; i++) await world.advance(0.5);
   assert.notDeepEqual(world.keys(prefix), []);
 }
 
@@ -42,13 +42,13 @@ function causeOf(error: unknown): string {
   return `${code}: ${(cause as QuorateError | undefined)?.code}`;
 }
 
-const CONFLICT = (error: unknown): boolean => causeOf(error) === "TRANSACTION_ABORTED: CONFLICT";
+const isConflict = (error: unknown): boolean => causeOf(error) === "TRANSACTION_ABORTED: CONFLICT";
 
 test("what was read must still be so at the end; done again, it is", async () => {
   const world = new TransactionWorld();
-  const { q } = world.program();
+  const { q } = world.startProcess();
   const numbers = q.kv.namespace("n/").of(json<number>());
-  await world.play(numbers.put("a", 1));
+  await world.runUntil(numbers.put("a", 1));
   let runs = 0;
   const add = (attempts: number) =>
     q.transaction(
@@ -61,36 +61,36 @@ test("what was read must still be so at the end; done again, it is", async () =>
       },
       { attempts },
     );
-  await assert.rejects(world.play(add(1)), CONFLICT);
+  await assert.rejects(world.runUntil(add(1)), isConflict);
   runs = 0;
-  await world.play(add(2));
-  assert.equal((await world.play(numbers.get("a")))?.value, 202);
+  await world.runUntil(add(2));
+  assert.equal((await world.runUntil(numbers.get("a")))?.value, 202);
 });
 
 test("a key that came into a range that was read, or left it, is a conflict; over two stores, too", async () => {
-  for (const spoil of ["put", "delete"] as const) {
+  for (const change of ["put", "delete"] as const) {
     for (const isFar of [false, true]) {
-      const { world, program } = twoStores();
-      const one = program();
+      const { world, createClient } = twoStores();
+      const one = createClient();
       const kv = isFar ? one.far : one.q.kv;
-      await world.play(kv.put("r/1", "x"));
+      await world.runUntil(kv.put("r/1", "x"));
       const run = one.q.transaction(async (tx) => {
         const entries = await tx.on(kv).range({ prefix: "r/" });
         assert.equal(entries.length, 1);
-        await (spoil === "put" ? kv.put("r/2", "x") : kv.delete("r/1"));
+        await (change === "put" ? kv.put("r/2", "x") : kv.delete("r/1"));
         await tx.on(one.q.kv).put("sum", `${entries.length}`);
         await tx.on(one.far).put("sum", `${entries.length}`);
       });
-      await assert.rejects(world.play(run), CONFLICT);
+      await assert.rejects(world.runUntil(run), isConflict);
     }
   }
 });
 
 test("a transaction sees what it has written itself", async () => {
   const world = new TransactionWorld();
-  const { q } = world.program();
-  await world.play(q.kv.put("s/1", "old"));
-  const seen = await world.play(
+  const { q } = world.startProcess();
+  await world.runUntil(q.kv.put("s/1", "old"));
+  const seen = await world.runUntil(
     q.transaction(async (tx) => {
       const kv = tx.on(q.kv.namespace("s/"));
       await kv.put("2", "new");
@@ -102,33 +102,33 @@ test("a transaction sees what it has written itself", async () => {
 });
 
 test("what another is about to commit is waited for; programs without a transaction see what was committed last", async () => {
-  const { world, program } = twoStores();
-  const [one, two] = [program(), program()];
-  await world.play(one.q.kv.put("a", "old"));
+  const { world, createClient } = twoStores();
+  const [one, two] = [createClient(), createClient()];
+  await world.runUntil(one.q.kv.put("a", "old"));
   // The decision takes long: its store is slow after both have promised.
   const writing = one.q.transaction(async (tx) => {
     await tx.on(one.q.kv).put("a", "new");
     await tx.on(one.far).put("a", "new");
   });
-  await locked(world, "txn/write/");
+  await waitForLock(world, "txn/write/");
   one.store.faults.latencyMs = () => 500;
   assert.equal(world.value("a"), "old");
-  assert.equal((await world.play(two.q.kv.get("a")))?.value, "old");
+  assert.equal((await world.runUntil(two.q.kv.get("a")))?.value, "old");
   const reading = two.q.transaction(async (tx) => (await tx.on(two.q.kv).get("a"))?.value);
-  assert.equal(await world.play(reading), "new");
-  await world.play(writing);
+  assert.equal(await world.runUntil(reading), "new");
+  await world.runUntil(writing);
   world.assertClean();
 });
 
 test("totals over two stores are right in every transaction that only reads, whoever writes", async () => {
   for (const locking of ["optimistic", "pessimistic"] as const) {
-    const { world, program } = twoStores();
-    const writers = [program(), program(), program()];
-    const reader = program();
+    const { world, createClient } = twoStores();
+    const writers = [createClient(), createClient(), createClient()];
+    const reader = createClient();
     const accounts = [0, 1, 2, 3];
     for (const at of accounts) {
-      await world.play(reader.q.kv.put(`account/${at}`, "100"));
-      await world.play(reader.far.put(`account/${at}`, "100"));
+      await world.runUntil(reader.q.kv.put(`account/${at}`, "100"));
+      await world.runUntil(reader.far.put(`account/${at}`, "100"));
     }
     let moved = 0;
     const move = async ({ q, far }: (typeof writers)[number], number: number): Promise<void> => {
@@ -149,11 +149,11 @@ test("totals over two stores are right in every transaction that only reads, who
         );
         moved += 1;
       } catch (error) {
-        assert.ok(CONFLICT(error), causeOf(error));
+        assert.ok(isConflict(error), causeOf(error));
       }
     };
     const totals: number[] = [];
-    const look = async (): Promise<void> => {
+    const readTotals = async (): Promise<void> => {
       for (let i = 0; i < 15; i++) {
         const total = await reader.q
           .transaction(
@@ -168,7 +168,7 @@ test("totals over two stores are right in every transaction that only reads, who
             { attempts: 50, timeoutMs: 60_000 },
           )
           .catch((error: unknown) => {
-            assert.ok(CONFLICT(error), causeOf(error));
+            assert.ok(isConflict(error), causeOf(error));
             return null;
           });
         if (total !== null) totals.push(total);
@@ -177,29 +177,29 @@ test("totals over two stores are right in every transaction that only reads, who
     const moving = writers.map(async (writer, at) => {
       for (let i = 0; i < 15; i++) await move(writer, at * 100 + i);
     });
-    await world.play(Promise.all([...moving, look()]));
+    await world.runUntil(Promise.all([...moving, readTotals()]));
     assert.ok(moved > 20, `${moved}`);
     assert.ok(totals.length > 3, `${totals.length}`);
     assert.deepEqual([...new Set(totals)], [800]);
-    await world.pass(30_000);
+    await world.advance(30_000);
     world.assertClean();
   }
 });
 
 test("who only reads one store sees one moment of it: keys one by one, at once, and ranges of any size", async () => {
   for (const keys of [1, 150]) {
-    for (const isAtOnce of [false, true]) {
+    for (const isConcurrent of [false, true]) {
       const world = new TransactionWorld();
-      const [one, two] = [world.program(), world.program()];
-      for (let at = 0; at < keys; at++) await world.play(one.q.kv.put(`item/${at}`, "x"));
-      await world.play(one.q.kv.put("items", String(keys)));
+      const [one, two] = [world.startProcess(), world.startProcess()];
+      for (let at = 0; at < keys; at++) await world.runUntil(one.q.kv.put(`item/${at}`, "x"));
+      await world.runUntil(one.q.kv.put("items", String(keys)));
       let runs = 0;
-      const look = one.q.transaction(
+      const reading = one.q.transaction(
         async (tx) => {
           const kv = tx.on(one.q.kv);
           const count = async (): Promise<number> => (await kv.range({ prefix: "item/" })).length;
           const sum = async (): Promise<string | undefined> => (await kv.get("items"))?.value;
-          if (isAtOnce) return await Promise.all([count(), sum()]);
+          if (isConcurrent) return await Promise.all([count(), sum()]);
           const counted = await count();
           runs += 1;
           if (runs === 1) {
@@ -212,23 +212,23 @@ test("who only reads one store sees one moment of it: keys one by one, at once, 
         },
         { attempts: 2 },
       );
-      const [counted, sum] = await world.play(look);
+      const [counted, sum] = await world.runUntil(reading);
       assert.equal(sum, String(counted));
-      assert.equal(runs, isAtOnce ? 0 : 2);
+      assert.equal(runs, isConcurrent ? 0 : 2);
     }
   }
 });
 
 test("who only reads one store does not see a later transaction without an earlier one that is half carried out", async () => {
-  const { world, program } = twoStores();
-  const [one, two, three] = [program(), program(), program()];
+  const { world, createClient } = twoStores();
+  const [one, two, three] = [createClient(), createClient(), createClient()];
   const isCommit = ({ success }: TxnRequest): boolean =>
     success.some((op) => op.type === "deleteRange" && op.request.key.startsWith("txn/branch/"));
   const txn = one.store.txn.bind(one.store);
-  let isAway = true;
+  let isUnreachable = true;
   one.store.txn = (request, call) =>
-    isAway && isCommit(request) ? Promise.reject(new Error("away")) : txn(request, call);
-  await world.play(three.q.kv.get("warm up"));
+    isUnreachable && isCommit(request) ? Promise.reject(new Error("away")) : txn(request, call);
+  await world.runUntil(three.q.kv.get("warm up"));
   let first: Promise<void> | null = null;
   const reading = three.q.transaction(async (tx) => {
     const kv = tx.on(three.q.kv);
@@ -243,41 +243,45 @@ test("who only reads one store does not see a later transaction without an earli
       await writing.on(two.q.kv).put("second", `after ${(await writing.on(two.far).get("first"))?.value}`);
     });
     void three.store.clock.after(100, () => {
-      isAway = false;
+      isUnreachable = false;
     });
     return [before, (await kv.get("second"))?.value];
   });
-  await assert.rejects(world.play(reading), CONFLICT);
-  await world.play(first ?? Promise.reject(new Error("it was not begun")));
+  await assert.rejects(world.runUntil(reading), isConflict);
+  await world.runUntil(first ?? Promise.reject(new Error("it was not begun")));
   world.assertClean();
 });
 
 test("work that goes on when its transaction has failed takes no lock any more", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
+  const [one, two] = [world.startProcess(), world.startProcess()];
   const pause = (ms: number) => new Promise<void>((resolve) => void one.store.clock.after(ms, resolve));
   const holding = two.q.transaction(async (tx) => {
     await tx.on(two.q.kv, { locking: "pessimistic" }).put("a", "1");
     await pause(1_000);
   });
-  await world.pass(100);
+  await world.advance(100);
   const failing = one.q.transaction(async (tx) => {
     const taking = tx.on(one.q.kv, { locking: "pessimistic" }).put("a", "2");
     await Promise.all([taking, pause(10).then(() => Promise.reject(new Error("no")))]);
   });
-  await assert.rejects(world.play(failing), { code: "TRANSACTION_ABORTED" });
-  await world.play(holding);
-  await world.pass(2_000);
+  await assert.rejects(world.runUntil(failing), { code: "TRANSACTION_ABORTED" });
+  await world.runUntil(holding);
+  await world.advance(2_000);
   world.assertClean();
 });
 
 test("two that each read what the other writes can't both commit, over two stores", async () => {
   for (let delayMs = 0; delayMs < 12; delayMs += 0.5) {
-    const { world, program } = twoStores();
-    const [one, two] = [program(), program()];
-    await world.play(one.q.kv.put("here", "1"));
-    await world.play(one.far.put("there", "1"));
-    const leave = async ({ q, far }: ReturnType<typeof program>, isFirst: boolean, delay: number): Promise<boolean> => {
+    const { world, createClient } = twoStores();
+    const [one, two] = [createClient(), createClient()];
+    await world.runUntil(one.q.kv.put("here", "1"));
+    await world.runUntil(one.far.put("there", "1"));
+    const leave = async (
+      { q, far }: ReturnType<typeof createClient>,
+      isFirst: boolean,
+      delay: number,
+    ): Promise<boolean> => {
       try {
         await q.transaction(async (tx) => {
           const here = await tx.on(q.kv).get("here");
@@ -288,43 +292,46 @@ test("two that each read what the other writes can't both commit, over two store
         });
         return true;
       } catch (error) {
-        assert.ok(CONFLICT(error), causeOf(error));
+        assert.ok(isConflict(error), causeOf(error));
         return false;
       }
     };
-    await world.play(Promise.all([leave(one, true, 0), leave(two, false, delayMs)]));
-    const left = [(await world.play(one.q.kv.get("here")))?.value, (await world.play(one.far.get("there")))?.value];
+    await world.runUntil(Promise.all([leave(one, true, 0), leave(two, false, delayMs)]));
+    const left = [
+      (await world.runUntil(one.q.kv.get("here")))?.value,
+      (await world.runUntil(one.far.get("there")))?.value,
+    ];
     assert.ok(left.includes("1"), `both have left: ${delayMs}`);
   }
 });
 
 test("a range that was read stays as it is until its reader has committed", async () => {
-  const { world, program } = twoStores();
-  const [one, two] = [program(), program()];
+  const { world, createClient } = twoStores();
+  const [one, two] = [createClient(), createClient()];
   const counting = one.q.transaction(async (tx) => {
     const found = await tx.on(one.q.kv).range({ prefix: "seat/" });
     await tx.on(one.far).put("seats", String(found.length));
   });
-  await locked(world, "txn/range/");
+  await waitForLock(world, "txn/range/");
   one.store.faults.latencyMs = () => 300;
   const seat = two.q.transaction(async (tx) => {
     await tx.on(two.q.kv).put("seat/1", "taken");
     await tx.on(two.far).put("seat/1", "taken");
   });
-  await assert.rejects(world.play(seat), CONFLICT);
+  await assert.rejects(world.runUntil(seat), isConflict);
   // Another key is no part of it.
-  const beside = two.q.transaction(async (tx) => {
+  const unrelated = two.q.transaction(async (tx) => {
     await tx.on(two.q.kv).put("table/1", "taken");
     await tx.on(two.far).put("table/1", "taken");
   });
-  await world.play(beside);
-  await world.play(counting);
+  await world.runUntil(unrelated);
+  await world.runUntil(counting);
   world.assertClean();
 });
 
 test("pessimistic: others wait, and a deadlock ends with a conflict", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
+  const [one, two] = [world.startProcess(), world.startProcess()];
   const add = ({ q }: typeof one, keys: readonly string[], lockTimeoutMs: number) =>
     q.transaction(async (tx) => {
       const kv = tx.on(q.kv, { locking: "pessimistic", lockTimeoutMs });
@@ -334,20 +341,20 @@ test("pessimistic: others wait, and a deadlock ends with a conflict", async () =
         await kv.put(key, String(value + 1));
       }
     });
-  await world.play(add(one, ["a"], 1_000));
-  const done = await world.play(Promise.allSettled([add(one, ["b", "c"], 200), add(two, ["c", "b"], 900)]));
-  const ends = done.map((one) => (one.status === "fulfilled" ? "committed" : causeOf(one.reason)));
-  assert.ok(ends.includes("committed") || ends.every((end) => end.endsWith("CONFLICT")), ends.join());
-  const committed = ends.filter((end) => end === "committed").length;
+  await world.runUntil(add(one, ["a"], 1_000));
+  const done = await world.runUntil(Promise.allSettled([add(one, ["b", "c"], 200), add(two, ["c", "b"], 900)]));
+  const outcomes = done.map((one) => (one.status === "fulfilled" ? "committed" : causeOf(one.reason)));
+  assert.ok(outcomes.includes("committed") || outcomes.every((end) => end.endsWith("CONFLICT")), outcomes.join());
+  const committed = outcomes.filter((end) => end === "committed").length;
   assert.equal(Number(world.value("b") ?? 0), committed);
   assert.equal(Number(world.value("c") ?? 0), committed);
-  await world.pass(60_000);
+  await world.advance(60_000);
   world.assertClean();
 });
 
 test("what a pessimistic transaction holds is free when its process is gone", async () => {
   const world = new TransactionWorld();
-  const [one, two] = [world.program(), world.program()];
+  const [one, two] = [world.startProcess(), world.startProcess()];
   const stuck = one.q.transaction(
     async (tx) => {
       await tx.on(one.q.kv, { locking: "pessimistic" }).put("a", "1");
@@ -356,10 +363,10 @@ test("what a pessimistic transaction holds is free when its process is gone", as
     { timeoutMs: 5_000 },
   );
   stuck.catch(() => undefined);
-  await world.pass(100);
+  await world.advance(100);
   assert.equal(world.keys("txn/write/").length, 1);
   one.die();
-  await world.play(
+  await world.runUntil(
     two.q.transaction(
       async (tx) => await tx.on(two.q.kv, { locking: "pessimistic", lockTimeoutMs: 60_000 }).put("a", "2"),
       {
@@ -372,40 +379,40 @@ test("what a pessimistic transaction holds is free when its process is gone", as
 });
 
 test("a key whose lease ends between promise and decision is gone, and the transaction commits", async () => {
-  const { world, program } = twoStores();
-  const one = program();
-  const lease = await world.play(one.store.grantLease(3_600));
+  const { world, createClient } = twoStores();
+  const one = createClient();
+  const lease = await world.runUntil(one.store.grantLease(3_600));
   const run = one.q.transaction(async (tx) => {
     await tx.on(one.q.kv).put("leased", "1", { lease: lease.id });
     await tx.on(one.q.kv).put("kept", "1");
     await tx.on(one.far).put("kept", "1");
   });
-  await locked(world, "txn/write/");
+  await waitForLock(world, "txn/write/");
   world.server.execute({ type: "leaseRevoke", id: lease.id });
-  await world.play(run);
-  await world.pass(5_000);
+  await world.runUntil(run);
+  await world.advance(5_000);
   assert.deepEqual([world.value("leased"), world.value("kept")], [null, "1"]);
   world.assertClean();
 });
 
 test("keys of transactions, work that goes on too long, stores that take no part: each is told", async () => {
-  const { world, program } = twoStores();
-  const one = program();
+  const { world, createClient } = twoStores();
+  const one = createClient();
   const reserved = one.q.transaction(async (tx) => await tx.on(one.q.kv).put("txn/realm", "x"));
-  await assert.rejects(world.play(reserved), /outside txn\//);
-  const stranger = Kv.on(world.client().store);
-  const strange = one.q.transaction(async (tx) => await tx.on(stranger).put("a", "x"));
-  await assert.rejects(world.play(strange), /storeParticipant/);
+  await assert.rejects(world.runUntil(reserved), /outside txn\//);
+  const unregistered = Kv.on(world.client().store);
+  const withUnregistered = one.q.transaction(async (tx) => await tx.on(unregistered).put("a", "x"));
+  await assert.rejects(world.runUntil(withUnregistered), /storeParticipant/);
   const twice = new StoreParticipant("twice", one.store);
   const doubled = one.q.transaction(async (tx) => {
     await tx.on(one.q.kv).put("a", "x");
     await tx.on(twice).write("b", null, null);
   });
-  await assert.rejects(world.play(doubled), /is already in this transaction under another name/);
+  await assert.rejects(world.runUntil(doubled), /is already in this transaction under another name/);
   assert.throws(() => storeParticipant("kv", one.far), { code: "INVALID_ARGUMENT" });
   assert.throws(() => storeParticipant("a b", one.far), /"a b"/);
   let late: (() => Promise<void>) | null = null;
-  await world.play(
+  await world.runUntil(
     one.q.transaction(async (tx) => {
       late = async () => await tx.on(one.q.kv).put("a", "x");
     }),

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { type MemoryClient, MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { MemoryParticipant, MemoryPlace } from "../../src/client/transactions/testing/memory-participant.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
 import { ThreePhaseRecovery } from "../../src/client/transactions/three-phase/recovery.ts";
 import type { GlobalTransactionOptions } from "../../src/client/transactions/transactions.ts";
 
@@ -18,10 +18,10 @@ export interface Process extends MemoryClient {
 }
 
 export class ThreePhaseWorld extends MemoryWorld {
-  readonly a: MemoryPlace = new MemoryPlace("a");
-  readonly b: MemoryPlace = new MemoryPlace("b");
-  readonly c: MemoryPlace = new MemoryPlace("c");
-  readonly places: readonly MemoryPlace[] = [this.a, this.b, this.c];
+  readonly a: MemoryDatabase = new MemoryDatabase("a");
+  readonly b: MemoryDatabase = new MemoryDatabase("b");
+  readonly c: MemoryDatabase = new MemoryDatabase("c");
+  readonly places: readonly MemoryDatabase[] = [this.a, this.b, this.c];
 
   spawn(): Process {
     const client = this.client();
@@ -46,7 +46,7 @@ export class ThreePhaseWorld extends MemoryWorld {
       recovery: (...participants) => new ThreePhaseRecovery(client.store, participants),
       die: () => {
         client.process.kill();
-        for (const one of [a, b, c]) one.die();
+        for (const one of [a, b, c]) one.crash();
       },
     };
   }
@@ -59,14 +59,14 @@ export class ThreePhaseWorld extends MemoryWorld {
       if (!preCommitted.includes(participant.name)) hangAfterVoting(participant);
     }
     void one.write(key);
-    await this.pass(100);
+    await this.advance(100);
     one.die();
     return this.a.inDoubt.at(-1) ?? assert.fail("nothing is prepared");
   }
 
   /** The state of a key at each participant. */
   states(key = "key"): string {
-    const stateAt = ({ values, inDoubt }: MemoryPlace): string => {
+    const stateAt = ({ values, inDoubt }: MemoryDatabase): string => {
       if (values.has(key)) return "committed";
       return inDoubt.length > 0 ? "prepared" : "aborted";
     };

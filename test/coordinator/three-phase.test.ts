@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { partsOf, threePhaseName } from "../../src/client/transactions/names.ts";
+import { parseTransactionName, threePhaseName } from "../../src/client/transactions/names.ts";
 import { RECORD_RETENTION_MS } from "../../src/client/transactions/protocol/three-phase/record.ts";
-import { MemoryParticipant, MemoryPlace } from "../../src/client/transactions/testing/memory-participant.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
 import type { QuorateError } from "../../src/errors.ts";
 import { hangAfterVoting, never, ThreePhaseWorld } from "./three-phase-world.ts";
 
@@ -23,21 +23,21 @@ function setUp() {
 test("names fit XA and are invisible to two-phase recovery", () => {
   const name = threePhaseName("f".repeat(16), 2n ** 64n - 1n, Number.MAX_SAFE_INTEGER);
   assert.ok(name.length <= 60);
-  assert.equal(partsOf(name), null);
+  assert.equal(parseTransactionName(name), null);
 });
 
 test("a commit is counted and audited, and close leaves no records", async () => {
   const { world, one } = setUp();
-  const name = await world.play(one.write());
+  const name = await world.runUntil(one.write());
   assert.equal(world.states(), COMMITTED);
   assert.partialDeepStrictEqual(one.q.transactions.stats, { committed: 1, underWay: 0 });
-  await world.play(one.q.close());
+  await world.runUntil(one.q.close());
   assert.equal(world.records, 0);
   const calls = world.a.log.map((line) => line.split(" ")[0]);
   assert.deepEqual(calls, ["begin", "work", "replace", "prepare", "replace", "commit", "delete"]);
   const { transactions } = world.spawn().q;
-  assert.partialDeepStrictEqual(await world.play(transactions.show(name)), { state: "committed", protocol: "3pc" });
-  await assert.rejects(world.play(transactions.resolve(name, "aborted")), { code: "CONTRADICTION" });
+  assert.partialDeepStrictEqual(await world.runUntil(transactions.show(name)), { state: "committed", protocol: "3pc" });
+  await assert.rejects(world.runUntil(transactions.resolve(name, "aborted")), { code: "CONTRADICTION" });
 });
 
 test("a participant without records is rejected by name before anything is prepared", async () => {
@@ -47,7 +47,7 @@ test("a participant without records is rejected by name before anything is prepa
   const work = one.q.transaction(async (tx) => {
     for (const participant of [one.a, one.b, one.c]) await tx.on(participant).set("key", "value");
   }, THREE);
-  await assert.rejects(world.play(work), { code: "TRANSACTION_ABORTED", message });
+  await assert.rejects(world.runUntil(work), { code: "TRANSACTION_ABORTED", message });
   assert.deepEqual(
     world.a.log.map((line) => line.split(" ")[0]),
     ["begin", "work", "rollback"],
@@ -60,9 +60,9 @@ for (const call of ["prepare", "replace"] as const) {
   for (const fault of ["refuse", "lost", { lateMs: 500 }] as const) {
     test(`a vote that fails aborts everywhere: ${call}, ${JSON.stringify(fault)}`, async () => {
       const { world, one } = setUp();
-      one.b.next(call, fault);
-      await assert.rejects(world.play(one.write()), { code: "TRANSACTION_ABORTED", message: new RegExp(call) });
-      await world.pass(1_000);
+      one.b.injectFault(call, fault);
+      await assert.rejects(world.runUntil(one.write()), { code: "TRANSACTION_ABORTED", message: new RegExp(call) });
+      await world.advance(1_000);
       assert.equal(world.states(), ABORTED);
     });
   }
@@ -72,21 +72,21 @@ test("a timeout during voting aborts, and a conflict is retried", async () => {
   const { world, one } = setUp();
   one.c.records.replace = never;
   const slow = assert.rejects(one.write("key", { timeoutMs: 300 }), failure("TRANSACTION_ABORTED", "TIMEOUT"));
-  await world.pass(100);
+  await world.advance(100);
   const other = world.spawn();
-  await world.play(Promise.all([slow, other.write("key", { attempts: 20 })]));
+  await world.runUntil(Promise.all([slow, other.write("key", { attempts: 20 })]));
   assert.ok(other.q.transactions.stats.aborted > 0);
   assert.equal(world.states(), COMMITTED);
 });
 
 test("a sole participant commits in one phase", async () => {
   const { world, one } = setUp();
-  const write = () => world.play(one.q.transaction((tx) => tx.on(one.a).set("key", "value"), THREE));
+  const write = () => world.runUntil(one.q.transaction((tx) => tx.on(one.a).set("key", "value"), THREE));
   await write();
   assert.deepEqual([world.a.values.size, world.records], [1, 0]);
-  one.a.next("commitAlone", "lost");
+  one.a.injectFault("commitAlone", "lost");
   await assert.rejects(write(), { code: "OUTCOME_UNKNOWN" });
-  one.a.next("commitAlone", "refuse");
+  one.a.injectFault("commitAlone", "refuse");
   await assert.rejects(write(), failure("TRANSACTION_ABORTED", "REFUSED"));
 });
 
@@ -94,25 +94,25 @@ test("a hung participant does not block the majority, and catches up later", asy
   const { world, one } = setUp();
   const repair = hangAfterVoting(one.c);
   const writing = one.write("key", { timeoutMs: Number.POSITIVE_INFINITY });
-  await world.pass(100);
+  await world.advance(100);
   assert.equal(world.states(), "committed committed prepared");
-  await world.play(writing);
-  await world.pass(120_000);
+  await world.runUntil(writing);
+  await world.advance(120_000);
   repair();
-  await world.pass(30_000);
+  await world.advance(30_000);
   assert.equal(world.states(), COMMITTED);
 });
 
 test("without a majority the outcome is unknown until one responds", async () => {
   const { world, one } = setUp();
   const repairs = [one.b, one.c].map(hangAfterVoting);
-  await assert.rejects(world.play(one.write()), failure("OUTCOME_UNKNOWN", "UNAVAILABLE"));
+  await assert.rejects(world.runUntil(one.write()), failure("OUTCOME_UNKNOWN", "UNAVAILABLE"));
   assert.equal(world.states(), PREPARED);
   const [name = ""] = world.a.inDoubt;
   for (const repair of repairs) repair();
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.equal(world.states(), COMMITTED);
-  assert.equal((await world.play(one.q.transactions.show(name))).state, "committed");
+  assert.equal((await world.runUntil(one.q.transactions.show(name))).state, "committed");
 });
 
 for (const fault of ["dies", "pauses"]) {
@@ -122,15 +122,15 @@ for (const fault of ["dies", "pauses"]) {
       const { world, one } = setUp();
       one.b.latencyMs = 4;
       one.c.latencyMs = 8;
-      const told = one.write().then(
+      const outcome = one.write().then(
         () => COMMITTED,
         () => ABORTED,
       );
-      await world.pass(ms);
+      await world.advance(ms);
       if (fault === "dies") one.die();
       else one.process.pause();
       const { a, b, c, ...other } = world.spawn();
-      await world.play(
+      await world.runUntil(
         Promise.all(
           [
             [a, b],
@@ -141,8 +141,8 @@ for (const fault of ["dies", "pauses"]) {
       );
       if (fault === "pauses") {
         one.process.resume();
-        await world.pass(5_000);
-        assert.equal(world.states(), await told, `at ${ms} ms`);
+        await world.advance(5_000);
+        assert.equal(world.states(), await outcome, `at ${ms} ms`);
       }
       seen.add(world.states());
     }
@@ -153,16 +153,16 @@ for (const fault of ["dies", "pauses"]) {
 test("a minority waits, and follows the majority even against its own pre-commit", async () => {
   const { world, one } = setUp();
   await world.orphan(["a"]);
-  const { errors } = await world.play(one.recovery(one.a).recover());
+  const { errors } = await world.runUntil(one.recovery(one.a).recover());
   assert.match(String(errors), /needs a majority of a, b, c/);
   assert.equal(world.states(), PREPARED);
-  assert.deepEqual(await world.play(one.recovery(one.b, one.c).recover()), {
+  assert.deepEqual(await world.runUntil(one.recovery(one.b, one.c).recover()), {
     slots: 0,
     committed: 0,
     aborted: 2,
     errors: [],
   });
-  await world.play(one.recovery(one.a, one.b).recover());
+  await world.runUntil(one.recovery(one.a, one.b).recover());
   assert.equal(world.states(), ABORTED);
 });
 
@@ -171,17 +171,17 @@ test("a hung participant does not delay the recovery of many transactions", asyn
   for (let key = 0; key < 20; key++) await world.orphan(["a"], String(key));
   one.c.inDoubt = one.c.status = one.c.records.read = never;
   const pass = one.recovery(one.a, one.b, one.c).recover();
-  await world.pass(500);
+  await world.advance(500);
   assert.deepEqual([world.a.values.size, world.b.values.size], [20, 20]);
-  assert.equal((await world.play(pass)).committed, 40);
+  assert.equal((await world.runUntil(pass)).committed, 40);
 });
 
 test("a participant with the wrong address does not abort a commit", async () => {
   const { world, one } = setUp();
   await world.orphan(["a", "c"]);
-  const wrong = new MemoryParticipant(new MemoryPlace("c"), one.store.clock);
-  assert.match(String((await world.play(one.recovery(one.a, wrong).recover())).errors), /c has no record/);
-  await world.play(one.recovery(wrong, one.b, one.a).recover());
+  const wrong = new MemoryParticipant(new MemoryDatabase("c"), one.store.clock);
+  assert.match(String((await world.runUntil(one.recovery(one.a, wrong).recover())).errors), /c has no record/);
+  await world.runUntil(one.recovery(wrong, one.b, one.a).recover());
   assert.equal(world.states(), "committed committed prepared");
 });
 
@@ -189,7 +189,7 @@ test("a malformed record is not taken for a missing one", async () => {
   const { world, one } = setUp();
   world.b.records.set(await world.orphan(["b", "c"]), "{}");
   assert.match(
-    String((await world.play(one.recovery(one.a, one.b).recover())).errors),
+    String((await world.runUntil(one.recovery(one.a, one.b).recover())).errors),
     /not a three-phase commit record/,
   );
   assert.equal(world.states(), PREPARED);
@@ -199,13 +199,13 @@ test("continuous recovery waits for takeoverMs, and ends with close", async () =
   const { world, one } = setUp();
   await world.orphan(["a", "b"]);
   const recovery = one.recovery(one.a, one.b, one.c).start();
-  await world.pass(4_900);
+  await world.advance(4_900);
   assert.equal(world.states(), PREPARED);
-  await world.pass(300);
+  await world.advance(300);
   assert.equal(world.states(), COMMITTED);
   await recovery.close();
   await world.orphan([], "next");
-  await world.pass(60_000);
+  await world.advance(60_000);
   assert.equal(world.states("next"), PREPARED);
   await assert.rejects(recovery.recover(), { code: "CLOSED" });
 });
@@ -213,23 +213,23 @@ test("continuous recovery waits for takeoverMs, and ends with close", async () =
 test("expired records are deleted only when every branch has finished", async () => {
   const { world, one } = setUp();
   await world.orphan(["a", "b"]);
-  await world.play(one.recovery(one.a, one.b).recover());
-  await world.pass(RECORD_RETENTION_MS + 1_000);
-  await world.play(one.recovery(one.a, one.b).recover());
+  await world.runUntil(one.recovery(one.a, one.b).recover());
+  await world.advance(RECORD_RETENTION_MS + 1_000);
+  await world.runUntil(one.recovery(one.a, one.b).recover());
   assert.equal(world.records, 3);
   const recovery = one.recovery(one.a, one.b, one.c);
-  await world.play(recovery.recover());
-  await world.play(recovery.recover());
+  await world.runUntil(recovery.recover());
+  await world.runUntil(recovery.recover());
   assert.deepEqual([world.states(), world.records], [COMMITTED, 0]);
 });
 
 test("a client commits and recovers while its cluster does not respond", async () => {
   const { world, one } = setUp();
-  await world.play(one.write("first"));
+  await world.runUntil(one.write("first"));
   one.store.range = one.store.txn = never;
-  await world.play(one.write("second"));
+  await world.runUntil(one.write("second"));
   await world.orphan(["a", "b"]);
-  await world.pass(30_000);
+  await world.advance(30_000);
   assert.deepEqual([world.states("second"), world.states()], [COMMITTED, COMMITTED]);
   assert.equal(one.q.transactions.stats.recoveredCommitted, 3);
 });
@@ -241,14 +241,14 @@ test('a client of another cluster does not take its own store for the "kv" of a 
     for (const participant of [one.a, one.b]) await tx.on(participant).set("key", "value");
     await tx.on(one.q.kv).put("key", "value");
   }, THREE);
-  await world.pass(200);
+  await world.advance(200);
   one.die();
   const abroad = setUp();
   abroad.one.q.transactions.use(new MemoryParticipant(world.a, abroad.one.store.clock));
-  await abroad.world.play(abroad.one.q.transactions.recover());
+  await abroad.world.runUntil(abroad.one.q.transactions.recover());
   assert.equal(world.a.inDoubt.length, 1);
   const home = world.spawn();
-  assert.equal((await world.play(home.q.transactions.use(home.a).recover())).committed, 1);
+  assert.equal((await world.runUntil(home.q.transactions.use(home.a).recover())).committed, 1);
 });
 
 test("a client of another cluster recovers with a majority, but not with a namesake of a participant", async () => {
@@ -256,24 +256,24 @@ test("a client of another cluster recovers with a majority, but not with a names
   await world.orphan(["b", "c"]);
   const abroad = setUp();
   const { q, store, b } = abroad.one;
-  await abroad.world.play(q.transactions.use(new MemoryParticipant(world.a, store.clock), b).recover());
+  await abroad.world.runUntil(q.transactions.use(new MemoryParticipant(world.a, store.clock), b).recover());
   assert.equal(world.states(), PREPARED);
-  await abroad.world.play(q.transactions.use(new MemoryParticipant(world.c, store.clock)).recover());
+  await abroad.world.runUntil(q.transactions.use(new MemoryParticipant(world.c, store.clock)).recover());
   assert.equal(world.states(), "committed prepared committed");
 });
 
 test("a standby client aborts a half-prepared transaction while its cluster and a participant hang", async () => {
   const { world, one } = setUp();
-  await world.play(one.write("first"));
+  await world.runUntil(one.write("first"));
   const { q, store, a, b, c } = world.spawn();
   q.transactions.use(a, b, c);
   one.b.records.replace = never;
   void one.write();
-  await world.pass(100);
+  await world.advance(100);
   one.die();
   store.range = store.txn = c.inDoubt = c.status = c.records.read = never;
   world.b.undo(world.b.inDoubt[0] ?? "", true);
-  await world.pass(40_000);
+  await world.advance(40_000);
   assert.equal(world.states(), "aborted aborted prepared");
 });
 
@@ -287,20 +287,23 @@ for (const via of ["client", "standalone recovery"]) {
       const name = await world.orphan(preCommitted);
       const all = [one.a, one.b, one.c];
       const operator = via === "client" ? one.q.transactions.use(...all) : one.recovery(...all);
-      assert.partialDeepStrictEqual(await world.play(operator.list()), [{ name, state, waiting: ["a", "b", "c"] }]);
-      await assert.rejects(world.play(operator.resolve(name, wrong)), { code: "CONTRADICTION" });
-      await assert.rejects(world.play(operator.resolve(name, right, { without: ["a"] })), { code: "INVALID_ARGUMENT" });
+      assert.partialDeepStrictEqual(await world.runUntil(operator.list()), [{ name, state, waiting: ["a", "b", "c"] }]);
+      await assert.rejects(world.runUntil(operator.resolve(name, wrong)), { code: "CONTRADICTION" });
+      await assert.rejects(world.runUntil(operator.resolve(name, right, { without: ["a"] })), {
+        code: "INVALID_ARGUMENT",
+      });
       one.a.unreachable = one.b.unreachable = true;
-      await assert.rejects(world.play(operator.resolve(name, right)), { code: "UNAVAILABLE" });
-      const { participants } = await world.play(operator.show(name));
+      await assert.rejects(world.runUntil(operator.resolve(name, right)), { code: "UNAVAILABLE" });
+      const { participants } = await world.runUntil(operator.show(name));
       assert.deepEqual(participants, { a: "unreachable", b: "unreachable", c: "prepared" });
       assert.equal(world.states(), PREPARED);
       one.a.unreachable = one.b.unreachable = false;
-      for (let time = 0; time < 2; time++) assert.equal((await world.play(operator.resolve(name, right))).state, right);
+      for (let time = 0; time < 2; time++)
+        assert.equal((await world.runUntil(operator.resolve(name, right))).state, right);
       assert.equal(world.states(), `${right} ${right} ${right}`);
-      await assert.rejects(world.play(operator.resolve(name, wrong)), { code: "CONTRADICTION" });
-      assert.deepEqual(await world.play(operator.list()), []);
-      await assert.rejects(world.play(operator.show(`${name}0`)), { code: "TRANSACTION_NOT_FOUND" });
+      await assert.rejects(world.runUntil(operator.resolve(name, wrong)), { code: "CONTRADICTION" });
+      assert.deepEqual(await world.runUntil(operator.list()), []);
+      await assert.rejects(world.runUntil(operator.show(`${name}0`)), { code: "TRANSACTION_NOT_FOUND" });
     });
   }
 }

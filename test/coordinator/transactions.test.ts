@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { MemoryParticipant, MemoryPlace } from "../../src/client/transactions/testing/memory-participant.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
 import type { QuorateError } from "../../src/errors.ts";
 
-function connected() {
+function setUp() {
   const world = new MemoryWorld();
-  const orders = new MemoryPlace("orders");
-  const stock = new MemoryPlace("stock");
+  const orders = new MemoryDatabase("orders");
+  const stock = new MemoryDatabase("stock");
   const client = () => {
     const { store, process } = world.client();
     const clock = store.clock;
@@ -24,9 +24,9 @@ function connected() {
 }
 
 test("all participants change, or none", async () => {
-  const { world, client, orders, stock } = connected();
+  const { world, client, orders, stock } = setUp();
   const one = client();
-  const result = await world.play(
+  const result = await world.runUntil(
     one.q.transaction(async (tx) => {
       await tx.on(one.orders).set("42", "placed");
       await tx.on(one.stock).set("apples", "9");
@@ -37,37 +37,37 @@ test("all participants change, or none", async () => {
   assert.equal(result, 42);
   assert.equal(orders.values.get("42"), "placed");
   assert.equal(stock.values.get("apples"), "9");
-  assert.equal((await world.play(one.q.kv.get("order/42")))?.value, "placed");
-  await world.play(one.q.close());
+  assert.equal((await world.runUntil(one.q.kv.get("order/42")))?.value, "placed");
+  await world.runUntil(one.q.close());
 });
 
 test("work that does not wait for all that it asks for changes nothing", async () => {
-  const { world, client, orders } = connected();
+  const { world, client, orders } = setUp();
   const one = client();
   const late: Promise<string>[] = [];
   const run = one.q.transaction(async (tx) => {
     await tx.on(one.orders).set("42", "placed");
     const { kv } = one.q;
-    const pay = async (who: string): Promise<void> => {
-      await tx.on(kv).get(who);
-      await tx.on(kv).put(who, "paid");
+    const pay = async (user: string): Promise<void> => {
+      await tx.on(kv).get(user);
+      await tx.on(kv).put(user, "paid");
     };
     // Nobody waits for it, as with `forEach`.
-    for (const who of ["ada", "bob"]) late.push(pay(who).then(String, ({ code }: QuorateError) => code));
+    for (const user of ["ada", "bob"]) late.push(pay(user).then(String, ({ code }: QuorateError) => code));
   });
-  await assert.rejects(world.play(run), (error: QuorateError) => {
+  await assert.rejects(world.runUntil(run), (error: QuorateError) => {
     assert.equal(error.code, "TRANSACTION_ABORTED");
     assert.match(String(error.cause), /2 of its calls still pending/);
     return true;
   });
-  assert.deepEqual(await world.play(Promise.all(late)), ["INVALID_ARGUMENT", "INVALID_ARGUMENT"]);
-  await world.pass(10_000);
+  assert.deepEqual(await world.runUntil(Promise.all(late)), ["INVALID_ARGUMENT", "INVALID_ARGUMENT"]);
+  await world.advance(10_000);
   assert.deepEqual([orders.values.size, orders.inDoubt.length], [0, 0]);
-  assert.equal(await world.play(one.q.kv.get("ada")), null);
+  assert.equal(await world.runUntil(one.q.kv.get("ada")), null);
 });
 
 test("a participant of one's own that can't roll back changes nothing about how it is told", async () => {
-  const { world, client } = connected();
+  const { world, client } = setUp();
   const one = client();
   const begin = one.orders.begin.bind(one.orders);
   one.orders.begin = async (name, call) => ({
@@ -79,7 +79,7 @@ test("a participant of one's own that can't roll back changes nothing about how 
     await tx.on(one.orders).set("42", "placed");
     throw cause;
   });
-  await assert.rejects(world.play(run), { code: "TRANSACTION_ABORTED", cause });
-  await world.pass(1_000);
+  await assert.rejects(world.runUntil(run), { code: "TRANSACTION_ABORTED", cause });
+  await world.advance(1_000);
   assert.equal(one.q.transactions.stats.underWay, 0);
 });

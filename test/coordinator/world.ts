@@ -4,11 +4,11 @@ import { Quorate } from "../../src/client/api/quorate.ts";
 import type { MemoryStore } from "../../src/client/connection/testing/memory-store.ts";
 import { type MemoryClient, MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, rangeRequest } from "../../src/client/kv/requests.ts";
-import { MemoryParticipant, MemoryPlace } from "../../src/client/transactions/testing/memory-participant.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
 import type { GlobalTransactionOptions } from "../../src/client/transactions/transactions.ts";
 
 /** A process with its own way to everything. */
-export interface Program extends MemoryClient {
+export interface ClientProcess extends MemoryClient {
   readonly q: Quorate;
   readonly store: MemoryStore;
   readonly orders: MemoryParticipant;
@@ -18,10 +18,10 @@ export interface Program extends MemoryClient {
 }
 
 export class TransactionWorld extends MemoryWorld {
-  readonly orders: MemoryPlace = new MemoryPlace("orders");
-  readonly stock: MemoryPlace = new MemoryPlace("stock");
+  readonly orders: MemoryDatabase = new MemoryDatabase("orders");
+  readonly stock: MemoryDatabase = new MemoryDatabase("stock");
 
-  program(): Program {
+  startProcess(): ClientProcess {
     const client = this.client();
     const { clock } = client.store;
     const orders = new MemoryParticipant(this.orders, clock);
@@ -33,8 +33,8 @@ export class TransactionWorld extends MemoryWorld {
       stock,
       die: () => {
         client.process.kill();
-        orders.die();
-        stock.die();
+        orders.crash();
+        stock.crash();
       },
     };
   }
@@ -49,7 +49,7 @@ export class TransactionWorld extends MemoryWorld {
   }
 
   /** Where the transaction of this number has left its mark. */
-  places(number: number): readonly boolean[] {
+  visibility(number: number): readonly boolean[] {
     const key = String(number);
     return [this.orders.values.has(key), this.stock.values.has(key), this.value(`order/${key}`) !== null];
   }
@@ -63,16 +63,16 @@ export class TransactionWorld extends MemoryWorld {
   }
 
   /** All or nothing. Returns whether it is all. */
-  assertWhole(number: number): boolean {
-    const [first, ...others] = this.places(number);
-    for (const other of others) assert.equal(other, first, `${number} is at [${this.places(number).join()}]`);
+  assertAtomic(number: number): boolean {
+    const [first, ...others] = this.visibility(number);
+    for (const other of others) assert.equal(other, first, `${number} is at [${this.visibility(number).join()}]`);
     return first === true;
   }
 }
 
 /** A transaction that leaves its number in two databases and the store. */
-export function placed(
-  { q, orders, stock }: Program,
+export function placeOrder(
+  { q, orders, stock }: ClientProcess,
   number: number,
   options: GlobalTransactionOptions = {},
 ): Promise<void> {

@@ -21,7 +21,7 @@ async function assertServes(
 ): Promise<void> {
   const command = new RunningCommand(words, { cwd: folder });
   t.after(() => command.signal("SIGKILL"));
-  const [, url = ""] = await command.says(/^Dashboard: (http:\/\/127\.0\.0\.1:\d+\/)\n/m);
+  const [, url = ""] = await command.waitForOutput(/^Dashboard: (http:\/\/127\.0\.0\.1:\d+\/)\n/m);
   await whenListening?.();
   const session = await eventually("it is connected", () => caller(url)("session", {}), { withinMs: 90_000 });
   assert.deepEqual(session, { readOnly: words.includes("--read-only"), user: null, loginRequired: false });

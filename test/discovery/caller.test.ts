@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import type { CallerOptions } from "../../src/client/discovery/registry/caller.ts";
-import { certainlyNotArrived } from "../../src/client/discovery/registry/not-delivered.ts";
+import { wasNotDelivered } from "../../src/client/discovery/registry/not-delivered.ts";
 import { Services } from "../../src/client/discovery/registry/services.ts";
 import { SharedSession } from "../../src/client/session/shared-session.ts";
 
@@ -10,42 +10,42 @@ const refused = (): Error => Object.assign(new Error("connect"), { code: "ECONNR
 const reset = (): Error => Object.assign(new Error("reset"), { code: "ECONNRESET", syscall: "read" });
 
 /** Services in which `ids` are registered, and a caller that knows them. */
-async function shop(ids: readonly string[], options: CallerOptions = {}) {
+async function setUpShop(ids: readonly string[], options: CallerOptions = {}) {
   const world = new MemoryWorld();
   const { store, process } = world.client();
   const services = new Services(new SharedSession(store));
   const open = (id: string) => services.register({ service: "shop", id, address: "h", port: 1 });
   const registered = new Map<string, Awaited<ReturnType<typeof open>>>();
-  for (const id of ids) registered.set(id, await world.play(open(id)));
+  for (const id of ids) registered.set(id, await world.runUntil(open(id)));
   const caller = services.caller("shop", { policy: "roundRobin", ...options });
-  await world.pass(50);
+  await world.advance(50);
   return { world, store, process, services, registered, caller, open };
 }
 
 describe("calls", () => {
   test("go to instances in turn, and to no one that drains", async () => {
-    const { world, caller, registered } = await shop(["a", "b", "c"]);
-    const ask = () => world.play(caller.call(async ({ id }) => id));
-    assert.deepEqual([await ask(), await ask(), await ask(), await ask()], ["a", "b", "c", "a"]);
-    await world.play(registered.get("b")?.drain() ?? Promise.reject(new Error("b is not there")));
-    await world.pass(10);
-    assert.deepEqual([await ask(), await ask()], ["c", "a"]);
+    const { world, caller, registered } = await setUpShop(["a", "b", "c"]);
+    const callOnce = () => world.runUntil(caller.call(async ({ id }) => id));
+    assert.deepEqual([await callOnce(), await callOnce(), await callOnce(), await callOnce()], ["a", "b", "c", "a"]);
+    await world.runUntil(registered.get("b")?.drain() ?? Promise.reject(new Error("b is not there")));
+    await world.advance(10);
+    assert.deepEqual([await callOnce(), await callOnce()], ["c", "a"]);
   });
 
   test("that did not arrive are made elsewhere; others only if they may be made twice", async () => {
-    const { world, caller } = await shop(["a", "b", "c"]);
+    const { world, caller } = await setUpShop(["a", "b", "c"]);
     const run = async (error: () => Error, idempotent: boolean) => {
-      const asked: string[] = [];
+      const calledIds: string[] = [];
       const call = caller.call(
         async ({ id }, { number }) => {
-          asked.push(id);
+          calledIds.push(id);
           if (number < 3) throw error();
           return number;
         },
         { idempotent },
       );
-      const result = await world.play(call).catch((failure: Error) => failure.message);
-      return { result, instances: new Set(asked).size };
+      const result = await world.runUntil(call).catch((failure: Error) => failure.message);
+      return { result, instances: new Set(calledIds).size };
     };
     assert.deepEqual(await run(refused, false), { result: 3, instances: 3 });
     assert.deepEqual(await run(reset, false), { result: "reset", instances: 1 });
@@ -53,72 +53,72 @@ describe("calls", () => {
   });
 
   test("are made as often as there are attempts, also at the only instance", async () => {
-    const { world, caller } = await shop(["a"], { attempts: 4 });
-    let made = 0;
+    const { world, caller } = await setUpShop(["a"], { attempts: 4 });
+    let attemptCount = 0;
     const call = caller.call(async () => {
-      made++;
+      attemptCount++;
       throw refused();
     });
-    await assert.rejects(world.play(call), { code: "ECONNREFUSED" });
-    assert.equal(made, 4);
-    await assert.rejects(async () => (await shop([], { attempts: 0 })).caller, /attempts is 0/);
+    await assert.rejects(world.runUntil(call), { code: "ECONNREFUSED" });
+    assert.equal(attemptCount, 4);
+    await assert.rejects(async () => (await setUpShop([], { attempts: 0 })).caller, /attempts is 0/);
   });
 
   test("leave an instance alone that fails again and again", async () => {
-    const { world, caller } = await shop(["a", "b"], { outliers: { failures: 2 } });
-    const asked: string[] = [];
+    const { world, caller } = await setUpShop(["a", "b"], { outliers: { failures: 2 } });
+    const calledIds: string[] = [];
     for (let i = 0; i < 20; i++) {
       const call = caller.call(async ({ id }) => {
-        asked.push(id);
+        calledIds.push(id);
         if (id === "b") throw reset();
       });
-      await world.play(call).catch(() => undefined);
+      await world.runUntil(call).catch(() => undefined);
     }
-    assert.equal(asked.filter((id) => id === "b").length, 2);
+    assert.equal(calledIds.filter((id) => id === "b").length, 2);
   });
 
   test("wait for an instance, and end in time if none comes", async () => {
-    const { world, caller, open } = await shop([]);
+    const { world, caller, open } = await setUpShop([]);
     const waiting = caller.call(async ({ id }) => id);
-    await world.pass(1_000);
-    await world.play(open("late"));
-    assert.equal(await world.play(waiting), "late");
-    const { world: empty, caller: alone } = await shop([]);
-    await assert.rejects(empty.play(alone.call(async () => 1, { timeoutMs: 500 })), {
+    await world.advance(1_000);
+    await world.runUntil(open("late"));
+    assert.equal(await world.runUntil(waiting), "late");
+    const { world: empty, caller: alone } = await setUpShop([]);
+    await assert.rejects(empty.runUntil(alone.call(async () => 1, { timeoutMs: 500 })), {
       code: "NO_INSTANCE",
       retryable: true,
     });
   });
 
   test("go on with the instances seen last while the store cannot be reached", async () => {
-    const { world, caller, store } = await shop(["a"]);
+    const { world, caller, store } = await setUpShop(["a"]);
     store.faults.refuse(60_000);
     store.faults.cutWatches();
-    await world.pass(5_000);
-    assert.equal(await world.play(caller.call(async ({ id }) => id)), "a");
+    await world.advance(5_000);
+    assert.equal(await world.runUntil(caller.call(async ({ id }) => id)), "a");
   });
 
   test("that are given up end at once, and do not speak against the instance", async () => {
-    const { world, caller } = await shop(["a"]);
+    const { world, caller } = await setUpShop(["a"]);
     const { signal, abort } = ((it) => ({ signal: it.signal, abort: () => it.abort() }))(new AbortController());
     const call = caller.call(() => new Promise(() => undefined), { signal });
     call.catch(() => undefined);
-    await world.pass(10);
+    await world.advance(10);
     abort();
-    await assert.rejects(world.play(call), { code: "ABORTED" });
-    await assert.rejects(world.play(caller.call(() => new Promise(() => undefined), { timeoutMs: 50 })), {
+    await assert.rejects(world.runUntil(call), { code: "ABORTED" });
+    await assert.rejects(world.runUntil(caller.call(() => new Promise(() => undefined), { timeoutMs: 50 })), {
       code: "TIMEOUT",
     });
   });
 
   test("an instance picked by hand counts until it has ended; a closed caller picks none", async () => {
-    const { world, caller } = await shop(["a", "b"], { policy: "leastLoaded" });
-    const first = await world.play(caller.pick());
-    const second = await world.play(caller.pick());
+    const { world, caller } = await setUpShop(["a", "b"], { policy: "leastLoaded" });
+    const first = await world.runUntil(caller.pick());
+    const second = await world.runUntil(caller.pick());
     assert.notEqual(first.instance.id, second.instance.id);
     first.ended({ now: 1, ok: true });
-    assert.equal((await world.play(caller.pick())).instance.id, first.instance.id);
-    await world.play(caller.close());
+    assert.equal((await world.runUntil(caller.pick())).instance.id, first.instance.id);
+    await world.runUntil(caller.close());
     await assert.rejects(caller.pick(), { code: "CLOSED" });
   });
 });
@@ -136,5 +136,5 @@ test("what certainly did not arrive", () => {
     ["text", false],
     [null, false],
   ];
-  for (const [error, expected] of cases) assert.equal(certainlyNotArrived(error), expected, String(error));
+  for (const [error, expected] of cases) assert.equal(wasNotDelivered(error), expected, String(error));
 });

@@ -22,7 +22,7 @@ async function listen(server: Server): Promise<number> {
 }
 
 /** Why it fails; null: it passes. */
-async function verdict(check: HealthCheck, signal = new AbortController().signal): Promise<string | null> {
+async function runProbe(check: HealthCheck, signal = new AbortController().signal): Promise<string | null> {
   return check.probe({ signal }).then(
     () => null,
     (error: Error) => error.message,
@@ -30,11 +30,11 @@ async function verdict(check: HealthCheck, signal = new AbortController().signal
 }
 
 /** A probe that nobody answers ends when it is given up. */
-async function endsWhenGivenUp(check: HealthCheck): Promise<void> {
-  const giveUp = new AbortController();
-  const given = verdict(check, giveUp.signal);
-  setTimeout(() => giveUp.abort(), 20);
-  assert.notEqual(await given, null);
+async function assertAbortable(check: HealthCheck): Promise<void> {
+  const controller = new AbortController();
+  const result = runProbe(check, controller.signal);
+  setTimeout(() => controller.abort(), 20);
+  assert.notEqual(await result, null);
 }
 
 describe("health checks", { timeout: 60_000 }, () => {
@@ -46,37 +46,37 @@ describe("health checks", { timeout: 60_000 }, () => {
     });
     after(() => server.closeAllConnections());
     const base = `http://127.0.0.1:${await listen(server)}`;
-    assert.equal(await verdict(httpCheck(`${base}/ok`)), null);
-    assert.equal(await verdict(httpCheck(`${base}/ill`)), "status 500");
-    assert.equal(await verdict(httpCheck(`${base}/moved`)), "status 302");
-    assert.match((await verdict(httpCheck(`http://127.0.0.1:${await freePort()}/`))) ?? "", /ECONNREFUSED/);
-    await endsWhenGivenUp(httpCheck(`${base}/silent`));
+    assert.equal(await runProbe(httpCheck(`${base}/ok`)), null);
+    assert.equal(await runProbe(httpCheck(`${base}/ill`)), "status 500");
+    assert.equal(await runProbe(httpCheck(`${base}/moved`)), "status 302");
+    assert.match((await runProbe(httpCheck(`http://127.0.0.1:${await freePort()}/`))) ?? "", /ECONNREFUSED/);
+    await assertAbortable(httpCheck(`${base}/silent`));
   });
 
   test("TCP", async () => {
     const port = await listen(createTcpServer((socket) => socket.destroy()));
-    assert.equal(await verdict(tcpCheck({ host: "127.0.0.1", port })), null);
-    assert.match((await verdict(tcpCheck({ host: "127.0.0.1", port: await freePort() }))) ?? "", /ECONNREFUSED/);
+    assert.equal(await runProbe(tcpCheck({ host: "127.0.0.1", port })), null);
+    assert.match((await runProbe(tcpCheck({ host: "127.0.0.1", port: await freePort() }))) ?? "", /ECONNREFUSED/);
   });
 
   test("a command", async () => {
-    assert.equal(await verdict(commandCheck(["true"])), null);
-    assert.equal(await verdict(commandCheck(["sh", "-c", "echo no disk >&2; exit 3"])), "exit code 3: no disk");
-    assert.equal(await verdict(commandCheck(["sh", "-c", "kill -TERM $$"])), "killed by SIGTERM");
-    assert.match((await verdict(commandCheck(["no-such-command"]))) ?? "", /ENOENT/);
-    await endsWhenGivenUp(commandCheck(["sleep", "1000"]));
+    assert.equal(await runProbe(commandCheck(["true"])), null);
+    assert.equal(await runProbe(commandCheck(["sh", "-c", "echo no disk >&2; exit 3"])), "exit code 3: no disk");
+    assert.equal(await runProbe(commandCheck(["sh", "-c", "kill -TERM $$"])), "killed by SIGTERM");
+    assert.match((await runProbe(commandCheck(["no-such-command"]))) ?? "", /ENOENT/);
+    await assertAbortable(commandCheck(["sleep", "1000"]));
   });
 
   test("a command that is given up leaves nothing behind that it has started", async () => {
     const folder = mkdtempSync(join(tmpdir(), "quorate-check-"));
     after(() => rmSync(folder, { recursive: true }));
     const file = join(folder, "pid");
-    const giveUp = new AbortController();
-    const given = verdict(commandCheck(["sh", "-c", `sleep 1000 & echo $! >${file}; wait`]), giveUp.signal);
+    const controller = new AbortController();
+    const result = runProbe(commandCheck(["sh", "-c", `sleep 1000 & echo $! >${file}; wait`]), controller.signal);
     const pid = (): number => (existsSync(file) ? Number(readFileSync(file, "utf8")) : 0);
     await eventually("it has begun", () => assert.ok(pid() > 0), { withinMs: 20_000 });
-    giveUp.abort();
-    assert.notEqual(await given, null);
+    controller.abort();
+    assert.notEqual(await result, null);
     await eventually("all is gone", () => assert.throws(() => process.kill(pid(), 0)), { withinMs: 20_000 });
   });
 
@@ -108,11 +108,11 @@ describe("health checks", { timeout: 60_000 }, () => {
       });
     });
     const target = `127.0.0.1:${port}`;
-    assert.equal(await verdict(grpcCheck(target)), null);
-    assert.equal(await verdict(grpcCheck(target, { service: "shop" })), null);
-    assert.equal(await verdict(grpcCheck(target, { service: "ill" })), "NOT_SERVING");
-    assert.match((await verdict(grpcCheck(target, { service: "unknown" }))) ?? "", /unknown service/);
-    await endsWhenGivenUp(grpcCheck(target, { service: "silent" }));
-    assert.notEqual(await verdict(grpcCheck(`127.0.0.1:${await freePort()}`)), null);
+    assert.equal(await runProbe(grpcCheck(target)), null);
+    assert.equal(await runProbe(grpcCheck(target, { service: "shop" })), null);
+    assert.equal(await runProbe(grpcCheck(target, { service: "ill" })), "NOT_SERVING");
+    assert.match((await runProbe(grpcCheck(target, { service: "unknown" }))) ?? "", /unknown service/);
+    await assertAbortable(grpcCheck(target, { service: "silent" }));
+    assert.notEqual(await runProbe(grpcCheck(`127.0.0.1:${await freePort()}`)), null);
   });
 });

@@ -32,35 +32,40 @@ function respond(bytes: Buffer): Buffer {
   return reply(bytes, "udp", content, { domain: "quorate", ttlSeconds: 1 }, () => 0) ?? assert.fail("no response");
 }
 
-function ask(name: string, type: string, more: Packet = {}): Packet {
+function sendQuery(name: string, type: string, more: Packet = {}): Packet {
   return dnsPacket.decode(respond(query(name, type, more)));
 }
 
 test("a name with names below it exists", () => {
   for (const name of ["eu.service", "eu._tcp", "_tcp", "ns"]) {
-    const { rcode, answers, authorities } = ask(`${name}.quorate`, "A");
+    const { rcode, answers, authorities } = sendQuery(`${name}.quorate`, "A");
     assert.deepEqual([rcode, answers, authorities?.[0]?.type], ["NOERROR", [], "SOA"], name);
   }
   for (const name of ["u.service", "api.service", "_eu._tcp", "api.eu._tcp", "x.ns", "x.0a000007.addr"]) {
-    assert.equal(ask(`${name}.quorate`, "A").rcode, "NXDOMAIN", name);
+    assert.equal(sendQuery(`${name}.quorate`, "A").rcode, "NXDOMAIN", name);
   }
 });
 
 test("SRV works for a dotted service name, and skips malformed addresses", () => {
   assert.deepEqual(
-    ask("_api.eu._tcp.quorate", "SRV").answers?.map(({ data }) => data),
+    sendQuery("_api.eu._tcp.quorate", "SRV").answers?.map(({ data }) => data),
     [{ priority: 0, weight: 60, port: 80, target: "0a000007.addr.quorate" }],
   );
 });
 
 test("EDNS versions, opcodes and zone transfers get their response codes", () => {
-  const { answers, additionals: [opt] = [] } = ask("quorate", "SOA", { additionals: [{ ...OPT, ednsVersion: 1 }] });
+  const { answers, additionals: [opt] = [] } = sendQuery("quorate", "SOA", {
+    additionals: [{ ...OPT, ednsVersion: 1 }],
+  });
   assert.deepEqual([answers, opt?.extendedRcode, opt?.ednsVersion], [[], 1, 0]);
-  assert.equal(ask("quorate", "SOA", { additionals: [OPT, OPT] }).rcode, "FORMERR");
-  assert.equal(ask("quorate", "SOA", { additionals: [{ ...OPT, flags: 0xffff }] }).additionals?.[0]?.flags, 0x8000);
-  const { opcode, rcode } = ask("quorate", "SOA", { flags: 2 << 11 });
+  assert.equal(sendQuery("quorate", "SOA", { additionals: [OPT, OPT] }).rcode, "FORMERR");
+  assert.equal(
+    sendQuery("quorate", "SOA", { additionals: [{ ...OPT, flags: 0xffff }] }).additionals?.[0]?.flags,
+    0x8000,
+  );
+  const { opcode, rcode } = sendQuery("quorate", "SOA", { flags: 2 << 11 });
   assert.deepEqual([opcode, rcode], ["STATUS", "NOTIMP"]);
-  assert.equal(ask("quorate", "AXFR").rcode, "REFUSED");
+  assert.equal(sendQuery("quorate", "AXFR").rcode, "REFUSED");
   const questions = Array.from({ length: 500 }, () => ({ name: "quorate", type: "A" }));
   assert.equal(respond(query("", "", { questions })).length, 12);
 });

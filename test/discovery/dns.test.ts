@@ -14,23 +14,23 @@ import { eventually as within } from "../support/eventually.ts";
 import { realServices } from "./real-time.ts";
 
 /** Load may make it slow; nothing here measures time. */
-const eventually = (what: string, check: () => Promise<void>): Promise<void> =>
-  within(what, check, { withinMs: 20_000 });
+const eventually = (description: string, check: () => Promise<void>): Promise<void> =>
+  within(description, check, { withinMs: 20_000 });
 
-interface Setting {
+interface Fixture {
   readonly services: Services;
   readonly dns: DnsServer;
   readonly resolver: Resolver;
 }
 
-async function setting(options: DnsOptions = {}): Promise<Setting> {
+async function setUp(options: DnsOptions = {}): Promise<Fixture> {
   const services = realServices();
   const dns = await serveDns(services, options);
   after(() => dns.close());
   const resolver = new Resolver({ timeout: 5_000, tries: 2 });
   resolver.setServers([`${dns.address.host}:${dns.address.port}`]);
   // Until it has heard of services.
-  await eventually("it answers", async () => assert.equal((await ask(dns, "quorate", "SOA")).rcode, "NOERROR"));
+  await eventually("it answers", async () => assert.equal((await sendQuery(dns, "quorate", "SOA")).rcode, "NOERROR"));
   return { services, dns, resolver };
 }
 
@@ -38,8 +38,8 @@ async function exchange({ address }: DnsServer, bytes: Buffer): Promise<Packet> 
   const socket = createSocket("udp4");
   try {
     socket.send(bytes, address.port, address.host);
-    const [answered] = (await once(socket, "message", { signal: AbortSignal.timeout(10_000) })) as [Buffer];
-    return dnsPacket.decode(answered);
+    const [response] = (await once(socket, "message", { signal: AbortSignal.timeout(10_000) })) as [Buffer];
+    return dnsPacket.decode(response);
   } finally {
     socket.close();
   }
@@ -48,21 +48,27 @@ async function exchange({ address }: DnsServer, bytes: Buffer): Promise<Packet> 
 const query = (name: string, type: string, more: Partial<Packet> = {}): Buffer =>
   dnsPacket.encode({ type: "query", id: 7, questions: [{ name, type }], ...more });
 
-const ask = (dns: DnsServer, name: string, type: string, more: Partial<Packet> = {}): Promise<Packet> =>
+const sendQuery = (dns: DnsServer, name: string, type: string, more: Partial<Packet> = {}): Promise<Packet> =>
   exchange(dns, query(name, type, more));
 
-const at = (id: string, address: string, more: object = {}) => ({ service: "shop", id, address, port: 80, ...more });
+const instanceAt = (id: string, address: string, more: object = {}) => ({
+  service: "shop",
+  id,
+  address,
+  port: 80,
+  ...more,
+});
 
 const TRUNCATED = 0x200;
 
 describe("DNS", { timeout: 60_000 }, () => {
   test("a resolver finds addresses and ports of the instances that are up", async () => {
-    const { services, resolver } = await setting({ zone: "x" });
-    await services.register(at("a", "10.0.0.7", { weight: 2, zone: "x" }));
-    await services.register(at("b", "10.0.0.8", { port: 81, zone: "y" }));
-    await services.register(at("c", "fd00::1:2", { port: 82 }));
-    await services.register(at("d", "shop.example.com", { port: 83 }));
-    const drained = await services.register(at("e", "10.0.0.9"));
+    const { services, resolver } = await setUp({ zone: "x" });
+    await services.register(instanceAt("a", "10.0.0.7", { weight: 2, zone: "x" }));
+    await services.register(instanceAt("b", "10.0.0.8", { port: 81, zone: "y" }));
+    await services.register(instanceAt("c", "fd00::1:2", { port: 82 }));
+    await services.register(instanceAt("d", "shop.example.com", { port: 83 }));
+    const drained = await services.register(instanceAt("e", "10.0.0.9"));
     await drained.drain();
     const name = "shop.service.quorate";
     await eventually("the last is out", async () => {
@@ -87,10 +93,10 @@ describe("DNS", { timeout: 60_000 }, () => {
   });
 
   test("what does not exist is told from what has no such record, and both may be believed as long", async () => {
-    const { services, dns } = await setting({ ttlSeconds: 3 });
-    await services.register(at("a", "10.0.0.7"));
+    const { services, dns } = await setUp({ ttlSeconds: 3 });
+    await services.register(instanceAt("a", "10.0.0.7"));
     const noData = async (name: string, type: string) => {
-      const { rcode, answers, authorities } = await ask(dns, name, type);
+      const { rcode, answers, authorities } = await sendQuery(dns, name, type);
       const soa = authorities?.[0]?.data as { readonly minimum: number };
       return [rcode, answers?.length, authorities?.[0]?.type, soa?.minimum];
     };
@@ -101,22 +107,22 @@ describe("DNS", { timeout: 60_000 }, () => {
     assert.deepEqual(await noData("service.quorate", "A"), ["NOERROR", 0, "SOA", 3]);
     assert.deepEqual(await noData("none.service.quorate", "A"), ["NXDOMAIN", 0, "SOA", 3]);
     assert.deepEqual(await noData("zz.addr.quorate", "A"), ["NXDOMAIN", 0, "SOA", 3]);
-    assert.equal((await ask(dns, "example.com", "A")).rcode, "REFUSED");
-    assert.equal((await ask(dns, "notquorate", "A")).rcode, "REFUSED");
+    assert.equal((await sendQuery(dns, "example.com", "A")).rcode, "REFUSED");
+    assert.equal((await sendQuery(dns, "notquorate", "A")).rcode, "REFUSED");
   });
 
   test("what is too long for UDP says so, and is whole over TCP, as is what a client takes by EDNS", async () => {
-    const { services, dns, resolver } = await setting();
+    const { services, dns, resolver } = await setUp();
     const addresses = Array.from({ length: 60 }, (_, i) => `10.0.1.${i}`);
-    for (const address of addresses) await services.register(at(address, address));
+    for (const address of addresses) await services.register(instanceAt(address, address));
     const name = "shop.service.quorate";
     // A resolver asks again over TCP by itself.
     await eventually("all are there", async () => assert.equal((await resolver.resolve4(name)).length, 60));
-    const short = await ask(dns, name, "A");
+    const short = await sendQuery(dns, name, "A");
     assert.notEqual((short.flags ?? 0) & TRUNCATED, 0);
     assert.ok((short.answers?.length ?? 0) > 5 && dnsPacket.encode(short).length <= 512);
     const opt = { name: ".", type: "OPT", udpPayloadSize: 4_096, flags: 0, data: [] };
-    const longer = await ask(dns, name, "A", { additionals: [opt] });
+    const longer = await sendQuery(dns, name, "A", { additionals: [opt] });
     assert.ok((longer.answers?.length ?? 0) > (short.answers?.length ?? 0));
     // Two questions at once, in pieces, over one connection.
     const socket = connect(dns.address.port, dns.address.host);
@@ -138,23 +144,24 @@ describe("DNS", { timeout: 60_000 }, () => {
   });
 
   test("an address that DNS cannot say spoils no answer", async () => {
-    const { services, dns, resolver } = await setting();
-    await services.register(at("a", "10.0.0.7"));
+    const { services, dns, resolver } = await setUp();
+    await services.register(instanceAt("a", "10.0.0.7"));
     for (const address of ["fe80::1%eth0", `${"a".repeat(64)}.example.com`, "a..b"]) {
-      await services.register(at(address, address));
+      await services.register(instanceAt(address, address));
     }
-    await services.register(at("last", "10.0.0.8", { port: 81 }));
+    await services.register(instanceAt("last", "10.0.0.8", { port: 81 }));
     const name = "shop.service.quorate";
     await eventually("all are there", async () => assert.equal((await resolver.resolve4(name)).length, 2));
     const ports = (await resolver.resolveSrv(name)).map(({ port }) => port);
     assert.deepEqual(new Set(ports), new Set([80, 81]));
-    assert.deepEqual((await ask(dns, name, "AAAA")).answers, []);
+    assert.deepEqual((await sendQuery(dns, name, "AAAA")).answers, []);
   });
 
   test("who asks without reading the answers is answered no further until it does", async () => {
-    const { services, dns, resolver } = await setting();
+    const { services, dns, resolver } = await setUp();
     const label = "a".repeat(60);
-    for (let i = 0; i < 10; i++) await services.register(at(`${i}`, `${i}.${label}.${label}.${label}.${label}`));
+    for (let i = 0; i < 10; i++)
+      await services.register(instanceAt(`${i}`, `${i}.${label}.${label}.${label}.${label}`));
     const name = "shop.service.quorate";
     await eventually("all are there", async () => assert.equal((await resolver.resolveSrv(name)).length, 10));
     // Their order is drawn anew for each answer.
@@ -165,25 +172,25 @@ describe("DNS", { timeout: 60_000 }, () => {
       return draw(bound);
     };
     syncBuiltinESMExports();
-    const asked = 4_000;
+    const queryCount = 4_000;
     const question = query(name, "SRV");
     const message = Buffer.concat([Buffer.from([0, question.length]), question]);
     const socket = connect(dns.address.port, dns.address.host).pause();
-    socket.write(Buffer.concat(Array.from({ length: asked }, () => message)));
+    socket.write(Buffer.concat(Array.from({ length: queryCount }, () => message)));
     for (let before = -1; before !== drawn || drawn === 0; await new Promise((done) => setTimeout(done, 300)))
       before = drawn;
-    assert.ok(drawn < 9 * asked, "all answers wait in memory");
+    assert.ok(drawn < 9 * queryCount, "all answers wait in memory");
     let bytes = 0;
-    const length = 2 + (await answerLength(question));
+    const length = 2 + (await responseLength(question));
     for await (const chunk of socket) {
       bytes += (chunk as Buffer).length;
-      if (bytes >= asked * length) break;
+      if (bytes >= queryCount * length) break;
     }
-    assert.equal(bytes, asked * length);
+    assert.equal(bytes, queryCount * length);
 
-    async function answerLength(asking: Buffer): Promise<number> {
+    async function responseLength(request: Buffer): Promise<number> {
       const other = connect(dns.address.port, dns.address.host);
-      other.write(Buffer.concat([Buffer.from([0, asking.length]), asking]));
+      other.write(Buffer.concat([Buffer.from([0, request.length]), request]));
       const [first] = (await once(other, "data")) as [Buffer];
       other.destroy();
       return first.readUInt16BE(0);
@@ -191,19 +198,19 @@ describe("DNS", { timeout: 60_000 }, () => {
   });
 
   test("what is no question is refused or left alone, and the server goes on", async () => {
-    const { dns } = await setting();
+    const { dns } = await setUp();
     assert.equal(
       (await exchange(dns, Buffer.concat([query("quorate", "A").subarray(0, 12), Buffer.from([63])]))).rcode,
       "FORMERR",
     );
-    assert.equal((await ask(dns, "quorate", "A", { flags: 2 << 11 })).rcode, "NOTIMP");
-    assert.equal((await ask(dns, "quorate", "A", { questions: [] })).rcode, "FORMERR");
+    assert.equal((await sendQuery(dns, "quorate", "A", { flags: 2 << 11 })).rcode, "NOTIMP");
+    assert.equal((await sendQuery(dns, "quorate", "A", { questions: [] })).rcode, "FORMERR");
     const socket = createSocket("udp4");
     socket.send(Buffer.from([1, 2, 3]), dns.address.port, dns.address.host);
     socket.send(dnsPacket.encode({ type: "response", id: 1 }), dns.address.port, dns.address.host, () =>
       socket.close(),
     );
-    assert.equal((await ask(dns, "quorate", "NS")).answers?.[0]?.data, "ns.quorate");
+    assert.equal((await sendQuery(dns, "quorate", "NS")).answers?.[0]?.data, "ns.quorate");
     await assert.rejects(serveDns(realServices(), { domain: "a b" }), { code: "INVALID_ARGUMENT", message: /"a b"/ });
     await assert.rejects(serveDns(realServices(), { ttlSeconds: -1 }), { code: "INVALID_ARGUMENT", message: /-1/ });
     await assert.rejects(serveDns(realServices(), { port: dns.address.port }), { code: "EADDRINUSE" });

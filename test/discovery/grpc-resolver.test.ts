@@ -8,8 +8,8 @@ import type { Services } from "../../src/client/discovery/registry/services.ts";
 import { eventually as within } from "../support/eventually.ts";
 import { realServices } from "./real-time.ts";
 
-const eventually = (what: string, check: () => Promise<void>): Promise<void> =>
-  within(what, check, { withinMs: 60_000 });
+const eventually = (description: string, check: () => Promise<void>): Promise<void> =>
+  within(description, check, { withinMs: 60_000 });
 
 const text = { serialize: (value: string) => Buffer.from(value), deserialize: (bytes: Buffer) => bytes.toString() };
 const definition = {
@@ -28,10 +28,10 @@ interface Instance {
   readonly registration: Registration;
   readonly server: grpc.Server;
   /** Answers those who wait. */
-  readonly answer: () => void;
+  readonly respond: () => void;
 }
 
-async function instance(services: Services, id: string, more: object = {}): Promise<Instance> {
+async function startInstance(services: Services, id: string, more: object = {}): Promise<Instance> {
   const waiting: (() => void)[] = [];
   const server = new grpc.Server();
   server.addService(definition, {
@@ -48,7 +48,7 @@ async function instance(services: Services, id: string, more: object = {}): Prom
     });
   });
   const registration = await services.register({ service: "shop", id, address: "127.0.0.1", port, ...more });
-  return { registration, server, answer: () => waiting.splice(0).forEach((give) => give()) };
+  return { registration, server, respond: () => waiting.splice(0).forEach((send) => send()) };
 }
 
 function clientOf(target: string, options: grpc.ClientOptions = {}) {
@@ -65,15 +65,15 @@ function clientOf(target: string, options: grpc.ClientOptions = {}) {
         request,
         metadata,
         deadline,
-        (error, answer) => (error === null ? resolve(answer ?? "") : reject(error)),
+        (error, response) => (error === null ? resolve(response ?? "") : reject(error)),
       );
     });
 }
 
-const several = async (ask: () => Promise<string>): Promise<string[]> => {
-  const answers = new Set<string>();
-  for (let n = 0; n < 12; n++) answers.add(await ask());
-  return [...answers].sort();
+const collectResponders = async (ask: () => Promise<string>): Promise<string[]> => {
+  const ids = new Set<string>();
+  for (let n = 0; n < 12; n++) ids.add(await ask());
+  return [...ids].sort();
 };
 
 describe("grpc-js by a service's name", { timeout: 600_000 }, () => {
@@ -82,19 +82,19 @@ describe("grpc-js by a service's name", { timeout: 600_000 }, () => {
     registerQuorateResolver(grpc, services);
     const ask = clientOf("quorate:shop");
     const early = ask();
-    const a = await instance(services, "a");
+    const a = await startInstance(services, "a");
     assert.equal(await early, "a");
-    await instance(services, "b");
-    await eventually("both answer", async () => assert.deepEqual(await several(ask), ["a", "b"]));
+    await startInstance(services, "b");
+    await eventually("both answer", async () => assert.deepEqual(await collectResponders(ask), ["a", "b"]));
     const long = [ask("wait"), ask("wait")];
     await a.registration.drain();
-    await eventually("one is left", async () => assert.deepEqual(await several(ask), ["b"]));
-    const c = await instance(services, "c");
-    await eventually("another joins", async () => assert.deepEqual(await several(ask), ["b", "c"]));
+    await eventually("one is left", async () => assert.deepEqual(await collectResponders(ask), ["b"]));
+    const c = await startInstance(services, "c");
+    await eventually("another joins", async () => assert.deepEqual(await collectResponders(ask), ["b", "c"]));
     await c.registration.drain();
     c.server.forceShutdown();
-    await eventually("it is gone", async () => assert.deepEqual(await several(ask), ["b"]));
-    a.answer();
+    await eventually("it is gone", async () => assert.deepEqual(await collectResponders(ask), ["b"]));
+    a.respond();
     assert.ok((await Promise.race(long)) === "a");
     for (const call of long) call.catch(() => undefined);
   });
@@ -108,7 +108,7 @@ describe("grpc-js by a service's name", { timeout: 600_000 }, () => {
       assert.match(error.details, /no instance of service "shop" is up/);
       return true;
     });
-    const a = await instance(services, "a");
+    const a = await startInstance(services, "a");
     assert.equal(await ask(), "a");
     await a.registration.drain();
     await eventually("nobody is left", async () =>
@@ -121,12 +121,12 @@ describe("grpc-js by a service's name", { timeout: 600_000 }, () => {
   test("sees those that the filter lets through, spread as the channel says", async () => {
     const services = realServices();
     registerQuorateResolver(grpc, services, { scheme: "filtered", filter: { tags: ["v2"] } });
-    await instance(services, "a", { tags: ["v1"] });
-    await instance(services, "b", { tags: ["v2"] });
-    await instance(services, "c", { tags: ["v2"] });
-    assert.deepEqual(await several(clientOf("filtered:shop")), ["b", "c"]);
+    await startInstance(services, "a", { tags: ["v1"] });
+    await startInstance(services, "b", { tags: ["v2"] });
+    await startInstance(services, "c", { tags: ["v2"] });
+    assert.deepEqual(await collectResponders(clientOf("filtered:shop")), ["b", "c"]);
     const config = JSON.stringify({ loadBalancingConfig: [{ pick_first: {} }] });
-    assert.equal((await several(clientOf("filtered:shop", { "grpc.service_config": config }))).length, 1);
+    assert.equal((await collectResponders(clientOf("filtered:shop", { "grpc.service_config": config }))).length, 1);
   });
 
   test("what cannot be used is refused by name", () => {

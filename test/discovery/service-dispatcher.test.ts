@@ -13,41 +13,45 @@ import type { Services } from "../../src/client/discovery/registry/services.ts";
 import { eventually } from "../support/eventually.ts";
 import { realServices } from "./real-time.ts";
 
-type Answer = (request: IncomingMessage, response: ServerResponse) => void;
+type RequestHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
-async function listening(server: Server | ReturnType<typeof createTcpServer>): Promise<number> {
+async function listen(server: Server | ReturnType<typeof createTcpServer>): Promise<number> {
   await new Promise<void>((resolve) => void server.listen(0, "127.0.0.1", resolve));
   return (server.address() as AddressInfo).port;
 }
 
-async function instance(services: Services, id: string, answer: Answer = echo(id)): Promise<Registration> {
-  const server = createServer(answer);
+async function startInstance(
+  services: Services,
+  id: string,
+  handler: RequestHandler = echo(id),
+): Promise<Registration> {
+  const server = createServer(handler);
   after(() => {
     server.closeAllConnections();
     server.close();
   });
-  return await services.register({ service: "shop", id, address: "127.0.0.1", port: await listening(server) });
+  return await services.register({ service: "shop", id, address: "127.0.0.1", port: await listen(server) });
 }
 
 /** An address where nobody listens. */
-async function nobody(services: Services, id: string): Promise<void> {
+async function registerDeadInstance(services: Services, id: string): Promise<void> {
   const server = createTcpServer();
-  const port = await listening(server);
+  const port = await listen(server);
   await new Promise((resolve) => void server.close(resolve));
   await services.register({ service: "shop", id, address: "127.0.0.1", port });
 }
 
 const echo =
-  (id: string): Answer =>
+  (id: string): RequestHandler =>
   async (request, response) => {
     let body = "";
     for await (const chunk of request) body += String(chunk);
     response.end(`${id}: ${request.method} ${request.url} ${body}`);
   };
 
-const broken: Answer = (request) => request.socket.destroy();
+const dropConnection: RequestHandler = (request) => request.socket.destroy();
 
-function setting(options: ServiceDispatchOptions = {}) {
+function setUp(options: ServiceDispatchOptions = {}) {
   const services = realServices();
   const dispatcher = serviceDispatcher(services, { policy: "roundRobin", timeoutMs: 60_000, ...options });
   after(() => dispatcher.close());
@@ -58,10 +62,10 @@ function setting(options: ServiceDispatchOptions = {}) {
 
 describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
   test("goes to instances as they come and go", async () => {
-    const { services, call } = setting();
-    const a = await instance(services, "a");
+    const { services, call } = setUp();
+    const a = await startInstance(services, "a");
     assert.equal(await call("http://shop/x?y=1"), "a: GET /x?y=1 ");
-    await instance(services, "b");
+    await startInstance(services, "b");
     const seen = new Set<string>();
     await eventually("both answer", async () => assert.equal(seen.add(await call("http://shop/")).size, 2), {
       withinMs: 60_000,
@@ -70,27 +74,27 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
     await eventually(
       "only one is asked",
       async () => {
-        const answers = [await call("http://shop/"), await call("http://shop/")];
-        assert.deepEqual(answers, ["b: GET / ", "b: GET / "]);
+        const responses = [await call("http://shop/"), await call("http://shop/")];
+        assert.deepEqual(responses, ["b: GET / ", "b: GET / "]);
       },
       { withinMs: 60_000 },
     );
   });
 
   test("passes instances over where nobody listens, also with a body that can be read once", async () => {
-    const { services, call } = setting();
-    await nobody(services, "a");
-    await nobody(services, "b");
-    await instance(services, "c");
+    const { services, call } = setUp();
+    await registerDeadInstance(services, "a");
+    await registerDeadInstance(services, "b");
+    await startInstance(services, "c");
     for (let n = 0; n < 3; n++) {
       assert.equal(await call("http://shop/", { method: "POST", body: `order ${n}` }), `c: POST / order ${n}`);
     }
   });
 
   test("asks elsewhere when a connection breaks, if the request may be made twice", async () => {
-    const { services, call } = setting({ outliers: { failures: 1_000 } });
-    await instance(services, "a", broken);
-    await instance(services, "b");
+    const { services, call } = setUp({ outliers: { failures: 1_000 } });
+    await startInstance(services, "a", dropConnection);
+    await startInstance(services, "b");
     for (let n = 0; n < 4; n++) assert.equal(await call("http://shop/"), "b: GET / ");
     const headers = { "Idempotency-Key": "1" };
     for (let n = 0; n < 4; n++) assert.equal(await call("http://shop/", { method: "POST", headers }), "b: POST / ");
@@ -100,46 +104,50 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
   });
 
   test("ends when it is given up, or nobody answers in time", async () => {
-    const { services, dispatcher } = setting();
-    let asked = 0;
-    await instance(services, "a", () => void asked++);
+    const { services, dispatcher } = setUp();
+    let requestCount = 0;
+    await startInstance(services, "a", () => void requestCount++);
     const reason = new Error("enough");
-    const over = new AbortController();
-    const waiting = fetch("http://shop/", { signal: over.signal, dispatcher });
+    const controller = new AbortController();
+    const waiting = fetch("http://shop/", { signal: controller.signal, dispatcher });
     waiting.catch(() => undefined);
-    await eventually("it is asked", () => assert.equal(asked, 1), { withinMs: 60_000 });
-    over.abort(reason);
+    await eventually("it is asked", () => assert.equal(requestCount, 1), { withinMs: 60_000 });
+    controller.abort(reason);
     await assert.rejects(waiting, reason);
-    const hasty = setting({ timeoutMs: 50 });
+    const withShortTimeout = setUp({ timeoutMs: 50 });
     const causeOf = (call: Promise<string>) =>
       call.then(String, ({ cause }: { cause: { code: string } }) => cause.code);
-    assert.equal(await causeOf(hasty.call("http://shop/")), "NO_INSTANCE");
-    await instance(hasty.services, "a", () => undefined);
-    await eventually("it is known", async () => assert.equal(await causeOf(hasty.call("http://shop/")), "TIMEOUT"), {
-      withinMs: 60_000,
-    });
+    assert.equal(await causeOf(withShortTimeout.call("http://shop/")), "NO_INSTANCE");
+    await startInstance(withShortTimeout.services, "a", () => undefined);
+    await eventually(
+      "it is known",
+      async () => assert.equal(await causeOf(withShortTimeout.call("http://shop/")), "TIMEOUT"),
+      {
+        withinMs: 60_000,
+      },
+    );
     // It is one request, given up: nothing asks again in its place.
-    assert.equal(asked, 1);
+    assert.equal(requestCount, 1);
   });
 
   test("leaves other hosts alone when services have a domain", async () => {
-    const { services, call } = setting({ domain: "service.quorate." });
-    await instance(services, "a");
+    const { services, call } = setUp({ domain: "service.quorate." });
+    await startInstance(services, "a");
     const other = createServer(echo("other"));
     after(() => other.close());
-    const port = await listening(other);
+    const port = await listen(other);
     assert.equal(await call("http://shop.service.quorate/"), "a: GET / ");
     assert.equal(await call(`http://127.0.0.1:${port}/`), "other: GET / ");
-    assert.throws(() => setting({ domain: "." }), { code: "INVALID_ARGUMENT" });
+    assert.throws(() => setUp({ domain: "." }), { code: "INVALID_ARGUMENT" });
   });
 
   test("a large body comes whole, also when it is read slowly", async () => {
-    const { services, dispatcher } = setting();
+    const { services, dispatcher } = setUp();
     const bytes = Buffer.alloc(4 << 20, "x");
-    await instance(services, "a", (_request, response) => void response.end(bytes));
-    const answer = await fetch("http://shop/", { dispatcher });
+    await startInstance(services, "a", (_request, response) => void response.end(bytes));
+    const response = await fetch("http://shop/", { dispatcher });
     let length = 0;
-    for await (const chunk of answer.body ?? []) {
+    for await (const chunk of response.body ?? []) {
       length += chunk.length;
       await new Promise((resolve) => setImmediate(resolve));
     }
@@ -148,8 +156,8 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
 });
 
 /** A handler of undici's newer form, and all that it is told. */
-function modern(dispatcher: ServiceDispatcher, request: object) {
-  const told: string[] = [];
+function dispatchWithController(dispatcher: ServiceDispatcher, request: object) {
+  const events: string[] = [];
   const { promise: ended, resolve } = Promise.withResolvers<unknown>();
   let controller: { pause(): void; resume(): void; abort(reason: unknown): void; readonly paused: boolean } | undefined;
   dispatcher.dispatch(
@@ -157,52 +165,52 @@ function modern(dispatcher: ServiceDispatcher, request: object) {
     {
       onRequestStart: (given: typeof controller) => {
         controller = given;
-        told.push("start");
+        events.push("start");
       },
       onResponseStart: (given: unknown, status: number) => {
         assert.equal(given, controller);
-        told.push(String(status));
+        events.push(String(status));
         controller?.pause();
         setTimeout(() => controller?.resume(), 5);
       },
-      onResponseData: (_given: unknown, data: Buffer) => void told.push(data.toString()),
+      onResponseData: (_given: unknown, data: Buffer) => void events.push(data.toString()),
       onResponseEnd: () => resolve(null),
       onResponseError: (_given: unknown, error: unknown) => resolve(error),
     },
   );
-  return { told, ended, abort: (reason: unknown) => controller?.abort(reason) };
+  return { events, ended, abort: (reason: unknown) => controller?.abort(reason) };
 }
 
 describe("handlers of the newer form", { timeout: 600_000 }, () => {
   test("are told of one request, whatever becomes of its attempts", async () => {
-    const { services, dispatcher } = setting({ outliers: { failures: 1_000 } });
-    await instance(services, "a", broken);
-    await instance(services, "b");
+    const { services, dispatcher } = setUp({ outliers: { failures: 1_000 } });
+    await startInstance(services, "a", dropConnection);
+    await startInstance(services, "b");
     for (let n = 0; n < 3; n++) {
-      const { told, ended } = modern(dispatcher, {});
+      const { events, ended } = dispatchWithController(dispatcher, {});
       assert.equal(await ended, null);
-      assert.deepEqual(told, ["start", "200", "b: GET / "]);
+      assert.deepEqual(events, ["start", "200", "b: GET / "]);
     }
   });
 
   test("are told when none succeeded, and can give it up", async () => {
-    const { services, dispatcher } = setting();
-    let asked = 0;
-    await instance(services, "a", () => void asked++);
-    const { ended, abort, told } = modern(dispatcher, {});
-    await eventually("it is asked", () => assert.equal(asked, 1), { withinMs: 60_000 });
+    const { services, dispatcher } = setUp();
+    let requestCount = 0;
+    await startInstance(services, "a", () => void requestCount++);
+    const { ended, abort, events } = dispatchWithController(dispatcher, {});
+    await eventually("it is asked", () => assert.equal(requestCount, 1), { withinMs: 60_000 });
     const reason = new Error("enough");
     abort(reason);
     assert.equal(await ended, reason);
-    assert.deepEqual(told, ["start"]);
+    assert.deepEqual(events, ["start"]);
     await services.drain("shop", "a");
-    await nobody(services, "b");
+    await registerDeadInstance(services, "b");
     await eventually(
       "only the dead one is known",
       async () => {
-        const last = modern(dispatcher, { method: "POST" });
+        const last = dispatchWithController(dispatcher, { method: "POST" });
         assert.equal(((await last.ended) as { code: string }).code, "ECONNREFUSED");
-        assert.deepEqual(last.told, []);
+        assert.deepEqual(last.events, []);
       },
       { withinMs: 60_000 },
     );

@@ -7,10 +7,10 @@ import type { Services } from "../../src/client/discovery/registry/services.ts";
 import { freePort } from "../support/ports.ts";
 import { realServices } from "./real-time.ts";
 
-type Answer = (request: IncomingMessage, response: ServerResponse) => void;
+type RequestHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
-async function instance(services: Services, id: string, answer: Answer): Promise<Server> {
-  const server = createServer(answer);
+async function startInstance(services: Services, id: string, handler: RequestHandler): Promise<Server> {
+  const server = createServer(handler);
   after(() => {
     server.closeAllConnections();
     server.close();
@@ -22,12 +22,12 @@ async function instance(services: Services, id: string, answer: Answer): Promise
 }
 
 /** An address where nobody listens. */
-async function nobody(services: Services, id: string): Promise<void> {
+async function registerDeadInstance(services: Services, id: string): Promise<void> {
   const port = await freePort();
   await services.register({ service: "shop", id, address: "127.0.0.1", port });
 }
 
-const echo: Answer = (request, response) => {
+const echo: RequestHandler = (request, response) => {
   let body = "";
   request.on("data", (chunk) => {
     body += String(chunk);
@@ -38,9 +38,9 @@ const echo: Answer = (request, response) => {
 describe("fetch by a service's name", { timeout: 60_000 }, () => {
   test("goes to an instance, whatever form the request has", async () => {
     const services = realServices();
-    await instance(services, "a", echo);
+    await startInstance(services, "a", echo);
     await using call = serviceFetch(services);
-    const text = async (answer: Promise<Response>) => (await answer).text();
+    const text = async (response: Promise<Response>) => (await response).text();
     assert.equal(await text(call("http://shop/x?y=1")), "GET /x?y=1 ");
     assert.equal(await text(call(new URL("http://shop/x"), { method: "POST", body: "b" })), "POST /x b");
     assert.equal(await text(call(new Request("http://shop/x", { method: "PUT", body: "b" }))), "PUT /x b");
@@ -48,7 +48,7 @@ describe("fetch by a service's name", { timeout: 60_000 }, () => {
 
   test("is closed for all services, also those that were not called before", async () => {
     const services = realServices();
-    await instance(services, "a", echo);
+    await startInstance(services, "a", echo);
     const call = serviceFetch(services);
     await (await call("http://shop/")).text();
     await call.close();
@@ -57,31 +57,31 @@ describe("fetch by a service's name", { timeout: 60_000 }, () => {
 
   test("passes instances over where nobody listens, also for methods that may be made once only", async () => {
     const services = realServices();
-    await nobody(services, "a");
-    await nobody(services, "b");
-    await instance(services, "c", echo);
+    await registerDeadInstance(services, "a");
+    await registerDeadInstance(services, "b");
+    await startInstance(services, "c", echo);
     await using call = serviceFetch(services, { policy: "roundRobin" });
     for (let i = 0; i < 3; i++) {
-      const answer = await call("http://shop/", { method: "POST", body: `order ${i}` });
-      assert.equal(await answer.text(), `POST / order ${i}`);
+      const response = await call("http://shop/", { method: "POST", body: `order ${i}` });
+      assert.equal(await response.text(), `POST / order ${i}`);
     }
   });
 
   test("asks elsewhere after a 503 or a broken connection, if the method may be made twice", async () => {
     const services = realServices();
-    let broken = 0;
-    await instance(services, "a", (request) => {
-      broken++;
+    let failures = 0;
+    await startInstance(services, "a", (request) => {
+      failures++;
       request.socket.destroy();
     });
-    await instance(services, "b", (_request, response) => {
-      broken++;
+    await startInstance(services, "b", (_request, response) => {
+      failures++;
       response.writeHead(503).end("full");
     });
-    await instance(services, "c", echo);
+    await startInstance(services, "c", echo);
     await using call = serviceFetch(services, { policy: "roundRobin" });
     const got = await call("http://shop/");
-    assert.deepEqual([got.status, await got.text(), broken], [200, "GET / ", 2]);
+    assert.deepEqual([got.status, await got.text(), failures], [200, "GET / ", 2]);
     await assert.rejects(call("http://shop/", { method: "POST" }), TypeError);
     const full = await call("http://shop/", { method: "POST" });
     assert.deepEqual([full.status, await full.text()], [503, "full"]);
@@ -89,13 +89,13 @@ describe("fetch by a service's name", { timeout: 60_000 }, () => {
 
   test("gives the last answer when all refuse, and the program's reason when it gives up", async () => {
     const services = realServices();
-    await instance(services, "a", (_request, response) => void response.writeHead(503).end("full"));
+    await startInstance(services, "a", (_request, response) => void response.writeHead(503).end("full"));
     await using call = serviceFetch(services);
     const full = await call("http://shop/");
     assert.deepEqual([full.status, await full.text()], [503, "full"]);
     const reason = new Error("enough");
     await assert.rejects(call("http://shop/", { signal: AbortSignal.abort(reason) }), reason);
-    await using hasty = serviceFetch(services, { timeoutMs: 20 });
-    await assert.rejects(hasty("http://nowhere/"), { code: "NO_INSTANCE" });
+    await using withShortTimeout = serviceFetch(services, { timeoutMs: 20 });
+    await assert.rejects(withShortTimeout("http://nowhere/"), { code: "NO_INSTANCE" });
   });
 });

@@ -13,15 +13,15 @@ export interface Certificate {
   readonly key: string;
 }
 
-export class Authority implements AsyncDisposable {
+export class CertificateAuthority implements AsyncDisposable {
   readonly #folder: string;
 
   private constructor(folder: string) {
     this.#folder = folder;
   }
 
-  static async found(): Promise<Authority> {
-    const authority = new Authority(await mkdtemp(join(tmpdir(), "quorate-certificates-")));
+  static async create(): Promise<CertificateAuthority> {
+    const authority = new CertificateAuthority(await mkdtemp(join(tmpdir(), "quorate-certificates-")));
     const { cert, key } = authority.#files("authority");
     const subject = ["-subj", "/CN=Test authority", "-days", "2", "-addext", "basicConstraints=critical,CA:TRUE"];
     await run("openssl", ["req", "-x509", ...NEW_KEY, "-keyout", key, "-out", cert, ...subject]);
@@ -45,8 +45,8 @@ export class Authority implements AsyncDisposable {
     await writeFile(extensions, `subjectAltName=${hosts}\nextendedKeyUsage=serverAuth,clientAuth\n`);
     await run("openssl", ["req", ...NEW_KEY, "-keyout", key, "-out", request, "-subj", `/CN=${name}`]);
     const { cert: ca, key: caKey } = this.#files("authority");
-    const by = ["-CA", ca, "-CAkey", caKey, "-CAcreateserial", "-extfile", extensions, "-days", "2"];
-    await run("openssl", ["x509", "-req", "-in", request, ...by, "-out", cert]);
+    const signingArgs = ["-CA", ca, "-CAkey", caKey, "-CAcreateserial", "-extfile", extensions, "-days", "2"];
+    await run("openssl", ["x509", "-req", "-in", request, ...signingArgs, "-out", cert]);
     return { cert, key };
   }
 

@@ -23,8 +23,12 @@ after(async () => {
   rmSync(folder, { recursive: true });
 });
 
-async function at(cluster: ClusterUnderTest, words: readonly string[], input?: string | Uint8Array): Promise<string> {
-  const { code, stdout, stderr } = await quorate(words, {
+async function runCli(
+  cluster: ClusterUnderTest,
+  args: readonly string[],
+  input?: string | Uint8Array,
+): Promise<string> {
+  const { code, stdout, stderr } = await quorate(args, {
     env: { QUORATE_ENDPOINTS: cluster.members[0]?.endpoint ?? "" },
     ...(input === undefined ? {} : { input }),
   });
@@ -33,35 +37,41 @@ async function at(cluster: ClusterUnderTest, words: readonly string[], input?: s
 
 test("all keys come into an empty cluster, byte for byte", async () => {
   const value = Uint8Array.from({ length: 600_000 }, (_, index) => index);
-  for (const key of ["a", "b", "c"]) await at(old, ["put", key], value);
-  const lease = /^lease ([0-9a-f]+)/.exec(await at(old, ["lease", "grant", "600"]))?.[1] ?? "";
-  await at(old, ["put", "held", "by me", "--lease", lease]);
-  assert.match(await at(old, ["backup", file]), /^saved 4 keys at revision 5, including 1 on leases\n$/);
-  await at(old, ["put", "late", "1"]);
+  for (const key of ["a", "b", "c"]) await runCli(old, ["put", key], value);
+  const lease = /^lease ([0-9a-f]+)/.exec(await runCli(old, ["lease", "grant", "600"]))?.[1] ?? "";
+  await runCli(old, ["put", "held", "by me", "--lease", lease]);
+  assert.match(await runCli(old, ["backup", file]), /^saved 4 keys at revision 5, including 1 on leases\n$/);
+  await runCli(old, ["put", "late", "1"]);
 
-  assert.equal(await at(fresh, ["restore", file]), "restored 4 keys\n");
+  assert.equal(await runCli(fresh, ["restore", file]), "restored 4 keys\n");
   const all = ["get", "", "--prefix"];
-  assert.equal(await at(fresh, [...all, "--keys-only"]), "a\nb\nc\nheld\n");
-  assert.equal(await at(fresh, ["get", "b", "--print-value-only"]), `${Buffer.from(value).toString("latin1")}\n`);
+  assert.equal(await runCli(fresh, [...all, "--keys-only"]), "a\nb\nc\nheld\n");
+  assert.equal(await runCli(fresh, ["get", "b", "--print-value-only"]), `${Buffer.from(value).toString("latin1")}\n`);
 
-  assert.match(await at(fresh, ["restore", file]), /^2 quorate: the cluster has 4 keys: restore into an empty cluster/);
-  await at(fresh, ["put", "a", "changed"]);
-  await at(fresh, ["put", "mine", "stays"]);
-  assert.equal(await at(fresh, ["restore", file, "--merge"]), "restored 3 keys\n");
-  assert.equal(await at(fresh, [...all, "--keys-only"]), "a\nb\nc\nheld\nmine\n");
-  assert.equal((await at(fresh, ["get", "a", "--print-value-only"])).length, value.length + 1);
+  assert.match(
+    await runCli(fresh, ["restore", file]),
+    /^2 quorate: the cluster has 4 keys: restore into an empty cluster/,
+  );
+  await runCli(fresh, ["put", "a", "changed"]);
+  await runCli(fresh, ["put", "mine", "stays"]);
+  assert.equal(await runCli(fresh, ["restore", file, "--merge"]), "restored 3 keys\n");
+  assert.equal(await runCli(fresh, [...all, "--keys-only"]), "a\nb\nc\nheld\nmine\n");
+  assert.equal((await runCli(fresh, ["get", "a", "--print-value-only"])).length, value.length + 1);
 });
 
 test("when most members are lost for good, the disk of another has all that was acknowledged", async () => {
   const three = await ClusterUnderTest.start({ size: 3 });
   try {
-    for (const key of ["a", "b"]) await at(three, ["put", key, key]);
+    for (const key of ["a", "b"]) await runCli(three, ["put", key, key]);
     const leader = await three.leader();
-    const left = ["backup", join(folder, "left.jsonl"), "--data-dir", leader.settings.dataDir];
-    assert.match(await at(three, left), /^2 quorate: --data-dir: .* is in use by process \d+/);
+    const backupArgs = ["backup", join(folder, "left.jsonl"), "--data-dir", leader.settings.dataDir];
+    assert.match(await runCli(three, backupArgs), /^2 quorate: --data-dir: .* is in use by process \d+/);
     for (const member of three.members) await member.end("SIGKILL");
-    assert.match(await at(three, left), /^saved 2 keys at revision 3, including 0 on leases\n$/);
-    assert.match(await at(three, [...left.slice(0, 3), folder]), /^2 quorate: --data-dir: .* contains no member data/);
+    assert.match(await runCli(three, backupArgs), /^saved 2 keys at revision 3, including 0 on leases\n$/);
+    assert.match(
+      await runCli(three, [...backupArgs.slice(0, 3), folder]),
+      /^2 quorate: --data-dir: .* contains no member data/,
+    );
   } finally {
     await three.stop();
   }
@@ -71,13 +81,13 @@ test("nothing is restored while a member may still come with the data of an olde
   const cluster = await ClusterUnderTest.start({ size: 1 });
   try {
     const { peerUrl, start } = await cluster.planMember();
-    await at(cluster, ["member", "add", "late", "--learner", "--peer-urls", peerUrl]);
+    await runCli(cluster, ["member", "add", "late", "--learner", "--peer-urls", peerUrl]);
     assert.match(
-      await at(cluster, ["restore", file]),
+      await runCli(cluster, ["restore", file]),
       /^2 quorate: member .* has not started yet: start it with an empty/,
     );
     start();
-    const restored = async (): Promise<void> => assert.match(await at(cluster, ["restore", file]), /^restored/);
+    const restored = async (): Promise<void> => assert.match(await runCli(cluster, ["restore", file]), /^restored/);
     await eventually("it is restored", restored, { withinMs: 60_000 });
   } finally {
     await cluster.stop();
@@ -87,13 +97,13 @@ test("nothing is restored while a member may still come with the data of an olde
 test("of a damaged backup nothing is written, and none is left half done", async () => {
   const cut = join(folder, "cut.jsonl");
   writeFileSync(cut, readFileSync(file).subarray(0, -100));
-  assert.match(await at(fresh, ["restore", cut, "--merge"]), /^2 quorate: .*cut\.jsonl is (truncated|damaged)/);
-  assert.match(await at(fresh, ["restore", join(folder, "none")]), /^2 quorate: .*none: does not exist/);
-  assert.match(await at(old, ["backup", join(folder, "no", "where")]), /^2 quorate: .*does not exist/);
+  assert.match(await runCli(fresh, ["restore", cut, "--merge"]), /^2 quorate: .*cut\.jsonl is (truncated|damaged)/);
+  assert.match(await runCli(fresh, ["restore", join(folder, "none")]), /^2 quorate: .*none: does not exist/);
+  assert.match(await runCli(old, ["backup", join(folder, "no", "where")]), /^2 quorate: .*does not exist/);
   const pipe = join(folder, "pipe");
   execFileSync("mkfifo", [pipe]);
   assert.match(
-    await at(old, ["backup", pipe]),
+    await runCli(old, ["backup", pipe]),
     /^2 quorate: .*pipe is not a regular file/,
     "as root it would be replaced",
   );
@@ -102,14 +112,14 @@ test("of a damaged backup nothing is written, and none is left half done", async
 test("what etcd had goes on here, and back", { skip: missing(ETCD) }, async () => {
   const etcd = await ClusterUnderTest.start({ size: 1, target: "etcd" });
   try {
-    await at(etcd, ["put", "from/etcd", "1"]);
-    await at(etcd, ["backup", file]);
-    assert.equal(await at(fresh, ["restore", file, "--merge"]), "restored 1 key\n");
-    assert.equal(await at(fresh, ["get", "from/etcd"]), "from/etcd\n1\n");
-    await at(fresh, ["backup", file]);
-    assert.match(await at(etcd, ["restore", file, "--merge"]), /^restored \d+ keys\n$/);
+    await runCli(etcd, ["put", "from/etcd", "1"]);
+    await runCli(etcd, ["backup", file]);
+    assert.equal(await runCli(fresh, ["restore", file, "--merge"]), "restored 1 key\n");
+    assert.equal(await runCli(fresh, ["get", "from/etcd"]), "from/etcd\n1\n");
+    await runCli(fresh, ["backup", file]);
+    assert.match(await runCli(etcd, ["restore", file, "--merge"]), /^restored \d+ keys\n$/);
     const all = ["get", "", "--prefix"];
-    assert.equal(await at(etcd, all), await at(fresh, all));
+    assert.equal(await runCli(etcd, all), await runCli(fresh, all));
   } finally {
     await etcd.stop();
   }

@@ -17,8 +17,8 @@ after(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-function dev(words: readonly string[]): RunningCommand {
-  const running = new RunningCommand(["dev", ...words], { cwd: folder });
+function dev(args: readonly string[]): RunningCommand {
+  const running = new RunningCommand(["dev", ...args], { cwd: folder });
   started.add(running);
   return running;
 }
@@ -29,11 +29,11 @@ function memberPids(name = ""): number[] {
     .filter((entry) => /^\d+$/.test(entry))
     .filter((entry) => {
       try {
-        const words = readFileSync(`/proc/${entry}/cmdline`, "utf8").split("\0");
+        const args = readFileSync(`/proc/${entry}/cmdline`, "utf8").split("\0");
         return (
-          words.includes("--report-to-parent") &&
-          words.some((word) => word.startsWith(`--data-dir=${folder}/`)) &&
-          (name === "" || words.includes(`--name=${name}`))
+          args.includes("--report-to-parent") &&
+          args.some((arg) => arg.startsWith(`--data-dir=${folder}/`)) &&
+          (name === "" || args.includes(`--name=${name}`))
         );
       } catch {
         return false;
@@ -52,9 +52,9 @@ const READY = /Ready after [\d.]+ s: (m\d) leads (\d members|alone)\./;
 test("three members, one killed, stopped and started again with their data", async () => {
   const base = await freeBasePort();
   const data = join(folder, "three");
-  const words = ["--base-port", String(base), "--data-dir", data];
-  const first = dev(words);
-  await first.says(READY);
+  const args = ["--base-port", String(base), "--data-dir", data];
+  const first = dev(args);
+  await first.waitForOutput(READY);
   const endpoints = [base, base + 100, base + 200].map((port) => `127.0.0.1:${port}`).join(",");
   assert.match(first.stdout, /Quorate \d+\.\d+\.\d+: 3 members on this machine/);
   assert.match(first.stdout, new RegExp(`put greeting hello --endpoints 127\\.0\\.0\\.1:${base}\n`));
@@ -69,10 +69,10 @@ test("three members, one killed, stopped and started again with their data", asy
   assert.ok(pid !== undefined);
   // Freeze it until the election is over, or it could restart in time to win.
   process.kill(pid, "SIGSTOP");
-  await first.says(new RegExp(`m[^${leader.slice(1)}] is the new leader \\(term \\d+\\)\n`));
+  await first.waitForOutput(new RegExp(`m[^${leader.slice(1)}] is the new leader \\(term \\d+\\)\n`));
   process.kill(pid, "SIGKILL");
-  await first.says(new RegExp(`${leader} was killed by SIGKILL; restarting in 0\\.5 s\n`));
-  await first.says(new RegExp(`${leader} has restarted\n`));
+  await first.waitForOutput(new RegExp(`${leader} was killed by SIGKILL; restarting in 0\\.5 s\n`));
+  await first.waitForOutput(new RegExp(`${leader} has restarted\n`));
 
   first.signal("SIGINT");
   const stopped = await first.ended();
@@ -86,26 +86,26 @@ test("three members, one killed, stopped and started again with their data", asy
     assert.doesNotMatch(log, /leadership transfer failed/);
   }
 
-  const second = dev(words);
-  await second.says(READY);
+  const second = dev(args);
+  await second.waitForOutput(READY);
   assert.equal((await quorate(["get", "greeting", "--endpoints", endpoints])).stdout, "greeting\nhello\n");
-  const twice = await quorate(["dev", ...words], { cwd: folder });
-  refused(twice, new RegExp(`port ${base} \\(client port of m1\\) is in use`));
+  const duplicate = await quorate(["dev", ...args], { cwd: folder });
+  assertUsageError(duplicate, new RegExp(`port ${base} \\(client port of m1\\) is in use`));
 
   // When it is killed itself, its members do not stay behind.
   second.signal("SIGKILL");
   await second.ended();
   await eventually("its members have stopped", () => assert.deepEqual(memberPids(), []), { withinMs: 20_000 });
-  const five = await quorate(["dev", ...words, "--members", "5"], { cwd: folder });
-  refused(five, /--members 5 does not match the cluster in .* created with --members 3/);
+  const five = await quorate(["dev", ...args, "--members", "5"], { cwd: folder });
+  assertUsageError(five, /--members 5 does not match the cluster in .* created with --members 3/);
 });
 
 test("one member is enough", async () => {
   const base = await freeBasePort();
-  const alone = dev(["--members", "1", "--base-port", String(base), "--data-dir", join(folder, "one")]);
-  await alone.says(/Ready after [\d.]+ s: m1 leads alone\./);
-  alone.signal("SIGTERM");
-  assert.equal((await alone.ended()).code, 0);
+  const single = dev(["--members", "1", "--base-port", String(base), "--data-dir", join(folder, "one")]);
+  await single.waitForOutput(/Ready after [\d.]+ s: m1 leads alone\./);
+  single.signal("SIGTERM");
+  assert.equal((await single.ended()).code, 0);
 });
 
 test("what cannot work is one line and exit code 2", async () => {
@@ -122,13 +122,13 @@ test("what cannot work is one line and exit code 2", async () => {
     [["--what"], /unknown option '--what'/],
     [["extra"], /too many arguments/],
   ];
-  for (const [words, message] of cases) {
-    const port = words.includes("--base-port") ? [] : ["--base-port", String(await freeBasePort())];
-    refused(await quorate(["dev", ...port, ...words], { cwd: folder }), message);
+  for (const [args, message] of cases) {
+    const port = args.includes("--base-port") ? [] : ["--base-port", String(await freeBasePort())];
+    assertUsageError(await quorate(["dev", ...port, ...args], { cwd: folder }), message);
   }
 });
 
-function refused({ code, stdout, stderr }: CommandOutcome, message: RegExp): void {
+function assertUsageError({ code, stdout, stderr }: CommandOutcome, message: RegExp): void {
   assert.equal(code, 2, stdout + stderr);
   assert.equal(stdout, "");
   assert.match(stderr, /^quorate: [^\n]+\n$/);

@@ -19,41 +19,41 @@ after(async () => {
   await cluster?.stop();
 });
 
-function cli(...words: readonly string[]): Promise<CommandOutcome> {
-  return quorate(words, { env });
+function cli(...args: readonly string[]): Promise<CommandOutcome> {
+  return quorate(args, { env });
 }
 
-function start(...words: readonly string[]): RunningCommand {
-  return new RunningCommand(words, { env });
+function start(...args: readonly string[]): RunningCommand {
+  return new RunningCommand(args, { env });
 }
 
 /** A shell that says its process id and that of a child in the background; both ignore SIGTERM, and say the time. */
-const STUBBORN = `trap "" TERM; (while :; do sleep 0.1; done) & echo pids $$ $!; while :; do date +%s%N; sleep 0.05; done`;
+const IGNORES_SIGTERM = `trap "" TERM; (while :; do sleep 0.1; done) & echo pids $$ $!; while :; do date +%s%N; sleep 0.05; done`;
 
 async function pidsOf(command: RunningCommand): Promise<number[]> {
-  const [, first, second] = await command.says(/pids (\d+) (\d+)\n/);
+  const [, first, second] = await command.waitForOutput(/pids (\d+) (\d+)\n/);
   return [Number(first), Number(second)];
 }
 
 /** When a stubborn command last said that it runs, nanoseconds. */
-function lastSaid(stdout: string): bigint {
+function lastTimestamp(stdout: string): bigint {
   const [, last = "0"] = [...stdout.matchAll(/^(\d{19})$/gm)].at(-1) ?? [];
   return BigInt(last);
 }
 
-interface ListedStanding {
-  readonly standing: readonly { readonly holds: boolean; readonly lease: number; readonly label: string }[];
+interface ListOutput {
+  readonly listContenders: readonly { readonly holds: boolean; readonly lease: number; readonly label: string }[];
 }
 
-async function standing(...words: readonly string[]): Promise<ListedStanding["standing"]> {
-  const { stdout, stderr, code } = await cli(...words, "--list", "-w", "json");
+async function listContenders(...args: readonly string[]): Promise<ListOutput["listContenders"]> {
+  const { stdout, stderr, code } = await cli(...args, "--list", "-w", "json");
   assert.equal(code, 0, stderr);
-  return (JSON.parse(stdout) as ListedStanding).standing;
+  return (JSON.parse(stdout) as ListOutput).listContenders;
 }
 
 /** Waits until so many hold or wait. */
-async function inLine(number: number, ...words: readonly string[]): Promise<void> {
-  await eventually(`${number} are in line`, async () => assert.equal((await standing(...words)).length, number), {
+async function waitForContenders(count: number, ...args: readonly string[]): Promise<void> {
+  await eventually(`${count} are in line`, async () => assert.equal((await listContenders(...args)).length, count), {
     withinMs: 60_000,
   });
 }
@@ -69,7 +69,7 @@ describe("exit codes", { timeout: 240_000 }, () => {
       stderr: "quorate: no-such-command: command not found\n",
     });
     assert.equal((await cli("lock", "codes", "--", "/dev/null")).code, 126);
-    const nowhere = await cli(
+    const unreachable = await cli(
       "lock",
       "codes",
       "--endpoints",
@@ -79,12 +79,12 @@ describe("exit codes", { timeout: 240_000 }, () => {
       "--",
       "true",
     );
-    assert.equal(nowhere.code, 69);
-    assert.match(nowhere.stderr, /^Error: .*127\.0\.0\.1:1: connection refused\n$/);
+    assert.equal(unreachable.code, 69);
+    assert.match(unreachable.stderr, /^Error: .*127\.0\.0\.1:1: connection refused\n$/);
   });
 
   test("are 2 for what cannot be used", async () => {
-    for (const [words, message] of [
+    for (const [args, message] of [
       [["lock", "a", "--ttl", "soon"], /'--ttl <duration>' argument 'soon' is invalid/],
       [["lock", "a", "--grace", "9s"], /--grace 9s is more than half of --ttl 10s/],
       [["lock", "a", "--read", "--write"], /are mutually exclusive/],
@@ -95,8 +95,8 @@ describe("exit codes", { timeout: 240_000 }, () => {
       [["elect", "a", "--observe", "--number", "1"], /--observe cannot be used with --number/],
       [["counter", "add", "a", "some"], /'some' is invalid for argument 'number'/],
     ] as const) {
-      const { code, stderr } = await cli(...words);
-      assert.equal(code, 2, words.join(" "));
+      const { code, stderr } = await cli(...args);
+      assert.equal(code, 2, args.join(" "));
       assert.match(stderr, message);
     }
   });
@@ -120,25 +120,25 @@ test("one after the other, in their order, with growing fences", { timeout: 120_
     "-c",
     'echo "fence $QUORATE_FENCE"; exec sleep 1000',
   );
-  const [, fence] = await first.says(/fence (\d+)/);
+  const [, fence] = await first.waitForOutput(/fence (\d+)/);
   const second = start("lock", "order", "--label", "second", "--", "sh", "-c", 'echo "fence $QUORATE_FENCE"');
-  await inLine(2, "lock", "order");
+  await waitForContenders(2, "lock", "order");
   const third = start("lock", "order", "--", "true");
-  await inLine(3, "lock", "order");
+  await waitForContenders(3, "lock", "order");
   assert.deepEqual(
-    (await standing("lock", "order")).slice(0, 2).map(({ holds, label }) => [holds, label]),
+    (await listContenders("lock", "order")).slice(0, 2).map(({ holds, label }) => [holds, label]),
     [
       [true, "first"],
       [false, "second"],
     ],
   );
   assert.deepEqual((await cli("lock", "order", "--timeout", "0", "--", "true")).code, 75);
-  const late = await cli("lock", "order", "--timeout", "300ms", "--", "true");
-  assert.deepEqual([late.code, late.stderr], [75, 'quorate: "order" was not acquired within 300ms\n']);
+  const timedOut = await cli("lock", "order", "--timeout", "300ms", "--", "true");
+  assert.deepEqual([timedOut.code, timedOut.stderr], [75, 'quorate: "order" was not acquired within 300ms\n']);
   // Who waits leaves the line when it is asked to end.
   third.signal("SIGTERM");
   assert.equal((await third.ended()).code, 143);
-  assert.equal((await standing("lock", "order")).length, 2);
+  assert.equal((await listContenders("lock", "order")).length, 2);
   first.signal("SIGTERM");
   assert.equal((await first.ended()).code, 143);
   const [, next] = /fence (\d+)/.exec((await second.ended()).stdout) ?? [];
@@ -152,14 +152,14 @@ test("signals are handed on to the command, which decides", { timeout: 60_000 },
   ] as const) {
     const script = `trap "exit 9" ${name}; echo ready; while :; do sleep 0.1; done`;
     const command = start("lock", `signals-${name}`, "--", "sh", "-c", script);
-    await command.says(/ready/);
+    await command.waitForOutput(/ready/);
     command.signal(signal);
     assert.equal((await command.ended()).code, 9);
   }
 });
 
 test("Ctrl-Z stops the command and who watches over it; both go on together", { timeout: 60_000 }, async () => {
-  const command = start("lock", "stopped", "--ttl", "60s", "--", "sh", "-c", STUBBORN);
+  const command = start("lock", "stopped", "--ttl", "60s", "--", "sh", "-c", IGNORES_SIGTERM);
   const [pid = 0] = await pidsOf(command);
   const both = (): string => stateOf(command.pid) + stateOf(pid);
   command.signal("SIGTSTP");
@@ -174,30 +174,30 @@ test("Ctrl-Z stops the command and who watches over it; both go on together", { 
 test("what a command leaves behind is ended before the lock is released", { timeout: 60_000 }, async () => {
   const script = `trap "" TERM; (while :; do sleep 0.1; done) & echo pids $$ $!`;
   const command = start("lock", "leftover", "--grace", "200ms", "--", "sh", "-c", script);
-  const [, left] = await pidsOf(command);
+  const [, backgroundPid] = await pidsOf(command);
   assert.equal((await command.ended()).code, 0);
-  assert.equal(isRunning(left ?? 0), false);
+  assert.equal(isRunning(backgroundPid ?? 0), false);
 });
 
 test("without a command it is held until Ctrl-C", { timeout: 60_000 }, async () => {
   const command = start("lock", "bare", "-w", "json");
-  await command.says(/\{"name":"bare","fence":\d+,"lease":\d+,"key":"lock\/bare\/\/[0-9a-f]+\.1"\}\n/);
-  assert.equal((await standing("lock", "bare")).length, 1);
+  await command.waitForOutput(/\{"name":"bare","fence":\d+,"lease":\d+,"key":"lock\/bare\/\/[0-9a-f]+\.1"\}\n/);
+  assert.equal((await listContenders("lock", "bare")).length, 1);
   command.signal("SIGINT");
   assert.equal((await command.ended()).code, 0);
-  assert.equal((await standing("lock", "bare")).length, 0);
+  assert.equal((await listContenders("lock", "bare")).length, 0);
 });
 
 describe("when it is lost, the whole group is ended", { timeout: 240_000 }, () => {
   test("at once when its lease is revoked or its key deleted", async () => {
-    for (const way of ["revoked", "deleted"]) {
-      const command = start("lock", way, "--", "sh", "-c", STUBBORN);
+    for (const cause of ["revoked", "deleted"]) {
+      const command = start("lock", cause, "--", "sh", "-c", IGNORES_SIGTERM);
       const pids = await pidsOf(command);
-      const [, lease = ""] = /^holds, \d+, ([0-9a-f]+), /.exec((await cli("lock", way, "--list")).stdout) ?? [];
-      const { code: done } = await (way === "revoked"
+      const [, lease = ""] = /^holds, \d+, ([0-9a-f]+), /.exec((await cli("lock", cause, "--list")).stdout) ?? [];
+      const { code: removalCode } = await (cause === "revoked"
         ? cli("lease", "revoke", lease)
-        : cli("del", `lock/${way}//`, "--prefix"));
-      assert.equal(done, 0);
+        : cli("del", `lock/${cause}//`, "--prefix"));
+      assert.equal(removalCode, 0);
       const { code, stderr } = await command.ended();
       assert.equal(code, 74);
       assert.match(stderr, /^quorate: .*: terminating the command\n/);
@@ -208,10 +208,10 @@ describe("when it is lost, the whole group is ended", { timeout: 240_000 }, () =
   test("before another can hold it, when this process is stopped or killed", async () => {
     for (const signal of ["SIGSTOP", "SIGKILL"] as const) {
       const name = `unable-${signal}`;
-      const command = start("lock", name, "--ttl", "4s", "--", "sh", "-c", STUBBORN);
+      const command = start("lock", name, "--ttl", "4s", "--", "sh", "-c", IGNORES_SIGTERM);
       const pids = await pidsOf(command);
       const next = start("lock", name, "--", "date", "+%s%N");
-      await inLine(2, "lock", name);
+      await waitForContenders(2, "lock", name);
       command.signal(signal);
       const { stdout, code, stderr } = await next.ended();
       assert.equal(code, 0, stderr);
@@ -220,13 +220,13 @@ describe("when it is lost, the whole group is ended", { timeout: 240_000 }, () =
         command.signal("SIGCONT");
         assert.equal((await command.ended()).code, 74);
       }
-      const lastOfFirst = lastSaid(command.stdout);
-      assert.ok(lastOfFirst > 0n && lastOfFirst < lastSaid(stdout), `${lastOfFirst} is not before ${stdout}`);
+      const lastOfFirst = lastTimestamp(command.stdout);
+      assert.ok(lastOfFirst > 0n && lastOfFirst < lastTimestamp(stdout), `${lastOfFirst} is not before ${stdout}`);
     }
   });
 
   test("with SIGTERM and time to end when the cluster is gone, with SIGKILL after that", async () => {
-    const polite = start(
+    const handlesSigterm = start(
       "lock",
       "polite",
       "--ttl",
@@ -236,16 +236,27 @@ describe("when it is lost, the whole group is ended", { timeout: 240_000 }, () =
       "-c",
       'trap "echo bye; exit 0" TERM; echo ready; while :; do sleep 0.1; done',
     );
-    await polite.says(/ready/);
-    const stubborn = start("lock", "stubborn", "--ttl", "6s", "--grace", "500ms", "--", "sh", "-c", STUBBORN);
-    const pids = await pidsOf(stubborn);
+    await handlesSigterm.waitForOutput(/ready/);
+    const ignoresSigterm = start(
+      "lock",
+      "stubborn",
+      "--ttl",
+      "6s",
+      "--grace",
+      "500ms",
+      "--",
+      "sh",
+      "-c",
+      IGNORES_SIGTERM,
+    );
+    const pids = await pidsOf(ignoresSigterm);
     await cluster.member(0).end("SIGKILL");
     try {
-      const end = await polite.ended();
+      const end = await handlesSigterm.ended();
       assert.equal(end.code, 74);
       assert.match(end.stdout, /bye/);
       assert.match(end.stderr, /could not renew the lease of lock "polite" .*: terminating the command/);
-      assert.equal((await stubborn.ended()).code, 74);
+      assert.equal((await ignoresSigterm.ended()).code, 74);
       assert.deepEqual(pids.map(isRunning), [false, false]);
     } finally {
       cluster.member(0).start();
@@ -264,7 +275,7 @@ describe("when it is lost, the whole group is ended", { timeout: 240_000 }, () =
       "-c",
       'trap "exit 5" HUP; echo ready; while :; do sleep 0.1; done',
     );
-    await command.says(/ready/);
+    await command.waitForOutput(/ready/);
     await cluster.member(0).end("SIGKILL");
     cluster.member(0).start();
     await cluster.ready();

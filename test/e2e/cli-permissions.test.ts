@@ -20,7 +20,7 @@ const RANGES = [
 interface Fixture {
   readonly client: ClusterClient;
   /** Runs `quorate role SUBCOMMAND r …`, and rejects with its standard error if it fails. */
-  readonly role: (subcommand: string, ...words: string[]) => Promise<void>;
+  readonly role: (subcommand: string, ...args: string[]) => Promise<void>;
   readonly grants: () => Promise<unknown[]>;
 }
 
@@ -43,9 +43,9 @@ async function clusterWithRole(t: TestContext, target: TargetName): Promise<Fixt
     client.close();
     return cluster.stop();
   });
-  const role: Fixture["role"] = async (subcommand, ...words) => {
+  const role: Fixture["role"] = async (subcommand, ...args) => {
     const errors: string[] = [];
-    const code = await run(["role", subcommand, "r", ...words], {
+    const code = await run(["role", subcommand, "r", ...args], {
       env,
       stdin: Readable.from([]),
       isTTY: false,

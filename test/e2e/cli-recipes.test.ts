@@ -18,18 +18,18 @@ after(async () => {
   await cluster?.stop();
 });
 
-function cli(...words: readonly string[]): Promise<CommandOutcome> {
-  return quorate(words, { env });
+function cli(...args: readonly string[]): Promise<CommandOutcome> {
+  return quorate(args, { env });
 }
 
-function start(...words: readonly string[]): RunningCommand {
-  return new RunningCommand(words, { env });
+function start(...args: readonly string[]): RunningCommand {
+  return new RunningCommand(args, { env });
 }
 
 /** A command that runs until it is told to end, once it runs. */
-async function running(...words: readonly string[]): Promise<RunningCommand> {
-  const command = start(...words, "--", "sh", "-c", 'echo "fence $QUORATE_FENCE"; exec sleep 1000');
-  await command.says(/fence \d+\n/);
+async function startHolder(...args: readonly string[]): Promise<RunningCommand> {
+  const command = start(...args, "--", "sh", "-c", 'echo "fence $QUORATE_FENCE"; exec sleep 1000');
+  await command.waitForOutput(/fence \d+\n/);
   return command;
 }
 
@@ -37,8 +37,8 @@ function fenceOf({ stdout }: { readonly stdout: string }): number {
   return Number(/fence (\d+)/.exec(stdout)?.[1] ?? Number.NaN);
 }
 
-async function listed(...words: readonly string[]): Promise<string[]> {
-  const { code, stdout, stderr } = await cli(...words, "--list");
+async function listContenders(...args: readonly string[]): Promise<string[]> {
+  const { code, stdout, stderr } = await cli(...args, "--list");
   assert.equal(code, 0, stderr);
   // State, and what comes behind the fence and the lease.
   return stdout
@@ -47,48 +47,52 @@ async function listed(...words: readonly string[]): Promise<string[]> {
     .map((line) => line.replace(/, \d+, [0-9a-f]+/, ""));
 }
 
-async function end(...commands: readonly RunningCommand[]): Promise<void> {
+async function terminate(...commands: readonly RunningCommand[]): Promise<void> {
   for (const command of commands) command.signal("SIGTERM");
   for (const command of commands) assert.equal((await command.ended()).code, 143);
 }
 
 test("a semaphore lets in as many as it has permits for", { timeout: 180_000 }, async () => {
   const semaphore = ["semaphore", "s", "--permits", "3"];
-  const one = await running(...semaphore, "--label", "one");
-  const two = await running(...semaphore, "--label", "two", "--take", "2");
+  const one = await startHolder(...semaphore, "--label", "one");
+  const two = await startHolder(...semaphore, "--label", "two", "--take", "2");
   assert.equal((await cli(...semaphore, "--timeout", "0", "--", "true")).code, 75);
-  assert.deepEqual(await listed(...semaphore), ["holds, 1, one", "holds, 2, two"]);
-  await end(two);
+  assert.deepEqual(await listContenders(...semaphore), ["holds, 1, one", "holds, 2, two"]);
+  await terminate(two);
   assert.equal((await cli(...semaphore, "--timeout", "0", "--take", "2", "--", "true")).code, 0);
   const other = await cli("semaphore", "s", "--permits", "4", "--", "true");
   assert.deepEqual([other.code, /3 permits, not 4/.test(other.stderr)], [69, true]);
-  await end(one);
+  await terminate(one);
 });
 
 test("readers hold a lock together, a writer alone", { timeout: 180_000 }, async () => {
-  const one = await running("lock", "rw", "--read", "--label", "one");
-  const two = await running("lock", "rw", "--read", "--label", "two");
+  const one = await startHolder("lock", "rw", "--read", "--label", "one");
+  const two = await startHolder("lock", "rw", "--read", "--label", "two");
   assert.equal((await cli("lock", "rw", "--write", "--timeout", "0", "--", "true")).code, 75);
-  assert.deepEqual(await listed("lock", "rw", "--read"), ["holds, read, one", "holds, read, two"]);
-  await end(one, two);
+  assert.deepEqual(await listContenders("lock", "rw", "--read"), ["holds, read, one", "holds, read, two"]);
+  await terminate(one, two);
   assert.equal((await cli("lock", "rw", "--write", "--timeout", "0", "--", "true")).code, 0);
 });
 
 test("who came first leads, and all who observe are told", { timeout: 180_000 }, async () => {
   const observer = start("elect", "first", "--observe");
-  await observer.says(/^nobody leads\n/);
-  const one = await running("elect", "first", "--value", "one", "--label", "the first");
-  await observer.says(/^\d+, [0-9a-f]+, one\n/m);
+  await observer.waitForOutput(/^nobody leads\n/);
+  const one = await startHolder("elect", "first", "--value", "one", "--label", "the first");
+  await observer.waitForOutput(/^\d+, [0-9a-f]+, one\n/m);
   const two = start("elect", "first", "--value", "two", "--", "sh", "-c", 'echo "fence $QUORATE_FENCE"');
-  await eventually("both are candidates", async () => assert.equal((await listed("elect", "first")).length, 2), {
-    withinMs: 60_000,
-  });
-  assert.deepEqual(await listed("elect", "first"), ["holds, one", "waits, two"]);
-  await end(one);
+  await eventually(
+    "both are candidates",
+    async () => assert.equal((await listContenders("elect", "first")).length, 2),
+    {
+      withinMs: 60_000,
+    },
+  );
+  assert.deepEqual(await listContenders("elect", "first"), ["holds, one", "waits, two"]);
+  await terminate(one);
   const second = await two.ended();
   assert.equal(second.code, 0);
   assert.ok(fenceOf(second) > fenceOf(one));
-  await observer.says(/^\d+, [0-9a-f]+, two\nnobody leads\n/m);
+  await observer.waitForOutput(/^\d+, [0-9a-f]+, two\nnobody leads\n/m);
   observer.signal("SIGINT");
   await observer.ended();
 });
@@ -97,17 +101,17 @@ test("the highest number leads, and the leader before is asked to end first", { 
   const observer = start("elect", "ranked", "--observe", "--highest", "-w", "json");
   const script = 'trap "echo bye; exit 0" TERM; echo "fence $QUORATE_FENCE"; while :; do sleep 0.1; done';
   const low = start("elect", "ranked", "--number", "-1", "--value", "low", "--", "sh", "-c", script);
-  await low.says(/fence/);
-  const high = await running("elect", "ranked", "--number", "7", "--value", "high");
+  await low.waitForOutput(/fence/);
+  const high = await startHolder("elect", "ranked", "--number", "7", "--value", "high");
   const { code, stdout, stderr } = await low.ended();
   assert.equal(code, 74);
   assert.match(stdout, /bye/);
   assert.match(stderr, /^quorate: election "ranked" was yielded to a candidate with rank 7: terminating the command\n/);
   assert.ok(fenceOf(high) > fenceOf({ stdout }));
-  await observer.says(/"leader":\{"fence":\d+,"lease":\d+,"value":"high"\}\}/);
+  await observer.waitForOutput(/"leader":\{"fence":\d+,"lease":\d+,"value":"high"\}\}/);
   observer.signal("SIGINT");
   await observer.ended();
-  await end(high);
+  await terminate(high);
 });
 
 test("a counter counts, in any size", { timeout: 120_000 }, async () => {
@@ -119,9 +123,9 @@ test("a counter counts, in any size", { timeout: 120_000 }, async () => {
     '{"name":"n","value":5,"previous":-12345678901234567889}\n',
   );
   assert.match((await cli("counter", "get", "n", "-w", "table")).stdout, /n/);
-  const together = await Promise.all([cli("counter", "add", "n", "10"), cli("counter", "add", "n", "20")]);
+  const concurrent = await Promise.all([cli("counter", "add", "n", "10"), cli("counter", "add", "n", "20")]);
   assert.deepEqual(
-    together.map(({ code }) => code),
+    concurrent.map(({ code }) => code),
     [0, 0],
   );
   assert.equal((await cli("counter", "get", "n")).stdout, "35\n");

@@ -83,13 +83,13 @@ test("unsuitable directories are refused before anything is written", async () =
   const dataDir = join(folder, "intact");
   await (await start({ dataDir })).close();
   const before = filesIn(folder);
-  for (const [words, code, message] of [
+  for (const [args, code, message] of [
     [[dataDir, "-o", join(dataDir, "inside")], 2, /would change the input/],
     [[join(folder, "absent"), "-o", folder], 2, /--output .* is not empty/],
     [[dataDir, join(folder, "absent"), "-o", join(folder, "new")], 1, /absent contains no member data/],
     [[dataDir], 2, /--output/],
   ] as const) {
-    const result = await quorate(["repair", ...words]);
+    const result = await quorate(["repair", ...args]);
     assert.equal(result.code, code, result.stderr);
     assert.match(result.stderr, message);
   }

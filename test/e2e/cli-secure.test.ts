@@ -3,28 +3,28 @@ import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { after, before, describe, test } from "node:test";
 import { ETCD, ETCDCTL, missing, output } from "../support/programs.ts";
-import { Authority, type Certificate } from "./certificates.ts";
+import { type Certificate, CertificateAuthority } from "./certificates.ts";
 import { quorate } from "./command.ts";
 import { SecureEtcd } from "./secure-etcd.ts";
 
 const skip = missing(ETCD) || missing(ETCDCTL);
 // A busy machine may take its time.
-const PATIENT = { QUORATE_DIAL_TIMEOUT: "20s", QUORATE_COMMAND_TIMEOUT: "20s" };
+const LONG_TIMEOUTS = { QUORATE_DIAL_TIMEOUT: "20s", QUORATE_COMMAND_TIMEOUT: "20s" };
 
 describe("a cluster with TLS and users", { skip, timeout: 240_000 }, () => {
-  let authority: Authority;
+  let ca: CertificateAuthority;
   let etcd: SecureEtcd;
   let secure: readonly string[];
 
-  const etcdctl = (...words: readonly string[]): Promise<string> =>
-    output("etcdctl", ["--endpoints", `https://${etcd.authority}`, "--cacert", authority.cacert, ...words], {
+  const etcdctl = (...args: readonly string[]): Promise<string> =>
+    output("etcdctl", ["--endpoints", `https://${etcd.address}`, "--cacert", ca.cacert, ...args], {
       env: { ETCDCTL_API: "3" },
     });
 
   before(async () => {
-    authority = await Authority.found();
-    etcd = await SecureEtcd.start(await authority.sign("server"));
-    secure = ["--endpoints", `https://${etcd.authority}`, "--cacert", authority.cacert];
+    ca = await CertificateAuthority.create();
+    etcd = await SecureEtcd.start(await ca.sign("server"));
+    secure = ["--endpoints", `https://${etcd.address}`, "--cacert", ca.cacert];
     await etcdctl("user", "add", "root:top");
     await etcdctl("user", "grant-role", "root", "root");
     await etcdctl("user", "add", "ann:se:cret");
@@ -35,38 +35,38 @@ describe("a cluster with TLS and users", { skip, timeout: 240_000 }, () => {
   });
   after(async () => {
     await etcd?.[Symbol.asyncDispose]();
-    await authority?.[Symbol.asyncDispose]();
+    await ca?.[Symbol.asyncDispose]();
   });
 
   test("takes a user's calls, and refuses what the user may not do", async () => {
     const ann = [...secure, "--user", "ann:se:cret"];
-    assert.deepEqual(await quorate([...ann, "put", "mine", "1"], { env: PATIENT }), {
+    assert.deepEqual(await quorate([...ann, "put", "mine", "1"], { env: LONG_TIMEOUTS }), {
       code: 0,
       signal: null,
       stdout: "OK\n",
       stderr: "",
     });
-    const refused = await quorate([...ann, "put", "other", "1"], { env: PATIENT });
+    const refused = await quorate([...ann, "put", "other", "1"], { env: LONG_TIMEOUTS });
     assert.deepEqual([refused.code, refused.stderr], [1, "Error: etcdserver: permission denied\n"]);
-    const lock = await quorate([...ann, "lock", "a", "--", "true"], { env: PATIENT });
+    const lock = await quorate([...ann, "lock", "a", "--", "true"], { env: LONG_TIMEOUTS });
     assert.deepEqual([lock.code, lock.stdout], [69, ""]);
     assert.match(lock.stderr, /^Error: .*permission denied/);
   });
 
   test("says who is not let in", async () => {
-    const nobody = await quorate([...secure, "get", "mine"], { env: PATIENT });
-    assert.deepEqual([nobody.code, nobody.stdout], [1, ""]);
-    assert.match(nobody.stderr, /^Error: .*provide a username and password/);
-    const wrong = await quorate([...secure, "get", "mine", "--user", "ann:guess"], { env: PATIENT });
+    const anonymous = await quorate([...secure, "get", "mine"], { env: LONG_TIMEOUTS });
+    assert.deepEqual([anonymous.code, anonymous.stdout], [1, ""]);
+    assert.match(anonymous.stderr, /^Error: .*provide a username and password/);
+    const wrong = await quorate([...secure, "get", "mine", "--user", "ann:guess"], { env: LONG_TIMEOUTS });
     assert.equal(wrong.code, 1);
     assert.match(wrong.stderr, /^Error: user "ann": /);
   });
 
   test("is reached with variables alone; locks, members and watches work as elsewhere", async () => {
     const env = {
-      ...PATIENT,
-      QUORATE_ENDPOINTS: `https://${etcd.authority}`,
-      QUORATE_CACERT: authority.cacert,
+      ...LONG_TIMEOUTS,
+      QUORATE_ENDPOINTS: `https://${etcd.address}`,
+      QUORATE_CACERT: ca.cacert,
       QUORATE_USER: "root",
       QUORATE_PASSWORD: "top",
     };
@@ -74,60 +74,60 @@ describe("a cluster with TLS and users", { skip, timeout: 240_000 }, () => {
     assert.equal(lock.code, 3, lock.stderr);
     const status = await quorate(["endpoint", "status", "--cluster"], { env });
     assert.equal(status.code, 0, status.stderr);
-    assert.match(status.stdout, new RegExp(`^https://${etcd.authority}, `));
+    assert.match(status.stdout, new RegExp(`^https://${etcd.address}, `));
     assert.equal((await quorate(["counter", "add", "n", "5"], { env })).stdout, "5\n");
   });
 
   test("is encrypted without a scheme when an authority is given, and refused without", async () => {
-    const bare = ["--endpoints", etcd.authority, "--user", "root:top", "get", "mine"];
-    assert.equal((await quorate([...bare, "--cacert", authority.cacert], { env: PATIENT })).code, 0);
-    const skipped = await quorate([...bare, "--insecure-skip-tls-verify"], { env: PATIENT });
+    const bare = ["--endpoints", etcd.address, "--user", "root:top", "get", "mine"];
+    assert.equal((await quorate([...bare, "--cacert", ca.cacert], { env: LONG_TIMEOUTS })).code, 0);
+    const skipped = await quorate([...bare, "--insecure-skip-tls-verify"], { env: LONG_TIMEOUTS });
     assert.equal(skipped.code, 0, skipped.stderr);
-    const untrusted = await quorate(["--endpoints", `https://${etcd.authority}`, "get", "mine"], { env: PATIENT });
+    const untrusted = await quorate(["--endpoints", `https://${etcd.address}`, "get", "mine"], { env: LONG_TIMEOUTS });
     assert.equal(untrusted.code, 1);
     assert.match(untrusted.stderr, /unable to verify the first certificate|self-signed certificate/);
   });
 });
 
 test("a cluster that asks clients for certificates", { skip, timeout: 120_000 }, async () => {
-  await using authority = await Authority.found();
-  await using etcd = await SecureEtcd.start(await authority.sign("server"), authority);
-  const own: Certificate = await authority.sign("client");
-  const secure = ["--endpoints", `https://${etcd.authority}`, "--cacert", authority.cacert];
-  const words = [...secure, "--cert", own.cert, "--key", own.key, "put", "a", "1"];
-  const known = await quorate(words, { env: PATIENT });
-  assert.equal(known.code, 0, known.stderr);
-  const unknown = await quorate([...secure, "put", "a", "1"], { env: PATIENT });
-  assert.equal(unknown.code, 1);
+  await using ca = await CertificateAuthority.create();
+  await using etcd = await SecureEtcd.start(await ca.sign("server"), ca);
+  const clientCert: Certificate = await ca.sign("client");
+  const secure = ["--endpoints", `https://${etcd.address}`, "--cacert", ca.cacert];
+  const args = [...secure, "--cert", clientCert.cert, "--key", clientCert.key, "put", "a", "1"];
+  const withCert = await quorate(args, { env: LONG_TIMEOUTS });
+  assert.equal(withCert.code, 0, withCert.stderr);
+  const withoutCert = await quorate([...secure, "put", "a", "1"], { env: LONG_TIMEOUTS });
+  assert.equal(withoutCert.code, 1);
 });
 
 test("a server whose certificate is another's is refused", { skip, timeout: 120_000 }, async () => {
-  await using authority = await Authority.found();
-  await using etcd = await SecureEtcd.start(await authority.sign("elsewhere", "IP:127.0.0.2"));
-  const words = ["--endpoints", `https://${etcd.authority}`, "--cacert", authority.cacert, "get", "a"];
-  const { code, stderr } = await quorate(words, { env: PATIENT });
+  await using ca = await CertificateAuthority.create();
+  await using etcd = await SecureEtcd.start(await ca.sign("elsewhere", "IP:127.0.0.2"));
+  const args = ["--endpoints", `https://${etcd.address}`, "--cacert", ca.cacert, "get", "a"];
+  const { code, stderr } = await quorate(args, { env: LONG_TIMEOUTS });
   assert.equal(code, 1);
   assert.match(stderr, /IP: 127\.0\.0\.1 is not in the cert's list: 127\.0\.0\.2/);
 });
 
 test("what cannot be used is refused by name, before anything is sent", { skip, timeout: 120_000 }, async () => {
-  await using authority = await Authority.found();
-  const { cert, key } = await authority.sign("client");
-  const other = await authority.sign("other");
+  await using ca = await CertificateAuthority.create();
+  const { cert, key } = await ca.sign("client");
+  const other = await ca.sign("other");
   const garbage = `${cert}.garbage`;
   await writeFile(garbage, "no certificate");
-  for (const [words, message] of [
+  for (const [args, message] of [
     [["--cert", cert], /--cert requires --key: set both/],
     [["--cacert", "/no/such/file"], /--cacert: \/no\/such\/file: does not exist/],
     [["--cacert", garbage], /--cacert ".*" is not a PEM file/],
     [["--cert", cert, "--key", other.key], /--cert ".*", --key ".*" cannot be used: .*key values mismatch/],
     [["--cert", cert, "--key", key, "--endpoints", "http://127.0.0.1:1"], /is not encrypted, but TLS options are set/],
-    [["--cacert", authority.cacert, "--insecure-skip-tls-verify"], /are mutually exclusive/],
+    [["--cacert", ca.cacert, "--insecure-skip-tls-verify"], /are mutually exclusive/],
     [["--user", "ann"], /--user "ann" has no password: use name:password, --password or QUORATE_PASSWORD/],
     [["--password", "secret"], /--password requires --user/],
   ] as const) {
-    const { code, stderr } = await quorate(["get", "a", ...words]);
-    assert.equal(code, 2, words.join(" "));
+    const { code, stderr } = await quorate(["get", "a", ...args]);
+    assert.equal(code, 2, args.join(" "));
     assert.match(stderr, message);
   }
 });

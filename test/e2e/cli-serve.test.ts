@@ -16,17 +16,17 @@ after(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-interface Place {
-  readonly words: readonly string[];
+interface MemberSetup {
+  readonly args: readonly string[];
   readonly client: string;
 }
 
 /** A member of its own on free ports. */
-async function place(name: string): Promise<Place> {
+async function planMember(name: string): Promise<MemberSetup> {
   const [client, peer] = await freePorts(2);
   return {
     client: `127.0.0.1:${client}`,
-    words: [
+    args: [
       "serve",
       `--name=${name}`,
       `--data-dir=${join(folder, name)}`,
@@ -36,17 +36,17 @@ async function place(name: string): Promise<Place> {
   };
 }
 
-function serve(words: readonly string[], env: Readonly<Record<string, string>> = {}): RunningCommand {
-  const member = new RunningCommand(words, { env, cwd: folder });
+function serve(args: readonly string[], env: Readonly<Record<string, string>> = {}): RunningCommand {
+  const member = new RunningCommand(args, { env, cwd: folder });
   started.add(member);
   return member;
 }
 
 test("starts, serves, stops on SIGTERM with code 0, and has its data when started again", async () => {
-  const { words, client } = await place("again");
+  const { args, client } = await planMember("again");
   for (const round of [1, 2]) {
-    const member = serve(words);
-    await member.says(/member again is ready for clients/);
+    const member = serve(args);
+    await member.waitForOutput(/member again is ready for clients/);
     if (round === 1) await quorate(["put", "k", "kept", "--endpoints", client]);
     assert.equal((await quorate(["get", "k", "--endpoints", client])).stdout, "k\nkept\n");
     member.signal(round === 1 ? "SIGTERM" : "SIGINT");
@@ -56,10 +56,10 @@ test("starts, serves, stops on SIGTERM with code 0, and has its data when starte
 });
 
 test("who adds a second member that may never run is told so, and the way out works", async () => {
-  const [alone, next] = [await place("alone"), await place("next")];
-  const member = serve(alone.words);
-  await member.says(/member alone is ready for clients/);
-  const at = ["--endpoints", alone.client, "--command-timeout", "500ms"];
+  const [alone, next] = [await planMember("alone"), await planMember("next")];
+  const member = serve(alone.args);
+  await member.waitForOutput(/member alone is ready for clients/);
+  const endpointArgs = ["--endpoints", alone.client, "--command-timeout", "500ms"];
   assert.equal((await quorate(["put", "k", "kept", "--endpoints", alone.client])).code, 0);
   const added = await quorate([
     "member",
@@ -75,13 +75,13 @@ test("who adds a second member that may never run is told so, and the way out wo
     added.stderr,
     /^quorate: the cluster has no quorum until more starts at http:\/\/127\.0\.0\.1:1.*--data-dir.*\n$/,
   );
-  assert.equal((await quorate(["put", "k", "lost", ...at])).code, 1);
+  assert.equal((await quorate(["put", "k", "lost", ...endpointArgs])).code, 1);
   member.signal("SIGTERM");
   await member.ended();
   const [directory, file] = [join(folder, "alone"), join(folder, "alone.jsonl")];
   assert.equal((await quorate(["backup", "--data-dir", directory, file])).code, 0);
-  const fresh = serve(next.words);
-  await fresh.says(/member next is ready for clients/);
+  const fresh = serve(next.args);
+  await fresh.waitForOutput(/member next is ready for clients/);
   const restored = await quorate(["restore", file, "--endpoints", next.client]);
   assert.equal(restored.code, 0, restored.stderr);
   assert.match((await quorate(["get", "k", "--endpoints", next.client])).stdout, /^k\n(kept|lost)\n$/);
@@ -97,7 +97,7 @@ test("settings come from the environment and the file, and log lines are JSON", 
     QUORATE_LISTEN_CLIENT_URLS: `http://127.0.0.1:${client}`,
     QUORATE_ENDPOINTS: "ignored:1",
   });
-  await member.says(/member filed is ready for clients/);
+  await member.waitForOutput(/member filed is ready for clients/);
   const two = await quorate(["txn", "--endpoints", `127.0.0.1:${client}`], { input: "\nput a 1\nput b 1\n" });
   assert.equal(two.code, 0, two.stderr);
   const three = await quorate(["txn", "--endpoints", `127.0.0.1:${client}`], {
@@ -115,8 +115,8 @@ test("uses one malloc arena, unless the user chose a number", async () => {
     ["1", {}],
     ["4", { MALLOC_ARENA_MAX: "4" }],
   ] as const) {
-    const member = serve((await place(`arenas-${arenas}`)).words, env);
-    await member.says(/is ready for clients/);
+    const member = serve((await planMember(`arenas-${arenas}`)).args, env);
+    await member.waitForOutput(/is ready for clients/);
     const variables = readFileSync(`/proc/${member.pid}/environ`, "utf8").split("\0");
     member.signal("SIGTERM");
     await member.ended();
@@ -125,22 +125,28 @@ test("uses one malloc arena, unless the user chose a number", async () => {
 });
 
 test("may use most of the machine's memory, unless the user chose a limit", async () => {
-  const heapOf = async (name: string, env: Readonly<Record<string, string>>): Promise<string> => {
-    const { words } = await place(name);
-    const member = serve(words, env);
-    await member.says(/is ready for clients/);
+  const commandLineOf = async (name: string, env: Readonly<Record<string, string>>): Promise<string> => {
+    const { args } = await planMember(name);
+    const member = serve(args, env);
+    await member.waitForOutput(/is ready for clients/);
     const commandLine = readFileSync(`/proc/${member.pid}/cmdline`, "utf8");
     member.signal("SIGTERM");
     await member.ended();
     return commandLine;
   };
-  assert.match(await heapOf("roomy", {}), /\0--max-old-space-size=\d+\0/);
-  assert.doesNotMatch(await heapOf("chosen", { NODE_OPTIONS: "--max-old-space-size=300" }), /max-old-space-size/);
+  assert.match(await commandLineOf("roomy", {}), /\0--max-old-space-size=\d+\0/);
+  assert.doesNotMatch(
+    await commandLineOf("chosen", { NODE_OPTIONS: "--max-old-space-size=300" }),
+    /max-old-space-size/,
+  );
 });
 
 describe("what it cannot do is refused on one line with code 2, before it starts", () => {
-  async function refusal(words: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
-    const { code, stdout, stderr } = await quorate(words, { env, cwd: folder });
+  async function expectUsageError(
+    args: readonly string[],
+    env: Readonly<Record<string, string>> = {},
+  ): Promise<string> {
+    const { code, stdout, stderr } = await quorate(args, { env, cwd: folder });
     assert.equal(code, 2, stderr);
     assert.equal(stdout, "");
     assert.match(stderr, /^quorate: [^\n]+\n$/);
@@ -148,42 +154,42 @@ describe("what it cannot do is refused on one line with code 2, before it starts
   }
 
   test("flags", async () => {
-    assert.match(await refusal(["serve", "--nmae", "x"]), /--nmae "x" is unknown: did you mean name\?/);
+    assert.match(await expectUsageError(["serve", "--nmae", "x"]), /--nmae "x" is unknown: did you mean name\?/);
     assert.match(
-      await refusal(["serve", "--peer-cert-file=a"]),
+      await expectUsageError(["serve", "--peer-cert-file=a"]),
       /only a was provided: set both --peer-cert-file and --peer-key-file/,
     );
-    assert.match(await refusal(["serve", "m1"]), /unexpected argument "m1"/);
-    assert.match(await refusal(["serve", "--name"]), /argument missing/);
+    assert.match(await expectUsageError(["serve", "m1"]), /unexpected argument "m1"/);
+    assert.match(await expectUsageError(["serve", "--name"]), /argument missing/);
     assert.match(
-      await refusal(["serve", "--heartbeat-interval", "x"]),
+      await expectUsageError(["serve", "--heartbeat-interval", "x"]),
       /--heartbeat-interval "x" is not a whole number of milliseconds/,
     );
   });
 
   test("environment and file", async () => {
     assert.match(
-      await refusal(["serve"], { QUORATE_DATADIR: "x" }),
+      await expectUsageError(["serve"], { QUORATE_DATADIR: "x" }),
       /environment variable QUORATE_DATADIR is unknown: did you mean data-dir\?/,
     );
     assert.match(
-      await refusal(["serve", "--config-file", "/nowhere/q.yaml"]),
+      await expectUsageError(["serve", "--config-file", "/nowhere/q.yaml"]),
       /--config-file cannot be read: \/nowhere\/q\.yaml: does not exist/,
     );
     writeFileSync(join(folder, "bad.yaml"), "name: a\nelection-timeout: soon\n");
     assert.match(
-      await refusal(["serve", "--config-file", "bad.yaml"]),
+      await expectUsageError(["serve", "--config-file", "bad.yaml"]),
       /bad\.yaml:2: election-timeout "soon" is not a whole number/,
     );
   });
 
   test("a port in use", async () => {
-    const { words, client } = await place("taken");
+    const { args, client } = await planMember("taken");
     const port = Number(client.split(":")[1]);
     const holder = createServer();
     await new Promise<void>((resolve) => holder.listen(port, "127.0.0.1", resolve));
     try {
-      const line = (await quorate(words)).stderr.split("\n").filter((one) => one.startsWith("quorate: "));
+      const line = (await quorate(args)).stderr.split("\n").filter((text) => text.startsWith("quorate: "));
       assert.equal(line.length, 1);
       assert.match(line[0] ?? "", new RegExp(`--listen-client-urls: .*${port}.*in use`));
     } finally {
@@ -193,9 +199,9 @@ describe("what it cannot do is refused on one line with code 2, before it starts
 
   test("a data directory that is a file, and one that another member uses", async () => {
     writeFileSync(join(folder, "file"), "x");
-    const { words } = await place("unlucky");
+    const { args } = await planMember("unlucky");
     const outcome = await quorate(
-      words.map((word) => (word.startsWith("--data-dir") ? `--data-dir=${join(folder, "file")}` : word)),
+      args.map((arg) => (arg.startsWith("--data-dir") ? `--data-dir=${join(folder, "file")}` : arg)),
     );
     assert.equal(outcome.code, 2);
     assert.match(
@@ -203,12 +209,12 @@ describe("what it cannot do is refused on one line with code 2, before it starts
       /^quorate: cannot use .*file as data directory: it is a file, or one of its parents is$/m,
     );
 
-    const first = await place("shared");
-    const member = serve(first.words);
-    await member.says(/is ready for clients/);
-    const second = await place("second");
+    const first = await planMember("shared");
+    const member = serve(first.args);
+    await member.waitForOutput(/is ready for clients/);
+    const second = await planMember("second");
     const other = await quorate(
-      second.words.map((word) => (word.startsWith("--data-dir") ? `--data-dir=${join(folder, "shared")}` : word)),
+      second.args.map((arg) => (arg.startsWith("--data-dir") ? `--data-dir=${join(folder, "shared")}` : arg)),
     );
     assert.equal(other.code, 2);
     assert.match(other.stderr, /^quorate: .*shared/m);

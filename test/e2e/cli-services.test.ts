@@ -17,24 +17,24 @@ after(async () => {
   await cluster?.stop();
 });
 
-const services = (...words: readonly string[]): Promise<CommandOutcome> => quorate(["services", ...words], { env });
+const services = (...args: readonly string[]): Promise<CommandOutcome> => quorate(["services", ...args], { env });
 
-async function shows(line: RegExp, ...words: readonly string[]): Promise<void> {
-  await eventually(`the list shows ${line}`, async () => assert.match((await services(...words)).stdout, line), {
+async function waitForListing(line: RegExp, ...args: readonly string[]): Promise<void> {
+  await eventually(`the list shows ${line}`, async () => assert.match((await services(...args)).stdout, line), {
     withinMs: 60_000,
   });
 }
 
-const AT = ["--address", "127.0.0.1", "--port", "8080"];
+const ADDRESS_ARGS = ["--address", "127.0.0.1", "--port", "8080"];
 
 describe("services", { timeout: 600_000 }, () => {
   test("an instance is found while its command runs, and drains before that is told to end", async () => {
     const watch = new RunningCommand(["services", "watch", "shop"], { env });
-    const words = ["--id", "a", ...AT, "--tag", "v1", "--zone", "x", "--weight", "2", "--linger", "100ms"];
+    const args = ["--id", "a", ...ADDRESS_ARGS, "--tag", "v1", "--zone", "x", "--weight", "2", "--linger", "100ms"];
     const script = 'trap "echo told; exit 7" TERM; echo runs; while :; do sleep 0.1; done';
-    const command = new RunningCommand(["services", "register", "shop", ...words, "--", "sh", "-c", script], { env });
-    await command.says(/runs\n/);
-    await shows(/^shop\ta\t127\.0\.0\.1:8080\tup\t2\tx\tv1\t\n$/, "list", "shop", "--tag", "v1");
+    const command = new RunningCommand(["services", "register", "shop", ...args, "--", "sh", "-c", script], { env });
+    await command.waitForOutput(/runs\n/);
+    await waitForListing(/^shop\ta\t127\.0\.0\.1:8080\tup\t2\tx\tv1\t\n$/, "list", "shop", "--tag", "v1");
     assert.equal((await services("maintenance", "shop", "a", "--reason", "disk")).stdout, "a in maintenance\n");
     assert.equal((await services("list", "shop", "--up")).stdout, "");
     assert.match((await services("list", "-w", "table")).stdout, /maintenance.*disk/);
@@ -47,28 +47,30 @@ describe("services", { timeout: 600_000 }, () => {
     const { code, stdout } = await command.ended();
     assert.deepEqual([code, stdout], [7, "runs\ntold\n"]);
     assert.equal((await services("list", "shop")).stdout, "");
-    await watch.says(/\tdraining\t2\tx\tv1\tstopping\n\n\n/);
+    await watch.waitForOutput(/\tdraining\t2\tx\tv1\tstopping\n\n\n/);
     watch.signal("SIGINT");
     assert.equal((await watch.ended()).code, 0);
   });
 
   test("checks decide whether it takes calls", async () => {
     const check = ["--check-command", "echo no disk >&2; false"];
-    const command = new RunningCommand(["services", "register", "ill", "--id", "a", ...AT, ...check], { env });
-    await shows(/\tdown\t.*no disk/, "list", "ill");
+    const command = new RunningCommand(["services", "register", "ill", "--id", "a", ...ADDRESS_ARGS, ...check], {
+      env,
+    });
+    await waitForListing(/\tdown\t.*no disk/, "list", "ill");
     command.signal("SIGINT");
     await command.ended();
     assert.equal((await services("list", "ill")).stdout, "");
   });
 
   test("one that was killed is followed by another with its id", async () => {
-    const words = ["services", "register", "again", "--id", "a", "--ttl", "3s", ...AT];
-    const first = new RunningCommand(words, { env });
-    await first.says(/^a\n/);
+    const args = ["services", "register", "again", "--id", "a", "--ttl", "3s", ...ADDRESS_ARGS];
+    const first = new RunningCommand(args, { env });
+    await first.waitForOutput(/^a\n/);
     first.signal("SIGKILL");
     await first.ended();
-    const second = new RunningCommand(words, { env });
-    await second.says(/^a\n/);
+    const second = new RunningCommand(args, { env });
+    await second.waitForOutput(/^a\n/);
     second.signal("SIGTERM");
     assert.equal((await second.ended()).code, 0);
   });
@@ -80,17 +82,17 @@ describe("services", { timeout: 600_000 }, () => {
       [["register", "shop", "--port", "1"], 2, /--address/],
       [["register", "shop", "--address", "h", "--port", "70000"], 2, /port .* is 70000/],
       [["register", "shop", "--address", "h", "--port", "1", "--meta", "x"], 2, /name=value/],
-      [["register", "shop", ...AT, "--", "no-such-command"], 127, /command not found/],
+      [["register", "shop", ...ADDRESS_ARGS, "--", "no-such-command"], 127, /command not found/],
     ];
-    for (const [words, code, line] of cases) {
-      const outcome = await services(...words);
+    for (const [args, code, line] of cases) {
+      const outcome = await services(...args);
       assert.match(outcome.stderr, line);
       assert.equal(outcome.code, code, outcome.stderr);
       assert.equal(outcome.stderr.trimEnd().split("\n").length, 1);
     }
-    const taken = new RunningCommand(["services", "register", "one", "--id", "a", ...AT], { env });
-    await taken.says(/a\n/);
-    const second = await services("register", "one", "--id", "a", "--ttl", "1s", ...AT, "--", "sleep", "100");
+    const taken = new RunningCommand(["services", "register", "one", "--id", "a", ...ADDRESS_ARGS], { env });
+    await taken.waitForOutput(/a\n/);
+    const second = await services("register", "one", "--id", "a", "--ttl", "1s", ...ADDRESS_ARGS, "--", "sleep", "100");
     assert.deepEqual([second.code, /is already registered/.test(second.stderr)], [69, true]);
     taken.signal("SIGTERM");
     await taken.ended();

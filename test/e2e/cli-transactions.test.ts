@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { connect } from "../../src/client/api/connect.ts";
 import type { Quorate } from "../../src/client/api/quorate.ts";
-import { MemoryParticipant, MemoryPlace } from "../../src/client/transactions/testing/memory-participant.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { type CommandOutcome, quorate } from "./command.ts";
@@ -22,13 +22,13 @@ after(async () => {
   await cluster?.stop();
 });
 
-const txn = (...words: readonly string[]): Promise<CommandOutcome> => quorate(["txn", ...words], { env });
+const txn = (...args: readonly string[]): Promise<CommandOutcome> => quorate(["txn", ...args], { env });
 
 describe("txn", { timeout: 600_000 }, () => {
   test("what waits for a participant is listed, and settled by hand; nothing recorded is contradicted", async () => {
     assert.deepEqual(await txn("list"), { code: 0, signal: null, stdout: "", stderr: "" });
-    const place = new MemoryPlace("stock");
-    const stock = new MemoryParticipant(place, q.store.clock);
+    const database = new MemoryDatabase("stock");
+    const stock = new MemoryParticipant(database, q.store.clock);
     stock.commit = () => Promise.reject(new Error("away for good"));
     await q.transaction(
       async (tx) => {
@@ -37,7 +37,7 @@ describe("txn", { timeout: 600_000 }, () => {
       },
       { timeoutMs: 10_000 },
     );
-    const [name = ""] = place.inDoubt;
+    const [name = ""] = database.inDoubt;
     await eventually(
       "the list shows whom it waits for",
       async () =>
@@ -45,11 +45,11 @@ describe("txn", { timeout: 600_000 }, () => {
       { withinMs: 60_000 },
     );
     assert.match((await txn("list", "-w", "table")).stdout, /WAITING.*OWNER/);
-    const against = await txn("resolve", name, "--abort");
-    assert.equal(against.code, 1);
-    assert.match(against.stderr, /is recorded as committed: a recorded decision cannot be changed/);
-    const settled = await txn("resolve", name, "--commit", "--without", "stock", "--note", "by hand");
-    assert.equal(settled.code, 0, settled.stderr);
+    const conflicting = await txn("resolve", name, "--abort");
+    assert.equal(conflicting.code, 1);
+    assert.match(conflicting.stderr, /is recorded as committed: a recorded decision cannot be changed/);
+    const resolved = await txn("resolve", name, "--commit", "--without", "stock", "--note", "by hand");
+    assert.equal(resolved.code, 0, resolved.stderr);
     const shown = JSON.parse((await txn("show", name, "-w", "json")).stdout) as {
       readonly transactions: readonly { readonly state: string; readonly by: string; readonly note: string }[];
     };
@@ -59,15 +59,15 @@ describe("txn", { timeout: 600_000 }, () => {
   });
 
   test("wrong words are told, and etcdctl's verb works beside", async () => {
-    for (const [words, said] of [
+    for (const [args, expectedError] of [
       [["resolve", "quorate-1"], /requires exactly one of --commit and --abort/],
       [["resolve", "x", "--abort", "--without", "stock"], /requires --commit/],
       [["show", "nonsense"], /"nonsense" is not a transaction name/],
       [["show", "quorate-0000000000000000-1-1-1"], /coordinated by another cluster/],
     ] as const) {
-      const outcome = await txn(...words);
+      const outcome = await txn(...args);
       assert.notEqual(outcome.code, 0);
-      assert.match(outcome.stderr, said);
+      assert.match(outcome.stderr, expectedError);
     }
     const { code, stdout } = await quorate(["txn"], { env, input: "\nput a 1\nget a\n\n" });
     assert.deepEqual([code, stdout], [0, "SUCCESS\n\nOK\n\na\n1\n"]);

@@ -53,21 +53,21 @@ after(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-const cli = (...words: readonly string[]): Promise<CommandOutcome> => quorate(words, { env });
+const cli = (...args: readonly string[]): Promise<CommandOutcome> => quorate(args, { env });
 
-async function said(...words: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await cli(...words);
+async function expectSuccess(...args: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await cli(...args);
   assert.equal(code, 0, stderr);
   return stdout;
 }
 
-async function worker(...words: readonly string[]): Promise<RunningCommand> {
-  const running = new RunningCommand(["worker", join(folder, "handlers.mjs"), "--ttl", "60s", ...words], { env });
-  await running.says(/working on shout, add all, one, fails, slow\n/);
+async function startWorker(...args: readonly string[]): Promise<RunningCommand> {
+  const running = new RunningCommand(["worker", join(folder, "handlers.mjs"), "--ttl", "60s", ...args], { env });
+  await running.waitForOutput(/working on shout, add all, one, fails, slow\n/);
   return running;
 }
 
-async function ended(running: RunningCommand): Promise<CommandOutcome> {
+async function stopWorker(running: RunningCommand): Promise<CommandOutcome> {
   running.signal("SIGTERM");
   const outcome = await running.ended();
   assert.equal(outcome.code, 0, outcome.stderr);
@@ -76,34 +76,37 @@ async function ended(running: RunningCommand): Promise<CommandOutcome> {
 
 describe("queue", { timeout: 600_000 }, () => {
   test("messages are sent, received once, and counted", async () => {
-    const token = (await said("queue", "send", "mail", "hello", "--id", "m1")).trim();
-    assert.equal(await said("queue", "send", "mail", "hello", "--id", "m1"), `${token}\tduplicate\n`);
+    const messageId = (await expectSuccess("queue", "send", "mail", "hello", "--id", "m1")).trim();
+    assert.equal(await expectSuccess("queue", "send", "mail", "hello", "--id", "m1"), `${messageId}\tduplicate\n`);
     const lines = await quorate(["queue", "send", "mail", "--lines"], { env, input: "two\nthree\n" });
     assert.equal(lines.stdout.trim().split("\n").length, 2, lines.stderr);
-    assert.match(await said("queue", "stats", "mail"), /^ready\t3\ninLines\t0\ndelayed\t0\nheld\t0\ndead\t0\n$/);
-    assert.equal(await said("queue", "list"), "mail\n");
-    assert.equal(await said("queue", "receive", "mail", "--max", "3"), "hello\ntwo\nthree\n");
+    assert.match(
+      await expectSuccess("queue", "stats", "mail"),
+      /^ready\t3\ninLines\t0\ndelayed\t0\nheld\t0\ndead\t0\n$/,
+    );
+    assert.equal(await expectSuccess("queue", "list"), "mail\n");
+    assert.equal(await expectSuccess("queue", "receive", "mail", "--max", "3"), "hello\ntwo\nthree\n");
     const none = await cli("queue", "receive", "mail", "--max", "5000", "--timeout", "300ms");
     assert.equal(none.code, 1);
     const follow = new RunningCommand(["queue", "receive", "mail", "--follow", "-w", "json"], { env });
-    await said("queue", "send", "mail", "late", "--header", "a=b", "--order-key", "k");
-    const [, json = ""] = await follow.says(/(\{.*"late"|\{.*bGF0ZQ==.*\})/);
+    await expectSuccess("queue", "send", "mail", "late", "--header", "a=b", "--order-key", "k");
+    const [, json = ""] = await follow.waitForOutput(/(\{.*"late"|\{.*bGF0ZQ==.*\})/);
     assert.deepEqual(JSON.parse(json).headers, { a: "b" });
     follow.signal("SIGINT");
     assert.equal((await follow.ended()).code, 0);
-    assert.match(await said("queue", "stats", "mail", "-w", "json"), /"held":0/);
+    assert.match(await expectSuccess("queue", "stats", "mail", "-w", "json"), /"held":0/);
   });
 
   test("--partitions sets the partition count, and --lanes is a hidden older name for it", async () => {
-    await said("queue", "send", "narrow", "one", "--lanes", "2");
-    await said("queue", "send", "narrow", "two", "--lanes", "2", "--partitions", "2");
-    const received = await said("queue", "receive", "narrow", "--partitions", "2", "--max", "2");
+    await expectSuccess("queue", "send", "narrow", "one", "--lanes", "2");
+    await expectSuccess("queue", "send", "narrow", "two", "--lanes", "2", "--partitions", "2");
+    const received = await expectSuccess("queue", "receive", "narrow", "--partitions", "2", "--max", "2");
     assert.deepEqual(received.trim().split("\n").sort(), ["one", "two"]);
     assert.match((await cli("queue", "send", "narrow", "x")).stderr, /has 2 partitions, not 16/);
     const conflict = await cli("queue", "receive", "narrow", "--partitions", "2", "--lanes", "3");
     assert.equal(conflict.code, 2);
     assert.match(conflict.stderr, /--partitions is 2 but --lanes is 3: .* give only --partitions/);
-    const help = await said("queue", "send", "--help");
+    const help = await expectSuccess("queue", "send", "--help");
     assert.match(help, /--partitions/);
     assert.doesNotMatch(help, /lanes/);
   });
@@ -112,11 +115,11 @@ describe("queue", { timeout: 600_000 }, () => {
     const queue = q.queue("pipe");
     await queue.send("one");
     const follow = new RunningCommand(["queue", "receive", "pipe", "--follow"], { env });
-    await follow.says(/one\n/);
-    follow.hangUp();
+    await follow.waitForOutput(/one\n/);
+    follow.closeStdout();
     await queue.send("two");
     assert.equal((await follow.ended()).code, 0);
-    assert.equal(await said("queue", "receive", "pipe", "--timeout", "60s"), "two\n");
+    assert.equal(await expectSuccess("queue", "receive", "pipe", "--timeout", "60s"), "two\n");
   });
 
   test("dead letters are looked at, replayed and dropped", async () => {
@@ -126,36 +129,36 @@ describe("queue", { timeout: 600_000 }, () => {
     const [message] = await consumer.receive({ timeoutMs: 20_000 });
     await message?.reject("no paper");
     await consumer.close();
-    const [row = ""] = (await said("queue", "dead", "dead/letters")).split("\n");
-    const [token = "", , attempts, reason, value] = row.split("\t");
+    const [row = ""] = (await expectSuccess("queue", "dead", "dead/letters")).split("\n");
+    const [messageId = "", , attempts, reason, value] = row.split("\t");
     assert.deepEqual([attempts, reason, value], ["1", "no paper", "bad \\x07 one"]);
-    assert.equal(await said("queue", "replay", "dead/letters", "--all"), "1 replayed\n");
-    assert.equal(await said("queue", "receive", "dead/letters"), "bad \u0007 one\n");
-    const gone = await cli("queue", "drop", "dead/letters", token);
+    assert.equal(await expectSuccess("queue", "replay", "dead/letters", "--all"), "1 replayed\n");
+    assert.equal(await expectSuccess("queue", "receive", "dead/letters"), "bad \u0007 one\n");
+    const gone = await cli("queue", "drop", "dead/letters", messageId);
     assert.deepEqual([gone.code, /dead letter ".*" not found/.test(gone.stderr)], [2, true]);
   });
 });
 
 describe("task, schedule and worker", { timeout: 900_000 }, () => {
   test("tasks are done by a worker's file, and their results come back", async () => {
-    const running = await worker("--concurrency", "4");
-    assert.equal(await said("task", "submit", "shout", '"hello"', "--wait"), '"HELLO"\n');
-    for (const id of ["1", "2", "3"]) assert.equal(await said("task", "submit", "one", "--id", id), `${id}\n`);
-    assert.equal(await said("task", "submit", "one", "--id", "1"), "1\tduplicate\n");
+    const running = await startWorker("--concurrency", "4");
+    assert.equal(await expectSuccess("task", "submit", "shout", '"hello"', "--wait"), '"HELLO"\n');
+    for (const id of ["1", "2", "3"]) assert.equal(await expectSuccess("task", "submit", "one", "--id", id), `${id}\n`);
+    assert.equal(await expectSuccess("task", "submit", "one", "--id", "1"), "1\tduplicate\n");
     const after = ["1", "2", "3"].flatMap((id) => ["--after", `one=${id}`]);
-    assert.equal(await said("task", "submit", "add all", ...after, "--wait", "--id", "sum"), "3\n");
-    assert.equal(await said("task", "status", "add all", "sum"), "done\t1\t3\n");
+    assert.equal(await expectSuccess("task", "submit", "add all", ...after, "--wait", "--id", "sum"), "3\n");
+    assert.equal(await expectSuccess("task", "status", "add all", "sum"), "done\t1\t3\n");
     const bad = await cli("task", "submit", "fails", "--wait", "--id", "f");
     assert.deepEqual(
       [bad.code, /^Error: the task f failed: Error: no paper\n$/.test(bad.stderr)],
       [1, true],
       bad.stderr,
     );
-    assert.equal(await said("task", "list", "fails", "--state", "failed"), "f\tfailed\t1\tError: no paper\n");
+    assert.equal(await expectSuccess("task", "list", "fails", "--state", "failed"), "f\tfailed\t1\tError: no paper\n");
     const long = await cli("task", "submit", "slow", "4", "--wait");
     assert.equal(long.stdout, "1\n");
     assert.match(long.stderr, /█ 100 % {2}4 of 4\n/);
-    const { stdout } = await ended(running);
+    const { stdout } = await stopWorker(running);
     assert.match(stdout, /shout: 1 done; add all: 1 done; one: 3 done; fails: 0 done, 1 failed; slow: 1 done\n$/);
   });
 
@@ -168,7 +171,7 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
   });
 
   /** A worker on a busy machine may lose its session, and get its task again: the number of attempts is not fixed. */
-  async function isRunning(id: string, { after: before }: { readonly after: number }): Promise<number> {
+  async function waitForAttempt(id: string, { after: before }: { readonly after: number }): Promise<number> {
     return await eventually(
       `${id} is in an attempt after ${before}`,
       async () => {
@@ -181,52 +184,53 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
   }
 
   test("a worker that is killed is followed by another from the checkpoint; SIGTERM lets tasks end", async () => {
-    const first = await worker("--ttl", "5s");
-    assert.equal(await said("task", "submit", "slow", "1000000", "--id", "long"), "long\n");
-    await isRunning("long", { after: 0 });
+    const first = await startWorker("--ttl", "5s");
+    assert.equal(await expectSuccess("task", "submit", "slow", "1000000", "--id", "long"), "long\n");
+    await waitForAttempt("long", { after: 0 });
     await eventually(
       "the task reports progress",
       async () => {
-        assert.match(await said("task", "status", "slow", "long"), /^running\t\d+\t.* of 1000000\n$/);
+        assert.match(await expectSuccess("task", "status", "slow", "long"), /^running\t\d+\t.* of 1000000\n$/);
       },
       { withinMs: 60_000 },
     );
-    const attempts = await isRunning("long", { after: 0 });
+    const attempts = await waitForAttempt("long", { after: 0 });
     first.signal("SIGKILL");
     await first.ended();
-    const second = await worker();
-    await isRunning("long", { after: attempts });
+    const second = await startWorker();
+    await waitForAttempt("long", { after: attempts });
     // The store shows the claim before the worker has started the handler.
-    await second.says(/started long\n/);
+    await second.waitForOutput(/started long\n/);
     second.signal("SIGTERM");
-    await second.says(/slow: waiting for 1 running task\(s\) to finish\n/);
+    await second.waitForOutput(/slow: waiting for 1 running task\(s\) to finish\n/);
     await q.kv.put("go", "");
     const { code, stdout } = await second.ended();
     assert.deepEqual([code, /slow: 1 done/.test(stdout)], [0, true]);
-    assert.ok(Number(await said("task", "result", "slow", "long")) > attempts);
+    assert.ok(Number(await expectSuccess("task", "result", "slow", "long")) > attempts);
   });
 
   test("what does not end in time goes to others, and what waits is cancelled", async () => {
-    const running = await worker("--drain-timeout", "200ms");
+    const running = await startWorker("--drain-timeout", "200ms");
     for (const id of ["endless", "behind"]) await slow().submit(1_000_000, { id });
-    await isRunning("endless", { after: 0 });
-    await running.says(/started endless\n/);
+    await waitForAttempt("endless", { after: 0 });
+    await running.waitForOutput(/started endless\n/);
     assert.match(
-      (await ended(running)).stderr,
+      (await stopWorker(running)).stderr,
       /slow: 1 task\(s\) did not finish within 200ms: returning them to the queue\n/,
     );
     assert.equal((await slow().handle("endless").status()).state, "waiting");
-    for (const id of ["endless", "behind"]) assert.equal(await said("task", "cancel", "slow", id), `${id} cancelled\n`);
-    assert.equal(await said("task", "cancel", "slow", "behind"), "behind had ended before\n");
-    assert.match(await said("task", "list"), /^slow\t0\t0\t0$/m);
-    const late = await cli("task", "result", "slow", "nobody", "--timeout", "20s");
-    assert.deepEqual([late.code, /the task nobody was not found/.test(late.stderr)], [1, true]);
+    for (const id of ["endless", "behind"])
+      assert.equal(await expectSuccess("task", "cancel", "slow", id), `${id} cancelled\n`);
+    assert.equal(await expectSuccess("task", "cancel", "slow", "behind"), "behind had ended before\n");
+    assert.match(await expectSuccess("task", "list"), /^slow\t0\t0\t0$/m);
+    const missing = await cli("task", "result", "slow", "nobody", "--timeout", "20s");
+    assert.deepEqual([missing.code, /the task nobody was not found/.test(missing.stderr)], [1, true]);
   });
 
   test("schedules are added, fired by a worker, triggered and removed", async () => {
     const often = ["--every", "1s", "--task", "shout", "--input", '"tick"'];
-    assert.match(await said("schedule", "add", "often", ...often), /^\d{4}-\d\d-\d\dT.*Z\n$/);
-    await said(
+    assert.match(await expectSuccess("schedule", "add", "often", ...often), /^\d{4}-\d\d-\d\dT.*Z\n$/);
+    await expectSuccess(
       "schedule",
       "add",
       "yearly",
@@ -239,19 +243,22 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
       "--input",
       '"now"',
     );
-    assert.match(await said("schedule", "list"), /^yearly\t0 0 1 1 \* Europe\/Berlin\tshout\t.*\tonce\t"now"$/m);
-    const running = await worker("--schedules");
+    assert.match(
+      await expectSuccess("schedule", "list"),
+      /^yearly\t0 0 1 1 \* Europe\/Berlin\tshout\t.*\tonce\t"now"$/m,
+    );
+    const running = await startWorker("--schedules");
     await eventually(
       "it is fired",
       async () => {
-        assert.match(await said("task", "list", "shout", "--state", "done"), /often@\d+\tdone/);
+        assert.match(await expectSuccess("task", "list", "shout", "--state", "done"), /often@\d+\tdone/);
       },
       { withinMs: 60_000 },
     );
-    const id = (await said("schedule", "trigger", "yearly")).trim();
-    assert.equal(await said("task", "result", "shout", id), '"NOW"\n');
-    await ended(running);
-    assert.equal(await said("schedule", "remove", "often"), "often removed\n");
+    const id = (await expectSuccess("schedule", "trigger", "yearly")).trim();
+    assert.equal(await expectSuccess("task", "result", "shout", id), '"NOW"\n');
+    await stopWorker(running);
+    assert.equal(await expectSuccess("schedule", "remove", "often"), "often removed\n");
     assert.equal((await cli("schedule", "trigger", "often")).code, 1);
   });
 
@@ -273,8 +280,8 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
       [["worker", file("empty.mjs", "export default {};")], 2, /exports no handlers/],
       [["worker", file("odd.mjs", "export default { a: 7 };")], 2, /exports 7 for task type a/],
     ];
-    for (const [words, code, line] of cases) {
-      const outcome = await cli(...words);
+    for (const [args, code, line] of cases) {
+      const outcome = await cli(...args);
       assert.match(outcome.stderr, line);
       assert.equal(outcome.code, code, outcome.stderr);
       assert.equal(outcome.stderr.trimEnd().split("\n").length, 1, outcome.stderr);

@@ -12,7 +12,7 @@ export interface CommandOutcome {
   readonly stderr: string;
 }
 
-export interface CommandSurroundings {
+export interface CommandOptions {
   /** Variables beside the system's; no QUORATE_* one is inherited. */
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
@@ -37,22 +37,22 @@ export class RunningCommand {
   #stderr = "";
   readonly #watchers = new Set<() => void>();
 
-  constructor(words: readonly string[], { env = {}, cwd, input, bin = script }: CommandSurroundings = {}) {
+  constructor(args: readonly string[], { env = {}, cwd, input, bin = script }: CommandOptions = {}) {
     const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("QUORATE_"));
-    this.#child = spawn(process.execPath, [bin, ...words], {
+    this.#child = spawn(process.execPath, [bin, ...args], {
       env: { ...Object.fromEntries(inherited), ...env },
       ...(cwd === undefined ? {} : { cwd }),
     });
     RunningCommand.#all.add(this);
     this.#child.once("exit", () => RunningCommand.#all.delete(this));
-    this.#ended = once(this.#child, "close").then(() => this.#changed());
+    this.#ended = once(this.#child, "close").then(() => this.#notifyWatchers());
     this.#child.stdout.setEncoding("latin1").on("data", (text: string) => {
       this.#stdout += text;
-      this.#changed();
+      this.#notifyWatchers();
     });
     this.#child.stderr.setEncoding("utf8").on("data", (text: string) => {
       this.#stderr += text;
-      this.#changed();
+      this.#notifyWatchers();
     });
     this.#child.stdin.on("error", () => undefined);
     this.#child.stdin.end(input ?? "");
@@ -76,7 +76,7 @@ export class RunningCommand {
   }
 
   /** Reads no more of what it writes, as `head` does that has had enough. */
-  hangUp(): void {
+  closeStdout(): void {
     this.#child.stdout.destroy();
   }
 
@@ -87,7 +87,7 @@ export class RunningCommand {
   }
 
   /** Waits until both streams together match; fails with all of them if the command ends before. */
-  async says(pattern: RegExp): Promise<RegExpExecArray> {
+  async waitForOutput(pattern: RegExp): Promise<RegExpExecArray> {
     for (;;) {
       const found = pattern.exec(this.#stdout + this.#stderr);
       if (found !== null) return found;
@@ -95,21 +95,21 @@ export class RunningCommand {
         throw new Error(`ended without saying ${pattern}: ${this.#stdout}${this.#stderr}`);
       }
       await new Promise<void>((resolve) => {
-        const seen = (): void => {
-          this.#watchers.delete(seen);
+        const onChange = (): void => {
+          this.#watchers.delete(onChange);
           resolve();
         };
-        this.#watchers.add(seen);
+        this.#watchers.add(onChange);
       });
     }
   }
 
-  #changed(): void {
+  #notifyWatchers(): void {
     for (const watcher of this.#watchers) watcher();
   }
 }
 
 /** Runs a command to its end. */
-export function quorate(words: readonly string[], surroundings?: CommandSurroundings): Promise<CommandOutcome> {
-  return new RunningCommand(words, surroundings).ended();
+export function quorate(args: readonly string[], options?: CommandOptions): Promise<CommandOutcome> {
+  return new RunningCommand(args, options).ended();
 }

@@ -9,34 +9,34 @@ import { connect, start } from "../../src/index.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/ports.ts";
 import { ETCDCTL, missing, output } from "../support/programs.ts";
-import { Authority, type Certificate } from "./certificates.ts";
+import { type Certificate, CertificateAuthority } from "./certificates.ts";
 import { quorate, RunningCommand } from "./command.ts";
 
 interface Member {
-  readonly words: readonly string[];
+  readonly args: readonly string[];
   readonly client: string;
   process: RunningCommand;
 }
 
 describe("members that encrypt everything", { timeout: 300_000 }, () => {
   let folder: string;
-  let clients: Authority;
-  let peers: Authority;
+  let clientCa: CertificateAuthority;
+  let peerCa: CertificateAuthority;
   let ann: Certificate;
   const members: Member[] = [];
 
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), "quorate-encrypted-"));
-    [clients, peers] = [await Authority.found(), await Authority.found()];
-    ann = await clients.sign("ann");
+    [clientCa, peerCa] = [await CertificateAuthority.create(), await CertificateAuthority.create()];
+    ann = await clientCa.sign("ann");
     const names = ["a", "b", "c"];
     const ports = await freePorts(2 * names.length);
     const urls = names.map((_, at) => `https://127.0.0.1:${ports[at]}`);
     const cluster = names.map((name, at) => `${name}=${urls[at]}`).join(",");
     for (const [at, name] of names.entries()) {
-      const [forClients, forPeers] = [await clients.sign(name), await peers.sign(name)];
+      const [forClients, forPeers] = [await clientCa.sign(name), await peerCa.sign(name)];
       const client = `https://127.0.0.1:${ports[names.length + at]}`;
-      const words = [
+      const args = [
         "serve",
         `--name=${name}`,
         `--data-dir=${join(folder, name)}`,
@@ -44,30 +44,30 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
         `--listen-peer-urls=${urls[at]}`,
         `--peer-cert-file=${forPeers.cert}`,
         `--peer-key-file=${forPeers.key}`,
-        `--peer-trusted-ca-file=${peers.cacert}`,
+        `--peer-trusted-ca-file=${peerCa.cacert}`,
         `--listen-client-urls=${client}`,
         `--cert-file=${forClients.cert}`,
         `--key-file=${forClients.key}`,
-        `--trusted-ca-file=${clients.cacert}`,
+        `--trusted-ca-file=${clientCa.cacert}`,
         "--client-cert-auth",
       ];
-      members.push({ words, client, process: new RunningCommand(words, { cwd: folder }) });
+      members.push({ args, client, process: new RunningCommand(args, { cwd: folder }) });
     }
-    await Promise.all(members.map(({ process }) => process.says(/is ready for clients/)));
+    await Promise.all(members.map(({ process }) => process.waitForOutput(/is ready for clients/)));
   });
 
   after(async () => {
     for (const { process } of members) process.signal("SIGKILL");
     await Promise.all(members.map(({ process }) => process.ended()));
-    for (const authority of [clients, peers]) await authority?.[Symbol.asyncDispose]();
+    for (const ca of [clientCa, peerCa]) await ca?.[Symbol.asyncDispose]();
     await rm(folder, { recursive: true, force: true });
   });
 
   const endpoints = (): string => members.map(({ client }) => client).join(",");
-  const shown = (): string[] => ["--cacert", clients.cacert, "--cert", ann.cert, "--key", ann.key];
+  const tlsArgs = (): string[] => ["--cacert", clientCa.cacert, "--cert", ann.cert, "--key", ann.key];
 
   test("the command line uses them, also when the leader dies and comes back", async () => {
-    const all = ["--endpoints", endpoints(), ...shown()];
+    const all = ["--endpoints", endpoints(), ...tlsArgs()];
     const put = async (value: string): Promise<void> => {
       const { code, stderr } = await quorate(["put", "k", value, ...all]);
       assert.equal(code, 0, stderr);
@@ -75,12 +75,12 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
     await eventually("the first write", () => put("one"), { withinMs: 10_000 });
     const findLeader = async (): Promise<Member> => {
       const status = await quorate(["endpoint", "status", "--cluster", "-w", "json", ...all]);
-      const told = JSON.parse(status.stdout) as {
+      const statuses = JSON.parse(status.stdout) as {
         Endpoint: string;
         Status: { leader: number; header: { member_id: number } };
       }[];
-      assert.equal(told.length, members.length);
-      const leading = told.find(({ Status }) => Status.leader === Status.header.member_id);
+      assert.equal(statuses.length, members.length);
+      const leading = statuses.find(({ Status }) => Status.leader === Status.header.member_id);
       const leader = members.find(({ client }) => client === leading?.Endpoint);
       assert.ok(leader !== undefined, status.stdout);
       return leader;
@@ -89,12 +89,12 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
     leader.process.signal("SIGKILL");
     await leader.process.ended();
     await eventually("a write without it", () => put("two"), { withinMs: 10_000 });
-    leader.process = new RunningCommand(leader.words, { cwd: folder });
-    await leader.process.says(/is ready for clients/);
+    leader.process = new RunningCommand(leader.args, { cwd: folder });
+    await leader.process.waitForOutput(/is ready for clients/);
     await eventually(
       "it has what it missed",
       async () => {
-        const { stdout } = await quorate(["get", "k", "--consistency=s", "--endpoints", leader.client, ...shown()]);
+        const { stdout } = await quorate(["get", "k", "--consistency=s", "--endpoints", leader.client, ...tlsArgs()]);
         assert.equal(stdout, "k\ntwo\n");
       },
       { withinMs: 10_000 },
@@ -103,15 +103,15 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
 
   test("so do programs, etcd's own client, and HTTP", { skip: missing(ETCDCTL) }, async () => {
     const [ca, cert, key] = await Promise.all(
-      [clients.cacert, ann.cert, ann.key].map((path) => readFile(path, "utf8")),
+      [clientCa.cacert, ann.cert, ann.key].map((path) => readFile(path, "utf8")),
     );
     assert.ok(ca !== undefined && cert !== undefined && key !== undefined);
     await using q = await connect(endpoints(), { tls: { ca, cert, key } });
     await using lock = await q.lock("job").acquire();
     assert.ok(lock.held);
     await q.kv.put("from", "a program");
-    const words = ["--endpoints", endpoints(), ...shown(), "get", "from", "--print-value-only"];
-    assert.equal((await output("etcdctl", words, { env: { ETCDCTL_API: "3" } })).trim(), "a program");
+    const args = ["--endpoints", endpoints(), ...tlsArgs(), "get", "from", "--print-value-only"];
+    assert.equal((await output("etcdctl", args, { env: { ETCDCTL_API: "3" } })).trim(), "a program");
     const health = await new Promise<number | undefined>((resolve, reject) => {
       request(`${members[0]?.client}/health`, { ca, cert, key }, (response) => {
         response.resume();
@@ -126,18 +126,23 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
   test("so can a member within a program", async () => {
     const [port] = await freePorts(1);
     const url = `https://127.0.0.1:${port}`;
-    const { cert: certFile, key: keyFile } = await clients.sign("embedded");
-    await using own = await start({ dataDir: join(folder, "embedded"), listenClientUrls: [url], certFile, keyFile });
-    await own.kv.put("from", "within");
-    await using other = await connect(url, { tls: { ca: await readFile(clients.cacert, "utf8") } });
+    const { cert: certFile, key: keyFile } = await clientCa.sign("embedded");
+    await using embedded = await start({
+      dataDir: join(folder, "embedded"),
+      listenClientUrls: [url],
+      certFile,
+      keyFile,
+    });
+    await embedded.kv.put("from", "within");
+    await using other = await connect(url, { tls: { ca: await readFile(clientCa.cacert, "utf8") } });
     assert.equal((await other.kv.get("from"))?.value, "within");
   });
 
   test("who shows no certificate, or one for members, is refused", async () => {
-    const stranger = await peers.sign("stranger");
-    for (const own of [[], ["--cert", stranger.cert, "--key", stranger.key]]) {
-      const words = ["get", "k", "--endpoints", endpoints(), "--cacert", clients.cacert, ...own];
-      const { code, stdout, stderr } = await quorate([...words, "--command-timeout", "2s"]);
+    const peerCert = await peerCa.sign("stranger");
+    for (const certArgs of [[], ["--cert", peerCert.cert, "--key", peerCert.key]]) {
+      const args = ["get", "k", "--endpoints", endpoints(), "--cacert", clientCa.cacert, ...certArgs];
+      const { code, stdout, stderr } = await quorate([...args, "--command-timeout", "2s"]);
       assert.deepEqual([code, stdout], [1, ""], stderr);
     }
     const plain = await quorate(["get", "k", "--endpoints", endpoints().replaceAll("https", "http")]);
@@ -145,8 +150,8 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
   });
 
   test("what does not fit together is refused before it starts", async () => {
-    const [, ...words] = members[0]?.words ?? [];
-    const without = (flag: string): string[] => words.filter((word) => !word.startsWith(`--${flag}`));
+    const [, ...args] = members[0]?.args ?? [];
+    const without = (flag: string): string[] => args.filter((arg) => !arg.startsWith(`--${flag}`));
     const cases: readonly (readonly [readonly string[], RegExp])[] = [
       [without("cert-file"), /was provided: set both --cert-file and --key-file/],
       [without("peer-key-file"), /set both --peer-cert-file and --peer-key-file/],

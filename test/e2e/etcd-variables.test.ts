@@ -35,7 +35,7 @@ test("members configured only by ETCD_* variables form one cluster", async (t) =
     return new RunningCommand(["serve"], { env, cwd });
   });
   t.after(() => Promise.all(members.map(stop)));
-  for (const member of members) await member.says(/ETCD_INITIAL_CLUSTER is used.*ready for clients/s);
+  for (const member of members) await member.waitForOutput(/ETCD_INITIAL_CLUSTER is used.*ready for clients/s);
   await using stack = new AsyncDisposableStack();
   const held: boolean[] = [];
   for (const url of clients) {
@@ -47,15 +47,15 @@ test("members configured only by ETCD_* variables form one cluster", async (t) =
 
 test("a member with data keeps it, and warns that it is not in the cluster of the variables", async () => {
   const [client = "", peer, other] = await freeUrls(3);
-  const words = ["serve", "--name=old", `--listen-client-urls=${client}`, `--listen-peer-urls=${peer}`];
+  const args = ["serve", "--name=old", `--listen-client-urls=${client}`, `--listen-peer-urls=${peer}`];
   const at = ["--endpoints", client, "--command-timeout=60s"];
-  const first = new RunningCommand(words, { cwd });
-  await first.says(/ready for clients/);
+  const first = new RunningCommand(args, { cwd });
+  await first.waitForOutput(/ready for clients/);
   await quorate(["put", "k", "kept", ...at]);
   await stop(first);
   for (const more of [{}, { ETCD_DATA_DIR: "elsewhere" }]) {
-    const member = new RunningCommand(words, { cwd, env: { ETCD_INITIAL_CLUSTER: `old=${peer},b=${other}`, ...more } });
-    await member.says(/ETCD_INITIAL_CLUSTER is ignored.*ready for clients/s);
+    const member = new RunningCommand(args, { cwd, env: { ETCD_INITIAL_CLUSTER: `old=${peer},b=${other}`, ...more } });
+    await member.waitForOutput(/ETCD_INITIAL_CLUSTER is ignored.*ready for clients/s);
     assert.equal((await quorate(["get", "k", ...at])).stdout, "k\nkept\n");
     await stop(member);
   }
@@ -64,7 +64,7 @@ test("a member with data keeps it, and warns that it is not in the cluster of th
 test("quorate dev does not pass them to its members", async () => {
   const env = { ETCD_INITIAL_CLUSTER_STATE: "existing", ETCD_CERT_FILE: "missing.pem" };
   const dev = new RunningCommand(["dev", "--members=1", `--base-port=${await freePort([1])}`], { cwd, env });
-  await dev.says(/m1 (?:leads|is leader)/);
+  await dev.waitForOutput(/m1 (?:leads|is leader)/);
   await stop(dev);
   const log = readFileSync(join(cwd, ".quorate/m1.log"), "utf8");
   assert.match(log, /ready for clients/);

@@ -51,7 +51,7 @@ test("a member survives malformed input on its client, peer and metrics ports", 
     await member.ended();
     rmSync(cwd, { recursive: true });
   });
-  await member.says(/ready for clients/);
+  await member.waitForOutput(/ready for clients/);
 
   for (const port of ports) {
     for (const input of inputs)

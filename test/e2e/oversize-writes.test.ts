@@ -30,9 +30,9 @@ for (const target of ["quorate", "etcd-current"] as const) {
     t.after(() => cluster.stop());
     await using q = await connect(cluster.endpoints);
     await checkRefusals(q);
-    const words = ["put", "k", `--endpoints=${cluster.endpoints.join()}`, "--command-timeout=1m", "--dial-timeout=1m"];
+    const args = ["put", "k", `--endpoints=${cluster.endpoints.join()}`, "--command-timeout=1m", "--dial-timeout=1m"];
     for (const size of SIZES.slice(0, 2)) {
-      const { code, stderr } = await quorate(words, { input: "x".repeat(size) });
+      const { code, stderr } = await quorate(args, { input: "x".repeat(size) });
       assert.match(stderr, messageFor(size));
       assert.equal(code, 1);
     }

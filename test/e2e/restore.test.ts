@@ -22,9 +22,9 @@ async function clusterFor(t: TestContext, target: TargetName = "quorate", size =
   return cluster;
 }
 
-function run(cluster: ClusterUnderTest, ...words: string[]): Promise<CommandOutcome> {
+function run(cluster: ClusterUnderTest, ...args: string[]): Promise<CommandOutcome> {
   return quorate([
-    ...words,
+    ...args,
     "--endpoints",
     cluster.endpoints.join(),
     "--command-timeout",
@@ -34,8 +34,8 @@ function run(cluster: ClusterUnderTest, ...words: string[]): Promise<CommandOutc
   ]);
 }
 
-async function succeed(cluster: ClusterUnderTest, ...words: string[]): Promise<CommandOutcome> {
-  const outcome = await run(cluster, ...words);
+async function succeed(cluster: ClusterUnderTest, ...args: string[]): Promise<CommandOutcome> {
+  const outcome = await run(cluster, ...args);
   assert.equal(outcome.code, 0, outcome.stderr);
   return outcome;
 }

@@ -40,7 +40,7 @@ describe("a cluster of programs", { timeout: 600_000 }, () => {
     }
     await Promise.all(
       nodes.map(({ name, program, client }) =>
-        program.tell({
+        program.send({
           is: "start",
           options: {
             name,
@@ -63,7 +63,7 @@ describe("a cluster of programs", { timeout: 600_000 }, () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  function leading(): Promise<{ node: Node; term: bigint }> {
+  function findLeader(): Promise<{ node: Node; term: bigint }> {
     return eventually(
       "one of the members leads",
       async () => {
@@ -78,32 +78,32 @@ describe("a cluster of programs", { timeout: 600_000 }, () => {
   }
 
   test("agrees, and each program reads what the others wrote", async () => {
-    for (const { name, program } of nodes) await program.tell({ is: "put", key: `from/${name}`, value: name });
+    for (const { name, program } of nodes) await program.send({ is: "put", key: `from/${name}`, value: name });
     for (const { program } of nodes) {
-      for (const name of NAMES) assert.equal(await program.tell({ is: "get", key: `from/${name}` }), name);
+      for (const name of NAMES) assert.equal(await program.send({ is: "get", key: `from/${name}` }), name);
     }
   });
 
   test("keeps its leader and its leases while that program's event loop is blocked", async () => {
-    const { node: leader, term } = await leading();
+    const { node: leader, term } = await findLeader();
     const [other] = nodes.filter((node) => node !== leader);
     assert.ok(other !== undefined);
-    await leader.program.tell({ is: "lock", name: "mine" });
-    const lease = (await other.program.tell({ is: "lease", ttlSeconds: TTL_SECONDS })) as bigint;
+    await leader.program.send({ is: "lock", name: "mine" });
+    const lease = (await other.program.send({ is: "lease", ttlSeconds: TTL_SECONDS })) as bigint;
 
     let isBlocked = true;
     // The program stays blocked until the others have completed four rounds of writes.
     const untilFile = join(folder, "unblock");
-    const blocked = leader.program.tell({ is: "block", ms: BLOCKED_MS, untilFile, key: "begun" }).finally(() => {
+    const blocked = leader.program.send({ is: "block", ms: BLOCKED_MS, untilFile, key: "begun" }).finally(() => {
       isBlocked = false;
     });
     let writes = 0;
     while (isBlocked) {
       const key = `meanwhile/${writes}`;
-      await other.program.tell({ is: "put", key, value: "1" });
+      await other.program.send({ is: "put", key, value: "1" });
       // The member in the blocked program answers others, too.
       await leader.client.put(key, "2");
-      const ttl = await other.program.tell({ is: "renew", lease });
+      const ttl = await other.program.send({ is: "renew", lease });
       assert.equal(ttl, TTL_SECONDS, "the lease of another program");
       const status = await other.client.status();
       assert.deepEqual([status.raftTerm, status.leader], [term, (await leader.client.status()).header?.memberId]);
@@ -112,14 +112,14 @@ describe("a cluster of programs", { timeout: 600_000 }, () => {
     }
     await blocked;
     assert.ok(writes > 3, `${writes} writes of others meanwhile`);
-    assert.equal((await leading()).term, term, "nobody was elected");
-    assert.equal(await other.program.tell({ is: "get", key: "begun" }), "begun before");
-    assert.equal(await leader.program.tell({ is: "held" }), true);
+    assert.equal((await findLeader()).term, term, "nobody was elected");
+    assert.equal(await other.program.send({ is: "get", key: "begun" }), "begun before");
+    assert.equal(await leader.program.send({ is: "held" }), true);
   });
 
   test("goes on under another leader at once when the program of the leader closes its store", async () => {
-    const { node: leader, term } = await leading();
-    await within("it closes", 30_000, leader.program.tell({ is: "close" }));
+    const { node: leader, term } = await findLeader();
+    await within("it closes", 30_000, leader.program.send({ is: "close" }));
     assert.equal(await within("its process ends by itself", 30_000, leader.program.ended), 0);
     const others = nodes.filter((node) => node !== leader);
     const statuses = await Promise.all(others.map(({ client }) => client.status()));
@@ -128,6 +128,6 @@ describe("a cluster of programs", { timeout: 600_000 }, () => {
       statuses.some(({ raftTerm, leader: next }) => raftTerm > term && next !== 0n),
       "leadership was handed over before it ended",
     );
-    for (const { program } of others) await program.tell({ is: "put", key: "after", value: "1" });
+    for (const { program } of others) await program.send({ is: "put", key: "after", value: "1" });
   });
 });

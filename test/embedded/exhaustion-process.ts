@@ -12,13 +12,13 @@ const program = fileURLToPath(new URL("./exhaustion-program.ts", import.meta.url
 export const SMALL_HEAP: string[] = [process.execPath, "--max-old-space-size=64"];
 
 export async function run(
-  [file = "", ...words]: string[],
+  [file = "", ...args]: string[],
   scenario: string,
 ): Promise<{ result: unknown; stderr: string }> {
   const directory = mkdtempSync(join(tmpdir(), "quorate-exhaustion-"));
   try {
     const limit = { timeout: 600_000, killSignal: "SIGKILL" } as const;
-    const { stdout, stderr } = await promisify(execFile)(file, [...words, program, scenario, directory], limit);
+    const { stdout, stderr } = await promisify(execFile)(file, [...args, program, scenario, directory], limit);
     assert.notEqual(stdout, "", `it exited with calls pending: ${stderr}`);
     return { result: JSON.parse(stdout), stderr };
   } finally {

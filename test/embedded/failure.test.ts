@@ -14,11 +14,11 @@ import { MemberClient } from "../support/member-client.ts";
 import { freePort, freePorts } from "../support/ports.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-embedded-"));
-const PATIENCE = { timeoutMs: 30_000 };
+const CALL_OPTIONS = { timeoutMs: 30_000 };
 
 /** The descriptors that this process has for files in a directory lead nowhere from now on: its disk is gone. */
-function loseDisk(directory: string): number {
-  let lost = 0;
+function simulateDiskFailure(directory: string): number {
+  let replaced = 0;
   for (const name of readdirSync("/proc/self/fd")) {
     let path = "";
     try {
@@ -30,9 +30,9 @@ function loseDisk(directory: string): number {
     closeSync(Number(name));
     // The lowest that is free, hence the same: nobody else gets it, and nothing can be written to it.
     assert.equal(openSync("/dev/null", "r"), Number(name));
-    lost++;
+    replaced++;
   }
-  return lost;
+  return replaced;
 }
 
 describe("a member of one's own", { timeout: 300_000 }, () => {
@@ -46,7 +46,7 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
       assert.match(error.message, new RegExp(`${dataDir} is in use by process ${process.pid}; stop that process`));
       return true;
     });
-    await first.kv.put("a", "1", PATIENCE);
+    await first.kv.put("a", "1", CALL_OPTIONS);
   });
 
   test("says what is wrong with what it was told, before it has made anything", async () => {
@@ -69,9 +69,9 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
     busy.close();
     const other = join(folder, "other");
     await using q = await start({ dataDir: other, engine: "paxos", listenClientUrls: [url] });
-    await q.kv.put("a", "1", PATIENCE);
+    await q.kv.put("a", "1", CALL_OPTIONS);
     await using remote = await connect(url);
-    assert.equal((await remote.kv.get("a", PATIENCE))?.value, "1");
+    assert.equal((await remote.kv.get("a", CALL_OPTIONS))?.value, "1");
     await q.close();
     await assert.rejects(start({ dataDir: other, engine: "raft" }), {
       code: "CONFIG",
@@ -87,11 +87,11 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
     const lines: string[] = [];
     const expected = "info waiting for a member of --initial-cluster to respond";
     const logged = new AbortController();
-    const line = (level: string) => (_fields: unknown, message: string) => {
+    const logAt = (level: string) => (_fields: unknown, message: string) => {
       lines.push(`${level} ${message}`);
       if (lines.includes(expected)) logged.abort();
     };
-    const logger = { debug: line("debug"), info: line("info"), warn: line("warn"), error: line("error") };
+    const logger = { debug: logAt("debug"), info: logAt("info"), warn: logAt("warn"), error: logAt("error") };
     const [port] = await freePorts(1);
     await assert.rejects(
       start({
@@ -115,9 +115,9 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
   }, async () => {
     const dataDir = join(folder, "broken");
     const q = await start({ dataDir });
-    await q.kv.put("a", "1", PATIENCE);
+    await q.kv.put("a", "1", CALL_OPTIONS);
     const states: string[] = [];
-    const told = (async () => {
+    const collectingStates = (async () => {
       for await (const state of q.status()) {
         states.push(state.is === "closed" ? `closed: ${state.error?.message}` : state.is);
       }
@@ -135,14 +135,14 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
       for await (const batch of watch) assert.fail(`told of ${batch.revision}`);
     })();
     watching.catch(() => undefined);
-    assert.ok(loseDisk(dataDir) > 0);
-    const write = await q.kv.put("a", "2", PATIENCE).then(
+    assert.ok(simulateDiskFailure(dataDir) > 0);
+    const write = await q.kv.put("a", "2", CALL_OPTIONS).then(
       () => assert.fail("it was acknowledged"),
       (error: QuorateError) => error,
     );
     assert.equal(write.code, "OUTCOME_UNKNOWN", write.message);
     assert.match(write.message, /the member in .*broken has stopped: /);
-    await within("status ends", 10_000, told);
+    await within("status ends", 10_000, collectingStates);
     assert.equal(states.length, 2, states.join("\n"));
     assert.match(states[1] ?? "", /^closed: the member in .*broken has stopped: /);
     const reason = q.store.state.is === "closed" ? q.store.state.error : null;
@@ -156,7 +156,7 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
     });
     await within("close ends", 10_000, q.close());
     await using again = await start({ dataDir });
-    assert.equal((await again.kv.get("a", PATIENCE))?.value, "1");
+    assert.equal((await again.kv.get("a", CALL_OPTIONS))?.value, "1");
   });
 
   test("that others remove says so, and one that they must reach cannot hide", async () => {
@@ -164,7 +164,7 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
     const names = ["a", "b", "c"];
     const initialCluster = names.map((name, at) => ({ name, peerUrls: [`http://127.0.0.1:${ports[at]}`] }));
     const dataDirs = names.map((name) => join(folder, `of-three-${name}`));
-    const programs = await Promise.all(
+    const instances = await Promise.all(
       names.map((name, at) =>
         start({
           name,
@@ -176,23 +176,23 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
     );
     const client = new MemberClient(`127.0.0.1:${ports[3]}`);
     try {
-      await Promise.all(programs.map((q) => q.kv.put("here", "1", PATIENCE)));
-      const { members } = await client.call(Cluster.method.memberList, {}, PATIENCE);
+      await Promise.all(instances.map((q) => q.kv.put("here", "1", CALL_OPTIONS)));
+      const { members } = await client.call(Cluster.method.memberList, {}, CALL_OPTIONS);
       // A member's peer address is known from the start, its name only when it has told the others.
       const removed = members.find(({ peerURLs }) => peerURLs.includes(`http://127.0.0.1:${ports[2]}`));
       assert.ok(removed !== undefined);
       await eventually(
         "the change of members is taken",
-        () => client.call(Cluster.method.memberRemove, { ID: removed.ID }, PATIENCE),
+        () => client.call(Cluster.method.memberRemove, { ID: removed.ID }, CALL_OPTIONS),
         { withinMs: 30_000 },
       );
-      const [, second, third] = programs;
+      const [, second, third] = instances;
       for await (const state of third?.status() ?? []) {
         if (state.is !== "closed") continue;
         assert.equal((state.error?.cause as QuorateError | undefined)?.code, "REMOVED");
         assert.match(state.error?.message ?? "", /was removed from the cluster/);
       }
-      await second?.kv.put("after", "1", PATIENCE);
+      await second?.kv.put("after", "1", CALL_OPTIONS);
       await second?.close();
       await assert.rejects(start({ dataDir: dataDirs[1] as string }), {
         code: "INVALID_ARGUMENT",
@@ -200,7 +200,7 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
       });
     } finally {
       client.close();
-      await Promise.all(programs.map((q) => q.close({ timeoutMs: 1_000 })));
+      await Promise.all(instances.map((q) => q.close({ timeoutMs: 1_000 })));
     }
   });
 });

@@ -32,7 +32,7 @@ export class ProgramProcess {
     return this.#ended;
   }
 
-  async tell(instruction: Instruction): Promise<unknown> {
+  async send(instruction: Instruction): Promise<unknown> {
     const { promise, resolve } = Promise.withResolvers<Outcome>();
     this.#waiting.push(resolve);
     this.#child.send(instruction);

@@ -28,29 +28,29 @@ export type Outcome =
 
 /** Longer than the loop is blocked, so that the session needs no renewal meanwhile. */
 const SESSION_TTL_MS = 60_000;
-const PATIENCE = { timeoutMs: 30_000 };
+const CALL_OPTIONS = { timeoutMs: 30_000 };
 
-let program: Quorate | null = null;
+let client: Quorate | null = null;
 let held: Lock | null = null;
 
-async function follow(instruction: Instruction): Promise<unknown> {
+async function execute(instruction: Instruction): Promise<unknown> {
   if (instruction.is === "start") {
-    program = await start({ ...instruction.options, sessionTtlMs: SESSION_TTL_MS });
+    client = await start({ ...instruction.options, sessionTtlMs: SESSION_TTL_MS });
     return null;
   }
-  if (program === null) throw new Error(`told to ${instruction.is} before it was started`);
-  const { kv, store } = program;
+  if (client === null) throw new Error(`told to ${instruction.is} before it was started`);
+  const { kv, store } = client;
   switch (instruction.is) {
     case "put":
-      return (await kv.put(instruction.key, instruction.value, PATIENCE)).revision;
+      return (await kv.put(instruction.key, instruction.value, CALL_OPTIONS)).revision;
     case "get":
-      return (await kv.get(instruction.key, PATIENCE))?.value ?? null;
+      return (await kv.get(instruction.key, CALL_OPTIONS))?.value ?? null;
     case "lease":
-      return (await store.grantLease(instruction.ttlSeconds, 0n, PATIENCE)).id;
+      return (await store.grantLease(instruction.ttlSeconds, 0n, CALL_OPTIONS)).id;
     case "renew":
-      return (await store.keepLeaseAlive(instruction.lease, PATIENCE)).ttlSeconds;
+      return (await store.keepLeaseAlive(instruction.lease, CALL_OPTIONS)).ttlSeconds;
     case "lock":
-      held = await program.lock(instruction.name).acquire(PATIENCE);
+      held = await client.lock(instruction.name).acquire(CALL_OPTIONS);
       return held.fence;
     case "block": {
       const put = kv.put(instruction.key, "begun before", { timeoutMs: instruction.ms / 2 });
@@ -64,7 +64,7 @@ async function follow(instruction: Instruction): Promise<unknown> {
     case "held":
       return held?.signal.aborted === false;
     case "close":
-      await program.close();
+      await client.close();
       // Nothing else is open: the process ends by itself.
       setImmediate(() => process.disconnect());
       return null;
@@ -75,7 +75,7 @@ let last: Promise<unknown> = Promise.resolve();
 
 process.on("message", (instruction: Instruction) => {
   last = last
-    .then(() => follow(instruction))
+    .then(() => execute(instruction))
     .then(
       (value): Outcome => ({ is: "done", value }),
       (error: unknown): Outcome => {

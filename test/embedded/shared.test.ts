@@ -21,10 +21,10 @@ function isHost({ store: { state } }: Quorate): boolean {
 }
 
 /** Resolves with the exit code, followed by the output. */
-function cli(...words: string[]): Promise<string> {
+function cli(...args: string[]): Promise<string> {
   const main = join(import.meta.dirname, "../../src/cli/main.ts");
   return new Promise((resolve) => {
-    execFile(process.execPath, [main, "--command-timeout=2m", ...words], { env, cwd: folder }, (error, out, err) =>
+    execFile(process.execPath, [main, "--command-timeout=2m", ...args], { env, cwd: folder }, (error, out, err) =>
       resolve(`${error?.code ?? 0} ${out}${err}`.trim()),
     );
   });

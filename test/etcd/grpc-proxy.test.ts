@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { after, before, describe, test } from "node:test";
-import { watchOf } from "../../src/client/connection/remote/testing/store-fixture.ts";
+import { watchRequest } from "../../src/client/connection/remote/testing/store-fixture.ts";
 import type { Watch } from "../../src/client/connection/store.ts";
 import { connect, type Quorate } from "../../src/index.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
@@ -48,9 +48,9 @@ for (const target of ETCD_TARGETS) {
     test("each watch gets its own events, while others are shared, refused or canceled", async () => {
       const keys = Array.from({ length: 30 }, (_, at) => `key/${at % 10}`);
       const stop = new AbortController();
-      const refused = q.store.watch(watchOf("z", { rangeEnd: "a" }));
-      const canceled = q.store.watch(watchOf("key/0"), { signal: stop.signal });
-      const watches = keys.map((key) => q.store.watch(watchOf(key, { startRevision: 2 })));
+      const refused = q.store.watch(watchRequest("z", { rangeEnd: "a" }));
+      const canceled = q.store.watch(watchRequest("key/0"), { signal: stop.signal });
+      const watches = keys.map((key) => q.store.watch(watchRequest(key, { startRevision: 2 })));
       await assert.rejects(refused.ready, { code: "WATCH_CANCELED" });
       await Promise.all([canceled, ...watches].map(({ ready }) => ready));
       stop.abort();
@@ -60,10 +60,12 @@ for (const target of ETCD_TARGETS) {
 
     test("a range can be watched again after a compaction", async () => {
       for (const value of ["1", "2", "3"]) await direct.kv.put("compacted", value);
-      const next = await direct.store.watch(watchOf("other")).ready;
+      const next = await direct.store.watch(watchRequest("other")).ready;
       await direct.store.compact(next - 1);
-      await assert.rejects(firstKey(q.store.watch(watchOf("compacted", { startRevision: 1 }))), { code: "COMPACTED" });
-      const again = q.store.watch(watchOf("compacted", { startRevision: next }));
+      await assert.rejects(firstKey(q.store.watch(watchRequest("compacted", { startRevision: 1 }))), {
+        code: "COMPACTED",
+      });
+      const again = q.store.watch(watchRequest("compacted", { startRevision: next }));
       await again.ready;
       await direct.kv.put("compacted", "4");
       assert.equal(await firstKey(again), "compacted");

@@ -8,7 +8,7 @@ import { grpcDialler } from "../../src/client/connection/grpc/grpc-dialler.ts";
 import { connect } from "../../src/index.ts";
 import { nodeNetwork } from "../../src/shared/node/network.ts";
 import { status } from "../../src/shared/wire/methods.ts";
-import { Authority } from "../e2e/certificates.ts";
+import { CertificateAuthority } from "../e2e/certificates.ts";
 import { SecureEtcd } from "../e2e/secure-etcd.ts";
 import { freePorts } from "../support/ports.ts";
 import { ETCD, missing } from "../support/programs.ts";
@@ -28,11 +28,11 @@ function mockRecords(t: TestContext): void {
 test("clients reach the working address, and verify the certificate against the name", {
   skip: missing(ETCD),
 }, async (t) => {
-  await using authority = await Authority.found();
+  await using authority = await CertificateAuthority.create();
   await using etcd = await SecureEtcd.start(await authority.sign("server", "DNS:cluster.test,IP:127.0.0.1"), authority);
   const { cert, key } = await authority.sign("client");
   const tls = { ca: await readFile(authority.cacert), cert: await readFile(cert), key: await readFile(key) };
-  const port = Number(etcd.authority.split(":")[1]);
+  const port = Number(etcd.address.split(":")[1]);
   await listenSilently(t, "127.0.0.2", port);
   mockRecords(t);
   await using q = await connect(`cluster.test:${port}`, { tls, connectTimeoutMs: 60_000, timeoutMs: 60_000 });

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
 import { describe, type TestContext, test } from "node:test";
-import { watchOf } from "../../src/client/connection/remote/testing/store-fixture.ts";
-import { taking } from "../../src/client/connection/remote/testing/watch-fixture.ts";
+import { watchRequest } from "../../src/client/connection/remote/testing/store-fixture.ts";
+import { consume } from "../../src/client/connection/remote/testing/watch-fixture.ts";
 import { connect, type QuorateError } from "../../src/index.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
@@ -64,7 +64,7 @@ describe("a restored etcd", { skip: missingTarget("etcd") || missing(ETCDCTL), t
 
       for (let round = 0; round < 100; round++) await q.kv.put("cfg/mode", "bad");
       await using cache = await q.kv.cache({ prefix: "cfg/" });
-      const { over } = taking(q.store.watch(watchOf("cfg/mode")));
+      const { done } = consume(q.store.watch(watchRequest("cfg/mode")));
       const held = await q.lock("job").acquire();
       const ids = q.blockIds("orders");
       await ids.next();
@@ -92,7 +92,7 @@ describe("a restored etcd", { skip: missingTarget("etcd") || missing(ETCDCTL), t
       await restore(token === "another" ? token : member.settings.token);
       await cache.refresh();
       assert.equal(cache.get("cfg/mode")?.value, "good");
-      assert.equal(await over.catch(causeOf), "COMPACTED/CLUSTER_CHANGED");
+      assert.equal(await done.catch(causeOf), "COMPACTED/CLUSTER_CHANGED");
       assert.equal(causeOf(held.signal.reason), "SESSION_LOST/CLUSTER_CHANGED");
       await roundTrip("new");
       await eventually(

@@ -69,17 +69,17 @@ test(
 test("only locks of the same cluster are accepted", async () => {
   const [here, there] = [new FilesWorld(1), new FilesWorld(2)];
   const { files } = here.join();
-  const foreign = await there.play(there.join().q.lock("l").acquire());
-  const own = await here.play(here.join().q.multiLock(["l", "m"]).acquire());
-  await here.play(files.put("a", "own", { lock: own }));
+  const foreign = await there.runUntil(there.join().q.lock("l").acquire());
+  const own = await here.runUntil(here.join().q.multiLock(["l", "m"]).acquire());
+  await here.runUntil(files.put("a", "own", { lock: own }));
   const refused = assert.rejects(files.put("a", "", { lock: foreign }), /held on another cluster/);
-  await here.pass(100);
-  await there.play(refused);
+  await here.advance(100);
+  await there.runUntil(refused);
   for (const options of [{ lock: { fence: 1n, held: true } }, { lock: null }, { lock: "l" }, { ifMatch: 1 }, own]) {
     await assert.rejects(files.put("a", "", options as never), INVALID);
     await assert.rejects(files.delete("a", options as never), INVALID);
   }
-  assert.equal(await here.play(textAt(files, "a")), "own");
+  assert.equal(await here.runUntil(textAt(files, "a")), "own");
 });
 
 test(

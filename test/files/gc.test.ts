@@ -77,12 +77,12 @@ test(
 test("gc on an empty or different cluster deletes nothing", async () => {
   const right = new FilesWorld(1);
   const wrong = new FilesWorld(2, right.objects);
-  await right.play(right.join().files.put("a", "right"));
+  await right.runUntil(right.join().files.put("a", "right"));
   const { files } = wrong.join();
-  await wrong.play(files.gc({ ...NOW, inherited: true }));
-  await wrong.play(files.put("a", "wrong"));
-  await wrong.play(files.gc({ ...NOW, inherited: true }));
-  assert.equal(await right.play(textAt(right.join().files, "a")), "right");
+  await wrong.runUntil(files.gc({ ...NOW, inherited: true }));
+  await wrong.runUntil(files.put("a", "wrong"));
+  await wrong.runUntil(files.gc({ ...NOW, inherited: true }));
+  assert.equal(await right.runUntil(textAt(right.join().files, "a")), "right");
 });
 
 test(

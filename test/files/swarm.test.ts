@@ -65,20 +65,20 @@ class Swarm extends FilesWorld {
         clients[at] = this.spawn();
       } else if (fault === "pause") {
         process.pause();
-        await this.pass(this.pick(300, 3_000));
+        await this.advance(this.pick(300, 3_000));
         process.resume();
       } else if (fault === "outage") {
         store.faults.refuse(this.pick(100, 2_500));
       } else if (fault === "evict") {
-        await this.play(this.observer.q.kv.delete({ prefix: "lock/" }));
+        await this.runUntil(this.observer.q.kv.delete({ prefix: "lock/" }));
       } else {
         store.faults.nextWrites(this.pick<"applied" | "lost" | { lateMs: number }>("applied", "lost", { lateMs: 50 }));
       }
-      await this.pass(200);
-      assert.deepEqual((await this.play(this.observer.files.verify())).problems, []);
+      await this.advance(200);
+      assert.deepEqual((await this.runUntil(this.observer.files.verify())).problems, []);
     }
     for (const { process } of clients) process.kill();
-    await this.pass(15_000);
+    await this.advance(15_000);
   }
 }
 
@@ -121,9 +121,9 @@ for (let seed = first; seed < first + count; seed++) {
     const history = collect(q.kv.watch({ prefix: "" }, { from: 1, signal: stop.signal }));
     await swarm.injectFaults();
     stop.abort();
-    checkHistory(await swarm.play(history), swarm.puts);
-    await swarm.play(files.gc({ graceMs: 0 }));
-    const referenced = (await swarm.play(collect(files.list()))).map(({ object }) => object).sort();
+    checkHistory(await swarm.runUntil(history), swarm.puts);
+    await swarm.runUntil(files.gc({ graceMs: 0 }));
+    const referenced = (await swarm.runUntil(collect(files.list()))).map(({ object }) => object).sort();
     for (const objects of swarm.objects) assert.deepEqual([...objects.keys()].sort(), referenced);
   });
 }

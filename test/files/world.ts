@@ -81,7 +81,7 @@ export class FilesWorld extends MemoryWorld {
 export function simulated(body: (client: FilesClient, world: FilesWorld) => Promise<void>): () => Promise<void> {
   return () => {
     const world = new FilesWorld();
-    return world.play(body(world.join(), world));
+    return world.runUntil(body(world.join(), world));
   };
 }
 

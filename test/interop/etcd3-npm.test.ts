@@ -122,12 +122,12 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     await client.delete().key("watched/a");
     const seen: string[] = [];
     const watcher = await client.watch().prefix("watched/").startRevision(header.revision).withPreviousKV().create();
-    const note =
+    const recordEvent =
       (type: string) =>
       (kv: IKeyValue, previous?: IKeyValue): void => {
         seen.push(`${type} ${kv.key.toString()}=${kv.value.toString()} was ${previous?.value.toString() ?? "nothing"}`);
       };
-    watcher.on("put", note("put")).on("delete", note("delete"));
+    watcher.on("put", recordEvent("put")).on("delete", recordEvent("delete"));
     await client.put("watched/b").value("3");
     await eventually(
       "all four events",
@@ -189,7 +189,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
   test("a lock is held by one of many contenders at a time", async () => {
     const clients = cluster.members.map((member) => connectTo(cluster, member.endpoint));
     try {
-      let inside = 0;
+      let holders = 0;
       let granted = 0;
       const rounds = 3;
       await client.put("guarded").value(0);
@@ -203,12 +203,12 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
             await delay(5);
             continue;
           }
-          inside++;
-          assert.equal(inside, 1, "two hold the lock");
+          holders++;
+          assert.equal(holders, 1, "two hold the lock");
           // Read, wait, write: an update is lost if another comes between.
           const value = await contender.get("guarded").number();
           await contender.put("guarded").value((value ?? 0) + 1);
-          inside--;
+          holders--;
           granted++;
           round++;
           await lock.release();

@@ -26,16 +26,16 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   after(() => cluster?.stop());
 
   test("put answers OK, get prints key and value", async () => {
-    assert.equal(await ctl.say(["put", "greeting", "hello world"]), "OK");
-    assert.equal(await ctl.say(["get", "greeting"]), "greeting\nhello world");
-    assert.equal(await ctl.say(["get", "greeting", "--print-value-only"]), "hello world");
-    assert.equal(await ctl.say(["get", "nothing here"]), "");
+    assert.equal(await ctl.run(["put", "greeting", "hello world"]), "OK");
+    assert.equal(await ctl.run(["get", "greeting"]), "greeting\nhello world");
+    assert.equal(await ctl.run(["get", "greeting", "--print-value-only"]), "hello world");
+    assert.equal(await ctl.run(["get", "nothing here"]), "");
   });
 
   test("put takes a value from standard input and returns the one before", async () => {
-    await ctl.say(["put", "stdin"], { input: "first" });
-    assert.equal(await ctl.say(["put", "stdin", "--prev-kv"], { input: "line 1\nline 2" }), "OK\nstdin\nfirst");
-    assert.equal(await ctl.say(["get", "stdin", "--print-value-only"]), "line 1\nline 2");
+    await ctl.run(["put", "stdin"], { input: "first" });
+    assert.equal(await ctl.run(["put", "stdin", "--prev-kv"], { input: "line 1\nline 2" }), "OK\nstdin\nfirst");
+    assert.equal(await ctl.run(["get", "stdin", "--print-value-only"]), "line 1\nline 2");
   });
 
   test("put with --ignore-value needs the key", async () => {
@@ -45,20 +45,20 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   });
 
   test("get by prefix, with limit, order, keys only, from a key", async () => {
-    for (const name of ["a", "b", "c"]) await ctl.say(["put", `fruit/${name}`, name.toUpperCase()]);
-    await ctl.say(["put", "fruit0", "outside of the prefix"]);
-    assert.equal(await ctl.say(["get", "fruit/", "--prefix"]), "fruit/a\nA\nfruit/b\nB\nfruit/c\nC");
+    for (const name of ["a", "b", "c"]) await ctl.run(["put", `fruit/${name}`, name.toUpperCase()]);
+    await ctl.run(["put", "fruit0", "outside of the prefix"]);
+    assert.equal(await ctl.run(["get", "fruit/", "--prefix"]), "fruit/a\nA\nfruit/b\nB\nfruit/c\nC");
     assert.equal(
-      await ctl.say(["get", "fruit/a", "fruit/c", "--print-value-only"]),
+      await ctl.run(["get", "fruit/a", "fruit/c", "--print-value-only"]),
       "A\nB",
       "the end is not part of it",
     );
     assert.equal(
-      await ctl.say(["get", "fruit/", "--prefix", "--sort-by=KEY", "--order=DESCEND", "--print-value-only"]),
+      await ctl.run(["get", "fruit/", "--prefix", "--sort-by=KEY", "--order=DESCEND", "--print-value-only"]),
       "C\nB\nA",
     );
     assert.deepEqual(
-      await ctl.say(["get", "fruit/b", "--from-key", "--limit=2", "--keys-only"]).then((text) => text.split(/\n+/)),
+      await ctl.run(["get", "fruit/b", "--from-key", "--limit=2", "--keys-only"]).then((text) => text.split(/\n+/)),
       ["fruit/b", "fruit/c"],
     );
     const limited = await ctl.json<RangeJson>(["get", "fruit/", "--prefix", "--limit=2"]);
@@ -68,22 +68,22 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   });
 
   test("get at an old revision sees the keyspace as it was", async () => {
-    await ctl.say(["put", "history", "old"]);
-    const then = await ctl.json<RangeJson>(["get", "history"]);
-    const revision = then.header.revision;
-    await ctl.say(["put", "history", "new"]);
-    await ctl.say(["del", "history"]);
-    assert.equal(await ctl.say(["get", "history"]), "");
-    assert.equal(await ctl.say(["get", "history", `--rev=${revision}`, "--print-value-only"]), "old");
-    assert.equal(await ctl.say(["get", "history", `--rev=${revision + 1}`, "--print-value-only"]), "new");
+    await ctl.run(["put", "history", "old"]);
+    const earlier = await ctl.json<RangeJson>(["get", "history"]);
+    const revision = earlier.header.revision;
+    await ctl.run(["put", "history", "new"]);
+    await ctl.run(["del", "history"]);
+    assert.equal(await ctl.run(["get", "history"]), "");
+    assert.equal(await ctl.run(["get", "history", `--rev=${revision}`, "--print-value-only"]), "old");
+    assert.equal(await ctl.run(["get", "history", `--rev=${revision + 1}`, "--print-value-only"]), "new");
     const future = await ctl.try(["get", "history", `--rev=${revision + 1_000_000}`]);
     assert.notEqual(future.code, 0);
     assert.match(future.stderr, /etcdserver: mvcc: required revision is a future revision/);
   });
 
   test("versions and revisions count as in etcd", async () => {
-    await ctl.say(["put", "counted", "1"]);
-    await ctl.say(["put", "counted", "2"]);
+    await ctl.run(["put", "counted", "1"]);
+    await ctl.run(["put", "counted", "2"]);
     const read = await ctl.json<RangeJson>(["get", "counted"]);
     const [kv] = read.kvs ?? [];
     assert.ok(kv !== undefined);
@@ -91,34 +91,34 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.equal(kv.version, 2);
     assert.equal(kv.mod_revision, kv.create_revision + 1);
     assert.equal(kv.mod_revision, read.header.revision);
-    await ctl.say(["del", "counted"]);
-    await ctl.say(["put", "counted", "3"]);
+    await ctl.run(["del", "counted"]);
+    await ctl.run(["put", "counted", "3"]);
     const again = await ctl.json<RangeJson>(["get", "counted"]);
     assert.equal(again.kvs?.[0]?.version, 1, "a key that comes back begins anew");
     assert.equal(again.kvs?.[0]?.create_revision, kv.mod_revision + 2);
   });
 
   test("del answers how many, by key, range and prefix", async () => {
-    for (const name of ["a", "b", "c", "d"]) await ctl.say(["put", `gone/${name}`, name]);
-    assert.equal(await ctl.say(["del", "gone/a"]), "1");
-    assert.equal(await ctl.say(["del", "gone/a"]), "0");
-    assert.equal(await ctl.say(["del", "gone/b", "gone/c", "--prev-kv"]), "1\ngone/b\nb");
-    assert.equal(await ctl.say(["del", "gone/", "--prefix"]), "2");
-    assert.equal(await ctl.say(["get", "gone/", "--prefix"]), "");
+    for (const name of ["a", "b", "c", "d"]) await ctl.run(["put", `gone/${name}`, name]);
+    assert.equal(await ctl.run(["del", "gone/a"]), "1");
+    assert.equal(await ctl.run(["del", "gone/a"]), "0");
+    assert.equal(await ctl.run(["del", "gone/b", "gone/c", "--prev-kv"]), "1\ngone/b\nb");
+    assert.equal(await ctl.run(["del", "gone/", "--prefix"]), "2");
+    assert.equal(await ctl.run(["get", "gone/", "--prefix"]), "");
   });
 
   test("txn runs one branch, all or nothing", async () => {
-    await ctl.say(["put", "account", "100"]);
+    await ctl.run(["put", "account", "100"]);
     // Three paragraphs: compares, then, else. Each ends with an empty line.
     const transaction = 'value("account") = "100"\n\nput account 90\nput log spent\nget account\n\nget account\n\n';
-    assert.deepEqual(await ctl.say(["txn"], { input: transaction }).then((text) => text.split(/\n+/)), [
+    assert.deepEqual(await ctl.run(["txn"], { input: transaction }).then((text) => text.split(/\n+/)), [
       "SUCCESS",
       "OK",
       "OK",
       "account",
       "90",
     ]);
-    assert.deepEqual(await ctl.say(["txn"], { input: transaction }).then((text) => text.split(/\n+/)), [
+    assert.deepEqual(await ctl.run(["txn"], { input: transaction }).then((text) => text.split(/\n+/)), [
       "FAILURE",
       "account",
       "90",
@@ -137,10 +137,10 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   });
 
   test("watch replays from a revision and goes on with what happens", async () => {
-    await ctl.say(["put", "watched/a", "1"]);
+    await ctl.run(["put", "watched/a", "1"]);
     const { revision } = (await ctl.json<RangeJson>(["get", "watched/a"])).header;
-    await ctl.say(["put", "watched/a", "2"]);
-    await ctl.say(["del", "watched/a"]);
+    await ctl.run(["put", "watched/a", "2"]);
+    await ctl.run(["del", "watched/a"]);
     const watcher = spawn("etcdctl", ctl.arguments(["watch", "watched/", "--prefix", `--rev=${revision}`]), {
       env: { ...process.env, ETCDCTL_API: "3" },
       stdio: ["ignore", "pipe", "inherit"],
@@ -152,7 +152,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
       });
       const replayed = "PUT\nwatched/a\n1\nPUT\nwatched/a\n2\nDELETE\nwatched/a\n";
       await eventually("the replay", () => assert.equal(seen.replaceAll(/\n+/g, "\n"), replayed), { withinMs: 10_000 });
-      await ctl.say(["put", "watched/b", "live"]);
+      await ctl.run(["put", "watched/b", "live"]);
       await eventually("the live event", () => assert.match(seen, /PUT\nwatched\/b\nlive\n$/), { withinMs: 10_000 });
     } finally {
       watcher.kill("SIGKILL");
@@ -161,33 +161,33 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
 
   test("a lease ends and takes its keys along", async () => {
     const attachKey = async (): Promise<string> => {
-      const granted = await ctl.say(["lease", "grant", "2"]);
+      const granted = await ctl.run(["lease", "grant", "2"]);
       const id = /^lease ([0-9a-f]+) granted with TTL\(2s\)$/.exec(granted)?.[1];
       assert.ok(id !== undefined, granted);
-      await ctl.say(["put", "leased", "for a while", `--lease=${id}`]);
+      await ctl.run(["put", "leased", "for a while", `--lease=${id}`]);
       return id;
     };
     const id = await eventually("a key is attached before its lease expires", attachKey, { withinMs: 15_000 });
-    await eventually("the key is gone", async () => assert.equal(await ctl.say(["get", "leased"]), ""), {
+    await eventually("the key is gone", async () => assert.equal(await ctl.run(["get", "leased"]), ""), {
       withinMs: 15_000,
       everyMs: 250,
     });
-    assert.match(await ctl.say(["lease", "timetolive", id]), /already expired/);
+    assert.match(await ctl.run(["lease", "timetolive", id]), /already expired/);
   });
 
   test("a lease that is revoked takes its keys along at once; one kept alive lives", async () => {
-    const id = (await ctl.say(["lease", "grant", "600"])).split(" ")[1] as string;
-    await ctl.say(["put", "revoked/a", "1", `--lease=${id}`]);
+    const id = (await ctl.run(["lease", "grant", "600"])).split(" ")[1] as string;
+    await ctl.run(["put", "revoked/a", "1", `--lease=${id}`]);
     assert.match(
-      await ctl.say(["lease", "timetolive", id, "--keys"]),
+      await ctl.run(["lease", "timetolive", id, "--keys"]),
       /granted with TTL\(600s\).*attached keys\(\[revoked\/a\]\)/,
     );
-    assert.match(await ctl.say(["lease", "list"]), new RegExp(id));
-    assert.equal(await ctl.say(["get", "revoked/a", "--print-value-only"]), "1");
-    await ctl.say(["put", "revoked/b", "2", `--lease=${id}`]);
-    assert.match(await ctl.say(["lease", "keep-alive", id, "--once"]), /keepalived with TTL\(600\)/);
-    assert.match(await ctl.say(["lease", "revoke", id]), /revoked/);
-    assert.equal(await ctl.say(["get", "revoked/", "--prefix"]), "");
+    assert.match(await ctl.run(["lease", "list"]), new RegExp(id));
+    assert.equal(await ctl.run(["get", "revoked/a", "--print-value-only"]), "1");
+    await ctl.run(["put", "revoked/b", "2", `--lease=${id}`]);
+    assert.match(await ctl.run(["lease", "keep-alive", id, "--once"]), /keepalived with TTL\(600\)/);
+    assert.match(await ctl.run(["lease", "revoke", id]), /revoked/);
+    assert.equal(await ctl.run(["get", "revoked/", "--prefix"]), "");
     const again = await ctl.try(["lease", "revoke", id]);
     assert.notEqual(again.code, 0);
     assert.match(again.stderr, /etcdserver: requested lease not found/);
@@ -202,7 +202,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     const rows = await eventually(
       "no election is in progress",
       async () => {
-        const found = (await ctl.say(["endpoint", "status"])).split("\n").map((line) => line.split(", "));
+        const found = (await ctl.run(["endpoint", "status"])).split("\n").map((line) => line.split(", "));
         assert.equal(found.filter((row) => row[4] === "true").length, 1, "one leader");
         assert.equal(new Set(found.map((row) => row[6])).size, 1, "one term");
         return found;
@@ -221,7 +221,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     await eventually(
       "equal hashes",
       async () => {
-        const rows = (await ctl.say(["endpoint", "hashkv"])).split("\n").map((line) => line.split(", ")[1]);
+        const rows = (await ctl.run(["endpoint", "hashkv"])).split("\n").map((line) => line.split(", ")[1]);
         assert.equal(rows.length, 3);
         assert.equal(new Set(rows).size, 1, rows.join(" "));
       },
@@ -231,16 +231,16 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
 
   test("move-leader hands leadership to the member it names", async () => {
     const leader = await cluster.leader();
-    const heir = cluster.others(leader)[0];
-    assert.ok(heir !== undefined);
-    const id = (await heir.client.status()).header?.memberId.toString(16);
+    const transferee = cluster.others(leader)[0];
+    assert.ok(transferee !== undefined);
+    const id = (await transferee.client.status()).header?.memberId.toString(16);
     assert.ok(id !== undefined);
-    const said = await new Etcdctl(cluster.endpoints).say(["move-leader", id]);
-    assert.match(said, /Leadership transferred from [0-9a-f]+ to /);
-    await eventually("the heir leads", async () => assert.equal((await cluster.leader()).name, heir.name), {
+    const stdout = await new Etcdctl(cluster.endpoints).run(["move-leader", id]);
+    assert.match(stdout, /Leadership transferred from [0-9a-f]+ to /);
+    await eventually("the heir leads", async () => assert.equal((await cluster.leader()).name, transferee.name), {
       withinMs: 10_000,
     });
-    assert.equal(await ctl.say(["put", "after the transfer", "works"]), "OK");
+    assert.equal(await ctl.run(["put", "after the transfer", "works"]), "OK");
   });
 
   test("lock excludes a second holder until the first is gone", async () => {
@@ -254,11 +254,11 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     });
     try {
       await eventually("the first has it", () => assert.match(held, /^the-lock\/[0-9a-f]+\n/), { withinMs: 10_000 });
-      const second = ctl.say(["lock", "the-lock", "echo", "mine"], { timeoutMs: 30_000 });
+      const second = ctl.run(["lock", "the-lock", "echo", "mine"], { timeoutMs: 30_000 });
       await eventually(
         "the second waits in line",
         async () => {
-          const waiting = await ctl.say(["get", "the-lock/", "--prefix", "--keys-only"]);
+          const waiting = await ctl.run(["get", "the-lock/", "--prefix", "--keys-only"]);
           assert.equal(waiting.split(/\n+/).filter((line) => line !== "").length, 2);
         },
         { withinMs: 10_000 },
@@ -271,13 +271,13 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   });
 
   test("compaction forgets the past and says so", async () => {
-    await ctl.say(["put", "compacted", "1"]);
+    await ctl.run(["put", "compacted", "1"]);
     const { revision } = (await ctl.json<RangeJson>(["get", "compacted"])).header;
-    await ctl.say(["put", "compacted", "2"]);
-    await ctl.say(["put", "compacted", "3"]);
-    assert.equal(await ctl.say(["compact", String(revision + 1)]), `compacted revision ${revision + 1}`);
+    await ctl.run(["put", "compacted", "2"]);
+    await ctl.run(["put", "compacted", "3"]);
+    assert.equal(await ctl.run(["compact", String(revision + 1)]), `compacted revision ${revision + 1}`);
     assert.equal(
-      await ctl.say(["get", "compacted", `--rev=${revision + 1}`, "--print-value-only"]),
+      await ctl.run(["get", "compacted", `--rev=${revision + 1}`, "--print-value-only"]),
       "2",
       "the revision it names can still be read",
     );
@@ -299,7 +299,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   });
 
   test("alarm list is empty, member list has a line for each", async () => {
-    assert.equal(await ctl.say(["alarm", "list"]), "");
-    assert.equal((await ctl.say(["member", "list"])).split("\n").length, 3);
+    assert.equal(await ctl.run(["alarm", "list"]), "");
+    assert.equal((await ctl.run(["member", "list"])).split("\n").length, 3);
   });
 });

@@ -24,7 +24,7 @@ export class Etcdctl {
   }
 
   /** Runs a command that must succeed; its output without the newline at the end. */
-  async say(args: readonly string[], options: RunOptions = {}): Promise<string> {
+  async run(args: readonly string[], options: RunOptions = {}): Promise<string> {
     return (await output("etcdctl", this.arguments(args), withApi(options))).trimEnd();
   }
 
@@ -35,7 +35,7 @@ export class Etcdctl {
 
   /** Runs a command and reads its JSON. Ids above 2^53 lose digits in it: do not compare them. */
   async json<T>(args: readonly string[]): Promise<T> {
-    const text = await this.say([...args, "--write-out=json"]);
+    const text = await this.run([...args, "--write-out=json"]);
     return JSON.parse(text) as T;
   }
 

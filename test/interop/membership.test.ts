@@ -25,7 +25,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   before(async () => {
     cluster = await ClusterUnderTest.start();
     ctl = new Etcdctl(cluster.endpoints);
-    await ctl.say(["put", "before", "the change"]);
+    await ctl.run(["put", "before", "the change"]);
   });
 
   after(() => cluster?.stop());
@@ -38,12 +38,12 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     const members = await eventually(
       "all have told their names",
       async () => {
-        const told = await list(ctl);
+        const listed = await listMembers(ctl);
         assert.deepEqual(
-          told.map((member) => member.name).sort(),
+          listed.map((member) => member.name).sort(),
           cluster.members.map((member) => member.name),
         );
-        return told;
+        return listed;
       },
       { withinMs: 10_000 },
     );
@@ -58,7 +58,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   });
 
   test("a member that is there already is refused", async () => {
-    const outcome = await change(ctl, [
+    const outcome = await changeMembership(ctl, [
       "member",
       "add",
       "twin",
@@ -70,26 +70,28 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
 
   test("a learner is added, joins with --initial-cluster-state existing and catches up", async () => {
     const plan = await cluster.planMember();
-    const { stdout: said } = await change(ctl, [
+    const { stdout: addOutput } = await changeMembership(ctl, [
       "member",
       "add",
       plan.name,
       `--peer-urls=${plan.peerUrl}`,
       "--learner",
     ]);
-    assert.match(said, /^Member +[0-9a-f]+ added to cluster +[0-9a-f]+/);
-    assert.match(said, /ETCD_INITIAL_CLUSTER_STATE="existing"/);
+    assert.match(addOutput, /^Member +[0-9a-f]+ added to cluster +[0-9a-f]+/);
+    assert.match(addOutput, /ETCD_INITIAL_CLUSTER_STATE="existing"/);
     // etcdctl 3.4 reads one member's local list, so all must have applied the change.
     await cluster.ready();
-    const unstarted = (await list(ctl)).find((member) => member.peerUrls === plan.peerUrl);
+    const unstarted = (await listMembers(ctl)).find((member) => member.peerUrls === plan.peerUrl);
     assert.deepEqual([unstarted?.status, unstarted?.name, unstarted?.isLearner], ["unstarted", "", true]);
 
     fourth = plan.start();
-    await eventually("the learner has the data", () => holds(fourth, "before", "the change"), { withinMs: 20_000 });
+    await eventually("the learner has the data", () => assertHasValue(fourth, "before", "the change"), {
+      withinMs: 20_000,
+    });
     await eventually(
       "the learner has told its name",
       async () => {
-        const learner = (await list(ctl)).find((member) => member.name === plan.name);
+        const learner = (await listMembers(ctl)).find((member) => member.name === plan.name);
         assert.deepEqual([learner?.status, learner?.isLearner], ["started", true]);
       },
       { withinMs: 10_000 },
@@ -103,19 +105,25 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   });
 
   test("a second learner is refused", async () => {
-    const outcome = await change(ctl, ["member", "add", "fifth", "--peer-urls=http://127.0.0.1:9", "--learner"]);
+    const outcome = await changeMembership(ctl, [
+      "member",
+      "add",
+      "fifth",
+      "--peer-urls=http://127.0.0.1:9",
+      "--learner",
+    ]);
     assert.notEqual(outcome.code, 0);
     assert.match(outcome.stderr, /etcdserver: too many learner members in cluster/);
   });
 
   test("promoted, it votes and serves everything", async () => {
-    const id = (await list(ctl)).find((member) => member.name === fourth.name)?.id;
+    const id = (await listMembers(ctl)).find((member) => member.name === fourth.name)?.id;
     assert.ok(id !== undefined);
-    await eventually("it is promoted", () => ctl.say(["member", "promote", id]), { withinMs: 20_000, everyMs: 250 });
+    await eventually("it is promoted", () => ctl.run(["member", "promote", id]), { withinMs: 20_000, everyMs: 250 });
     await eventually("it serves", () => fourth.client.put("via the fourth", "works"), { withinMs: 10_000 });
-    assert.equal(await ctl.say(["get", "via the fourth", "--print-value-only"]), "works");
+    assert.equal(await ctl.run(["get", "via the fourth", "--print-value-only"]), "works");
     await cluster.ready();
-    assert.equal((await list(ctl)).find((member) => member.name === fourth.name)?.isLearner, false);
+    assert.equal((await listMembers(ctl)).find((member) => member.name === fourth.name)?.isLearner, false);
     const again = await ctl.try(["member", "promote", id]);
     assert.notEqual(again.code, 0);
     assert.match(again.stderr, /etcdserver: can only promote a learner member/);
@@ -138,40 +146,40 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     const leader = await cluster.leader();
     const leaving = cluster.others(leader).find((member) => member !== fourth);
     assert.ok(leaving !== undefined);
-    const id = (await list(ctl)).find((member) => member.name === leaving.name)?.id;
+    const id = (await listMembers(ctl)).find((member) => member.name === leaving.name)?.id;
     assert.ok(id !== undefined);
-    const removed = await change(ctl, ["member", "remove", id]);
+    const removed = await changeMembership(ctl, ["member", "remove", id]);
     assert.match(removed.stdout, /removed from cluster/, removed.stderr);
     await cluster.forget(leaving);
     await cluster.ready();
     const rest = new Etcdctl(cluster.endpoints);
-    assert.equal((await list(rest)).length, 3);
-    assert.equal(await rest.say(["put", "after", "the change"]), "OK");
+    assert.equal((await listMembers(rest)).length, 3);
+    assert.equal(await rest.run(["put", "after", "the change"]), "OK");
     for (const member of cluster.members) {
       await eventually(
         `${member.name} has both`,
         async () => {
-          await holds(member, "before", "the change");
-          await holds(member, "after", "the change");
+          await assertHasValue(member, "before", "the change");
+          await assertHasValue(member, "after", "the change");
         },
         { withinMs: 10_000 },
       );
     }
-    const again = await change(rest, ["member", "remove", id]);
+    const again = await changeMembership(rest, ["member", "remove", id]);
     assert.notEqual(again.code, 0);
     assert.match(again.stderr, /etcdserver: member not found/i);
   });
 
   test("the leader can be removed too", async () => {
     const leader = await cluster.leader();
-    const id = (await list(new Etcdctl(cluster.endpoints))).find((member) => member.name === leader.name)?.id;
+    const id = (await listMembers(new Etcdctl(cluster.endpoints))).find((member) => member.name === leader.name)?.id;
     assert.ok(id !== undefined);
     const rest = new Etcdctl(cluster.others(leader).map((member) => member.endpoint));
-    const removed = await change(rest, ["member", "remove", id]);
+    const removed = await changeMembership(rest, ["member", "remove", id]);
     assert.match(removed.stdout, /removed from cluster/, removed.stderr);
     await cluster.forget(leader);
     await cluster.ready();
-    assert.equal(await rest.say(["put", "two are left", "and decide"]), "OK");
+    assert.equal(await rest.run(["put", "two are left", "and decide"]), "OK");
   });
 });
 
@@ -180,13 +188,13 @@ test("a member that is alone gets a second one", { skip: missing(ETCDCTL), timeo
   try {
     const plan = await cluster.planMember();
     const ctl = new Etcdctl(cluster.endpoints);
-    const added = await change(ctl, ["member", "add", plan.name, `--peer-urls=${plan.peerUrl}`]);
+    const added = await changeMembership(ctl, ["member", "add", plan.name, `--peer-urls=${plan.peerUrl}`]);
     // Until it runs nothing can be written, so this is all that tells the operator to start it.
     assert.match(added.stdout, new RegExp(`ETCD_INITIAL_CLUSTER=".*${plan.name}=${plan.peerUrl}`), added.stderr);
     const second = plan.start();
     await cluster.ready();
     await second.client.put("by the second", "works");
-    await eventually("the first has it", () => holds(cluster.member(0), "by the second", "works"), {
+    await eventually("the first has it", () => assertHasValue(cluster.member(0), "by the second", "works"), {
       withinMs: 10_000,
     });
   } finally {
@@ -198,7 +206,7 @@ test("a member that is alone gets a second one", { skip: missing(ETCDCTL), timeo
  * One command that changes the members. etcd refuses them until all members have been connected for five seconds; this
  * tries until it gets another answer.
  */
-function change(ctl: Etcdctl, args: readonly string[]): Promise<Outcome> {
+function changeMembership(ctl: Etcdctl, args: readonly string[]): Promise<Outcome> {
   return eventually(
     args.join(" "),
     async () => {
@@ -210,8 +218,8 @@ function change(ctl: Etcdctl, args: readonly string[]): Promise<Outcome> {
   );
 }
 
-async function list(ctl: Etcdctl): Promise<MemberLine[]> {
-  const lines = (await ctl.say(["member", "list"])).split("\n");
+async function listMembers(ctl: Etcdctl): Promise<MemberLine[]> {
+  const lines = (await ctl.run(["member", "list"])).split("\n");
   return lines.map((line) => {
     const [id = "", status = "", name = "", peerUrls = "", clientUrls = "", learner] = line
       .split(",")
@@ -220,7 +228,7 @@ async function list(ctl: Etcdctl): Promise<MemberLine[]> {
   });
 }
 
-async function holds(member: MemberProcess, key: string, value: string): Promise<void> {
+async function assertHasValue(member: MemberProcess, key: string, value: string): Promise<void> {
   const { kvs } = await member.client.get(key, { serializable: true });
   assert.equal(kvs[0] && textOf(kvs[0].value), value);
 }

@@ -17,12 +17,12 @@ describe("python3-etcd3", { skip: missing(PYTHON_ETCD3), timeout: 600_000 }, () 
 
   after(() => cluster?.stop());
 
-  for (const [script, promise] of [
+  for (const [script, title] of [
     ["basics.py", "put, get by prefix and range, transactions, delete"],
     ["watching.py", "watch with replay, leases, locks"],
     ["cluster.py", "members, status, compaction, errors"],
   ] as const) {
-    test(promise, async () => {
+    test(title, async () => {
       const [host, port] = cluster.member(0).endpoint.split(":") as [string, string];
       const [python] = PYTHON_ETCD3.probe;
       const outcome = await run(python, [join(scripts, script), host, port, String(cluster.members.length)]);

@@ -28,8 +28,8 @@ async function memberFlags(name: string, peer?: string): Promise<string[]> {
   ];
 }
 
-async function discovered(words: readonly string[]): Promise<MemberOptions> {
-  const { config, problems, discover } = await configure(parseCommandLine(words), {});
+async function discovered(args: readonly string[]): Promise<MemberOptions> {
+  const { config, problems, discover } = await configure(parseCommandLine(args), {});
   assert.deepEqual(problems, []);
   const { logLevel: _level, logFormat: _format, ...options } = config;
   return { ...options, ...(await discover(() => undefined)) };
@@ -87,9 +87,9 @@ test("members that register with a discovery service bootstrap one cluster", asy
     first.signal("SIGKILL");
     await first.ended();
   });
-  await first.says(/waiting until 2 members/);
+  await first.waitForOutput(/waiting until 2 members/);
   const id = await clusterIdOf(t, await discovered(await flags("b")));
-  const [, logged] = await first.says(/"cluster":"(\w+)".*is ready/);
+  const [, logged] = await first.waitForOutput(/"cluster":"(\w+)".*is ready/);
   assert.equal(logged, id.toString(16));
   await assert.rejects(discovered(await flags("late")), /all 2 members have already registered/);
 });

@@ -10,10 +10,10 @@ import type { MemberProcess } from "../support/member-process.ts";
 import { serveCommand } from "../support/target.ts";
 
 const ROOT = ["--user=root:secret", "--dial-timeout=60s", "--command-timeout=60s"];
-const PATIENCE = { withinMs: 120_000 };
+const RETRY_OPTIONS = { withinMs: 120_000 };
 
-async function succeed(...words: string[]): Promise<string> {
-  const { code, stdout, stderr } = await quorate(words);
+async function succeed(...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await quorate(args);
   assert.equal(code, 0, stderr);
   return stdout;
 }
@@ -29,7 +29,7 @@ async function verify({ endpoint }: MemberProcess): Promise<number> {
       await q.kv.put("probe", "1");
       return (await q.kv.get("probe"))?.revision ?? 0;
     },
-    PATIENCE,
+    RETRY_OPTIONS,
   );
   await assert.rejects(async () => {
     await using anonymous = await connect(endpoint, options);
@@ -45,7 +45,7 @@ test("after quorum loss, a survivor recovers in place and from its snapshot", { 
   const survivor = cluster.member(0);
   const { dataDir } = survivor.settings;
   const at = `--endpoints=${survivor.endpoint}`;
-  await eventually("the key is written", () => survivor.client.put("kept", "yes"), PATIENCE);
+  await eventually("the key is written", () => survivor.client.put("kept", "yes"), RETRY_OPTIONS);
   for (const line of ["user add root:secret", "user grant-role root root", "auth enable"])
     await succeed(...line.split(" "), at, ...ROOT.slice(1));
   const before = await verify(survivor);
@@ -72,7 +72,7 @@ test("after quorum loss, a survivor recovers in place and from its snapshot", { 
   await succeed("member", "add", planned.name, "--learner", `--peer-urls=${planned.peerUrl}`, at, ...ROOT);
   const added = planned.start();
   const id = new RegExp(`^(\\w+), .*${planned.peerUrl}`, "m").exec(await succeed("member", "list", at, ...ROOT))?.[1];
-  await eventually("it is promoted", () => succeed("member", "promote", id ?? "", at, ...ROOT), PATIENCE);
+  await eventually("it is promoted", () => succeed("member", "promote", id ?? "", at, ...ROOT), RETRY_OPTIONS);
   const inPlace = await verify(added);
 
   await cluster.forget(added);

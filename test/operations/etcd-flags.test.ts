@@ -46,11 +46,11 @@ const baseFlags = async (): Promise<string[]> => (await baseSettings()).map(([na
 /** Runs a server until it is ready or exits. */
 async function start(
   program: "etcd" | "quorate",
-  words: readonly string[],
+  args: readonly string[],
   cwd = newDirectory(),
 ): Promise<{ ready: boolean; log: string }> {
   const child =
-    program === "etcd" ? spawn(CURRENT_ETCD_PATH, words, { cwd }) : spawn(process.execPath, [link, ...words], { cwd });
+    program === "etcd" ? spawn(CURRENT_ETCD_PATH, args, { cwd }) : spawn(process.execPath, [link, ...args], { cwd });
   const result = { ready: false, log: "" };
   child.stdout.resume();
   child.stderr.setEncoding("utf8").on("data", (text: string) => {
@@ -62,9 +62,9 @@ async function start(
   return result;
 }
 
-async function assertBothStart(words: () => Promise<string[]>, prepare = newDirectory): Promise<void> {
+async function assertBothStart(args: () => Promise<string[]>, prepare = newDirectory): Promise<void> {
   for (const program of ["etcd", "quorate"] as const) {
-    const { ready, log } = await start(program, await words(), prepare());
+    const { ready, log } = await start(program, await args(), prepare());
     assert.ok(ready, `${program}: ${log}`);
   }
 }
@@ -170,9 +170,9 @@ const ONLY_ETCD_REFUSES = [
 for (const word of [...BOTH_REFUSE, ...ONLY_ETCD_REFUSES]) {
   const both = BOTH_REFUSE.includes(word);
   test(`${both ? "both refuse" : "only etcd refuses"} ${word}`, { skip }, async () => {
-    const words = [...(await baseFlags()), word];
-    assert.equal((await start("etcd", words)).ready, false);
-    const { problems } = await configure(parseCommandLine(["--as-etcd", `--data-dir=${newDirectory()}`, ...words]), {});
+    const args = [...(await baseFlags()), word];
+    assert.equal((await start("etcd", args)).ready, false);
+    const { problems } = await configure(parseCommandLine(["--as-etcd", `--data-dir=${newDirectory()}`, ...args]), {});
     assert.equal(problems.length, both ? 1 : 0, problems.join("\n"));
   });
 }
@@ -193,7 +193,7 @@ test("a link named etcd prints etcd's version line, and starts from variables al
     ([name, value]) => [`ETCD_${name.toUpperCase().replaceAll("-", "_")}`, value] as const,
   );
   const member = new RunningCommand([], { bin: link, cwd: newDirectory(), env: Object.fromEntries(variables) });
-  await member.says(/member m is ready/);
+  await member.waitForOutput(/member m is ready/);
   member.signal("SIGKILL");
   await member.ended();
 });
@@ -201,10 +201,12 @@ test("a link named etcd prints etcd's version line, and starts from variables al
 test("a member logs its settings, its listeners, and slow requests without their content", async () => {
   const flags = [...(await baseFlags()), "--snapshot-catchup-entries=77", "--warning-unary-request-duration=1us"];
   const member = new RunningCommand(flags, { bin: link, cwd: newDirectory() });
-  await member.says(/"snapshot-catchup-entries":77,.*"max-txn-ops":128,"msg":"effective settings"/);
-  const [, url] = await member.says(/"url":"([^"]+)","msg":"serving client traffic insecurely"/);
+  await member.waitForOutput(/"snapshot-catchup-entries":77,.*"max-txn-ops":128,"msg":"effective settings"/);
+  const [, url] = await member.waitForOutput(/"url":"([^"]+)","msg":"serving client traffic insecurely"/);
   await (await fetch(`${url}/v3/kv/put`, { method: "POST", body: JSON.stringify({ key: btoa("secret") }) })).text();
-  await member.says(/"method":"\/etcdserverpb.KV\/Put","durationMs":\d+,.*"requestBytes":8,.*"msg":"request stats"/);
+  await member.waitForOutput(
+    /"method":"\/etcdserverpb.KV\/Put","durationMs":\d+,.*"requestBytes":8,.*"msg":"request stats"/,
+  );
   assert.doesNotMatch(member.stderr, new RegExp(`secret|${btoa("secret")}`));
   member.signal("SIGKILL");
   await member.ended();

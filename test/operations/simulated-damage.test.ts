@@ -19,7 +19,7 @@ const marker = (n) => `<value ${n}>`;
 const ALL_KEYS = [...KEYS, ...Array.from({ length: WRITES }, (_, n) => keyOf(n))];
 
 /** Three stopped members whose logs fill several segments. */
-async function written(options = {}, valueBytes = 400) {
+async function createStoppedCluster(options = {}, valueBytes = 400) {
   const { sim, a, b, c } = await cluster(options);
   for (let n = 0; n < WRITES; n++) await a.put(keyOf(n), marker(n).padEnd(valueBytes, "."));
   await stop(sim, [a, b, c]);
@@ -86,7 +86,7 @@ const DAMAGES = {
 for (const engine of ["raft", "paxos", "zab"]) {
   for (const [name, damage] of Object.entries(DAMAGES)) {
     test(`${engine}: ${name} on every member is repaired without loss, also after restarts`, async () => {
-      const { sim, a, members } = await written({ engine });
+      const { sim, a, members } = await createStoppedCluster({ engine });
       for (const [n, member] of members.entries()) damage(member, 15 + 30 * n);
       await restartAll(sim, members);
       await restartAll(sim, members);
@@ -153,7 +153,7 @@ test("a cluster that shrank to one member is repaired from that member's directo
 });
 
 test("recovery sets aside the damaged segment and all later ones, byte for byte", async () => {
-  const { sim, a, members } = await written();
+  const { sim, a, members } = await createStoppedCluster();
   const first = locate(a, marker(5)).path;
   for (const member of members) flip(member, locate(member, marker(5)));
   const damaged = [...filesOf(a)].filter(([path]) => path.endsWith(".log") && path >= first);
@@ -165,7 +165,7 @@ test("recovery sets aside the damaged segment and all later ones, byte for byte"
 });
 
 test("recovery on a full disk keeps every intact entry", async () => {
-  const { sim, a, members } = await written();
+  const { sim, a, members } = await createStoppedCluster();
   for (const [n, member] of members.entries()) flip(member, locate(member, marker(n)));
   for (const { machine } of members) machine.disk.capacity = machine.disk.used;
   await restartAll(sim, members);
@@ -177,7 +177,7 @@ test("recovery on a full disk keeps every intact entry", async () => {
 
 for (const [name, offsets] of Object.entries({ "different blocks": [0, 40, 80], "the same block": [1, 2, 3] })) {
   test(`snapshots that are damaged in ${name} are merged`, async () => {
-    const { sim, a, members } = await written({ snapshotCount: 100 }, 2_000);
+    const { sim, a, members } = await createStoppedCluster({ snapshotCount: 100 }, 2_000);
     for (const [n, member] of members.entries()) flip(member, locate(member, marker(offsets[n]), ".snap"));
     await restartAll(sim, members);
     for (const member of members) assert.ok(locate(member, marker(0).slice(1), ".snap.damaged-1"));
@@ -190,7 +190,7 @@ for (const [name, offsets] of Object.entries({ "different blocks": [0, 40, 80], 
 
 for (const skipMissing of [false, true]) {
   test(`an entry without an intact copy is reported, and later ones are ${skipMissing ? "applied" : "left out"}`, async () => {
-    const { sim, a, members } = await written();
+    const { sim, a, members } = await createStoppedCluster();
     for (const member of members) flip(member, locate(member, marker(50)));
     const { isComplete, keepsClusterId, missing, laterEntries, intactRevision } = await repair(sim, members, {
       skipMissing,
@@ -219,7 +219,7 @@ test("a CORRUPT alarm does not prevent a repair with a loss, and stays active", 
 });
 
 test("without a majority of complete logs, later writes are reported as unknown", async () => {
-  const { sim, a, b, c, members } = await written();
+  const { sim, a, b, c, members } = await createStoppedCluster();
   for (const member of [a, b]) member.machine.disk.lose(locate(member, marker(WRITES - 1)).path);
   await restartAll(sim, [a, b]);
   const { isComplete, unread, missing } = await repair(sim, members);
@@ -229,7 +229,7 @@ test("without a majority of complete logs, later writes are reported as unknown"
 });
 
 test("an unreadable sector on every disk is repaired from the others", async () => {
-  const { sim, a, members } = await written();
+  const { sim, a, members } = await createStoppedCluster();
   const bad = members.map((member, n) => locate(member, marker(15 + 30 * n)));
   const wrap = (disk) => ({
     list: (directory) => disk.list(directory),
@@ -249,7 +249,7 @@ test("an unreadable sector on every disk is repaired from the others", async () 
 });
 
 test("a repaired member refuses its old peers, and new members can join it", async () => {
-  const { sim, a, b, c, members } = await written();
+  const { sim, a, b, c, members } = await createStoppedCluster();
   flip(a, locate(a, marker(1)));
   await repair(sim, members);
   await sim.until(Promise.all([b.boot(), c.boot()]));
@@ -322,7 +322,7 @@ for (const [version, convert] of Object.entries({ "this version": () => undefine
   }
 
   test(`${version}: a forced cluster refuses a damaged snapshot, although its flags list three members`, async () => {
-    const { sim, a } = await written();
+    const { sim, a } = await createStoppedCluster();
     await a.restart(FORCE);
     await stop(sim, [a]);
     convert(a);
@@ -351,7 +351,7 @@ for (const [version, convert] of Object.entries({ "this version": () => undefine
 }
 
 test("a member whose only record of the membership is lost is repaired by its peers", async () => {
-  const { sim, a, members } = await written({ snapshotCount: 100 }, 2_000);
+  const { sim, a, members } = await createStoppedCluster({ snapshotCount: 100 }, 2_000);
   a.machine.disk.lose(locate(a, marker(0), ".snap").path);
   await sim.until(Promise.all(members.map((member) => member.boot())));
   assert.equal(a.replica.status().engine.untrusted, true);

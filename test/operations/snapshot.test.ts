@@ -76,7 +76,7 @@ test("etcdctl saves a snapshot, which restores with etcdutl's flags", {
   await put(cluster, "a", "1");
   const { kvs, header } = await member.client.get("a", {}, { timeoutMs: 60_000 });
   const revision = Number(header?.revision);
-  await new Etcdctl(cluster.endpoints).say([...TIMEOUTS, "snapshot", "save", file]);
+  await new Etcdctl(cluster.endpoints).run([...TIMEOUTS, "snapshot", "save", file]);
   await member.end("SIGKILL");
 
   const hash = readFileSync(file).readUInt32BE(1024);

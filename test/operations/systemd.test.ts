@@ -39,7 +39,7 @@ async function listen(t: TestContext, address: string): Promise<() => Promise<st
 }
 
 /** A directory for PATH that contains only `program`. */
-function only(program: string): string {
+function directoryWithOnly(program: string): string {
   const locate = program === "python3" ? "python3 -c 'import sys; print(sys.executable)'" : `command -v ${program}`;
   const directory = temporaryDirectory();
   symlinkSync(execFileSync("sh", ["-c", locate], { encoding: "utf8" }).trim(), join(directory, program));
@@ -68,8 +68,8 @@ for (const program of ["perl", "python3"]) {
     test(`the main process sends READY=1: ${program}, ${kind} socket`, { skip }, async (t) => {
       const address = kind === "path" ? join(temporaryDirectory(), "a '$b") : `@quorate-test-${randomUUID()}`;
       const next = await listen(t, address);
-      const member = await serve(t, { NOTIFY_SOCKET: address, PATH: only(program) });
-      assert.equal((await member.says(/(sent|cannot send) READY=1/))[1], "sent", member.stderr);
+      const member = await serve(t, { NOTIFY_SOCKET: address, PATH: directoryWithOnly(program) });
+      assert.equal((await member.waitForOutput(/(sent|cannot send) READY=1/))[1], "sent", member.stderr);
       assert.equal(await next(), `READY=1 from ${member.pid}`);
     });
   }
@@ -78,14 +78,17 @@ for (const program of ["perl", "python3"]) {
 test("without an interpreter, systemd-notify sends it, with a warning", { skip: noSystemd }, async (t) => {
   const address = join(temporaryDirectory(), "notify");
   const next = await listen(t, address);
-  const member = await serve(t, { NOTIFY_SOCKET: address, PATH: only("systemd-notify") });
+  const member = await serve(t, { NOTIFY_SOCKET: address, PATH: directoryWithOnly("systemd-notify") });
   assert.match(await next(), /^READY=1 from/);
-  await member.says(/Type=notify.*install perl or python3/);
+  await member.waitForOutput(/Type=notify.*install perl or python3/);
 });
 
 test("a missing socket is a warning, and the member serves", { skip }, async (t) => {
-  const member = await serve(t, { NOTIFY_SOCKET: join(temporaryDirectory(), "absent"), PATH: only("perl") });
-  await member.says(/cannot send READY=1 to NOTIFY_SOCKET=.*absent.*set Type=exec/);
+  const member = await serve(t, {
+    NOTIFY_SOCKET: join(temporaryDirectory(), "absent"),
+    PATH: directoryWithOnly("perl"),
+  });
+  await member.waitForOutput(/cannot send READY=1 to NOTIFY_SOCKET=.*absent.*set Type=exec/);
   assert.equal((await fetch(`${member.url}/livez`)).status, 200);
 });
 
@@ -94,11 +97,11 @@ test("a member reports readiness only with a quorum, to every log output", async
   const cluster = `--initial-cluster=a=${peerA},b=${peerB}`;
   const file = join(temporaryDirectory(), "log");
   const a = await serve(t, {}, ["--name=a", cluster, `--log-outputs=${file},stdout`], peerA);
-  await a.says(/member a is ready for clients/);
+  await a.waitForOutput(/member a is ready for clients/);
   assert.match(await (await fetch(`${a.url}/readyz`)).text(), /linearizable_read failed: etcdserver: no leader/);
   assert.doesNotMatch(readFileSync(file, "utf8"), /ready to serve/);
   await serve(t, {}, ["--name=b", cluster], peerB);
-  await a.says(/ready to serve client requests/);
+  await a.waitForOutput(/ready to serve client requests/);
   assert.match(readFileSync(file, "utf8"), /ready to serve client requests/);
   assert.doesNotMatch(a.stderr, /ready/);
 });

@@ -134,8 +134,8 @@ export class Load implements AsyncDisposable {
     return work.catch((error: unknown) => void this.#failures.push(error));
   }
 
-  async #until(what: string, check: () => Promise<void>): Promise<void> {
-    await eventually(what, async () => (this.#failures.length > 0 ? undefined : await check()), WAIT);
+  async #until(description: string, check: () => Promise<void>): Promise<void> {
+    await eventually(description, async () => (this.#failures.length > 0 ? undefined : await check()), WAIT);
     if (this.#failures.length > 0) throw this.#failures[0];
   }
 }

@@ -17,8 +17,8 @@ interface Status {
 }
 
 const status = (server: Server): Promise<Status> => server.post("maintenance/status");
-const retry = <T>(what: string, attempt: () => Promise<T>): Promise<T> =>
-  eventually(what, attempt, { withinMs: 30_000, everyMs: 200 });
+const retry = <T>(description: string, attempt: () => Promise<T>): Promise<T> =>
+  eventually(description, attempt, { withinMs: 30_000, everyMs: 200 });
 
 class MixedCluster {
   readonly servers: readonly [Server, Server, Server];

@@ -6,7 +6,7 @@ import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, rangeRequest } from "../../src/client/kv/requests.ts";
 import { storeBarrier } from "../../src/client/transactions/tcc/store-barrier.ts";
-import { everyOrder, type Service } from "./barriers/orders.ts";
+import { checkEveryOrder, type Service } from "./barriers/orders.ts";
 
 test("in every order of tries, confirmations and cancellations each takes effect once, and none for ever", async () => {
   const world = new MemoryWorld();
@@ -24,7 +24,7 @@ test("in every order of tries, confirmations and cancellations each takes effect
       }),
     sum: async () => Number((await q.kv.get("sum"))?.value ?? 0),
   };
-  await world.play(everyOrder(service));
+  await world.runUntil(checkEveryOrder(service));
   assert.equal(store.state.is, "connected");
 });
 
@@ -40,14 +40,14 @@ test("a call whose answer was lost is known again, and two at once take effect o
     });
   };
   // Its lease, then the transaction.
-  await world.play(add(one.store));
-  const both = await world.play(Promise.all([add(one.store), add(two.store)]));
+  await world.runUntil(add(one.store));
+  const both = await world.runUntil(Promise.all([add(one.store), add(two.store)]));
   assert.deepEqual(both, [
     { did: "duplicate", result: 1 },
     { did: "duplicate", result: 1 },
   ]);
   const { kv } = new Quorate(two.store);
-  assert.equal((await world.play(kv.get("sum")))?.value, "1");
+  assert.equal((await world.runUntil(kv.get("sum")))?.value, "1");
   const barrier = storeBarrier(kv, "stock");
   for (const key of ["a", "a/b", "a/constructor", "/run"]) {
     await assert.rejects(
@@ -56,7 +56,7 @@ test("a call whose answer was lost is known again, and two at once take effect o
     );
   }
   await assert.rejects(
-    world.play(
+    world.runUntil(
       barrier.once("saga/order/1/b/run", () => {
         throw new Error("no");
       }),
@@ -64,34 +64,37 @@ test("a call whose answer was lost is known again, and two at once take effect o
     { message: "no" },
   );
   // What failed was not done.
-  assert.deepEqual(await world.play(barrier.once("saga/order/1/b/run", () => "yes")), { did: "done", result: "yes" });
+  assert.deepEqual(await world.runUntil(barrier.once("saga/order/1/b/run", () => "yes")), {
+    did: "done",
+    result: "yes",
+  });
 });
 
 test("a call with a long key has its barrier, which is no other one's", async () => {
   const world = new MemoryWorld();
   const barrier = storeBarrier(new Quorate(world.client().store).kv, "stock");
   const id = encodeURIComponent("訂單".repeat(256));
-  const passed: string[] = [];
+  const outcomes: string[] = [];
   for (const key of [`saga/order/${id}/a/run`, `saga/order/${id}/b/run`, `saga/order/${id}/a/run`]) {
     let call: Promise<unknown> | null = barrier.once(key, () => key.length);
     call = call.finally(() => (call = null));
-    call.then((each) => passed.push((each as { did: string }).did)).catch(() => undefined);
+    call.then((each) => outcomes.push((each as { did: string }).did)).catch(() => undefined);
     // Its hash is made in real time.
     while (call !== null) {
       await setImmediate();
-      await world.pass(1);
+      await world.advance(1);
     }
   }
-  assert.deepEqual(passed, ["done", "done", "duplicate"]);
+  assert.deepEqual(outcomes, ["done", "done", "duplicate"]);
 });
 
 test("calls come through also when the lease of their rows has gone before its time", async () => {
   const world = new MemoryWorld();
   const { kv } = new Quorate(world.client().store);
   const barrier = storeBarrier(kv, "stock");
-  await world.play(barrier.once("saga/order/1/a/run", () => 1));
+  await world.runUntil(barrier.once("saga/order/1/a/run", () => 1));
   const { key, rangeEnd } = prefixRange("barrier/stock//");
   const [row] = world.server.keyspace.range(rangeRequest(key, { rangeEnd })).kvs;
   world.server.execute({ type: "leaseRevoke", id: row?.lease ?? 0n });
-  assert.deepEqual(await world.play(barrier.once("saga/order/2/a/run", () => 2)), { did: "done", result: 2 });
+  assert.deepEqual(await world.runUntil(barrier.once("saga/order/2/a/run", () => 2)), { did: "done", result: 2 });
 });

@@ -12,74 +12,74 @@ import { type SagaPlan, type StepContext, saga } from "../../src/client/transact
 
 /** Services that know a step again by its branch: what was undone is not done later. */
 class Services {
-  readonly standing = new Map<string, "done" | "undone">();
+  readonly stepStates = new Map<string, "done" | "undone">();
   readonly fences = new Map<string, bigint>();
-  readonly times = new Map<string, number>();
+  readonly applyCounts = new Map<string, number>();
 
   do({ branch, fence }: StepContext<unknown>): void {
     // A call of a former owner that comes late.
     if (fence < (this.fences.get(branch) ?? 0n)) throw refused("another has the saga");
     this.fences.set(branch, fence);
-    const is = this.standing.get(branch);
-    if (is === "undone") throw refused("it was undone before it came");
-    if (is === undefined) this.times.set(branch, (this.times.get(branch) ?? 0) + 1);
-    this.standing.set(branch, "done");
+    const state = this.stepStates.get(branch);
+    if (state === "undone") throw refused("it was undone before it came");
+    if (state === undefined) this.applyCounts.set(branch, (this.applyCounts.get(branch) ?? 0) + 1);
+    this.stepStates.set(branch, "done");
   }
 
   undo({ branch }: StepContext<unknown>): void {
-    this.standing.set(branch, "undone");
+    this.stepStates.set(branch, "undone");
   }
 }
 
 /** What befalls a process at a moment. */
-type Fate = "dies" | "stands still" | "is cancelled" | UnknownOutcome;
+type Fault = "dies" | "stands still" | "is cancelled" | UnknownOutcome;
 
 const RETRY = { baseMs: 5, mostMs: 10, attempts: 4 };
 
 interface Outcome {
   /** Moments that there were. */
-  readonly moments: number;
+  readonly points: number;
   readonly state: string;
   /** What whoever cancelled it was told; null: nobody did. */
   readonly cancelled: boolean | null;
 }
 
 /** One saga, one fate at the moment `at` of the process that starts it. */
-async function live(at: number, fate: Fate, fails: boolean): Promise<Outcome> {
+async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<Outcome> {
   const world = new MemoryWorld(at + 1);
   const services = new Services();
   const [first, second] = [world.client(), world.client()];
-  let moments = 0;
-  let isOver = false;
+  let points = 0;
+  let isFinished = false;
   let cancelled: boolean | null = null;
   /** By another process. */
   let cancel = (): void => undefined;
-  const moment = (): void => {
-    if (isOver || ++moments !== at) return;
-    if (fate === "is cancelled") cancel();
-    else if (fate === "dies") first.process.kill();
-    else if (fate === "stands still") {
+  const faultPoint = (): void => {
+    if (isFinished || ++points !== at) return;
+    if (fault === "is cancelled") cancel();
+    else if (fault === "dies") first.process.kill();
+    else if (fault === "stands still") {
       first.process.pause();
       world.timeline.at(world.timeline.now + 20_000, () => first.process.resume());
-    } else first.store.faults.nextWrites(fate);
+    } else first.store.faults.nextWrites(fault);
   };
   const plan = (client: MemoryClient): SagaPlan<number, unknown> => {
-    const mine = client === first ? moment : (): void => undefined;
+    const maybeInject = client === first ? faultPoint : (): void => undefined;
     const pause = (ms: number): Promise<void> => new Promise((done) => client.store.clock.after(ms, done));
     const step = (name: string) => ({
       run: async (_: number, context: StepContext<unknown>): Promise<string> => {
-        mine();
+        maybeInject();
         await pause(1);
         services.do(context);
-        mine();
+        maybeInject();
         if (fails && name === "c") throw new Error("no answer");
         return name;
       },
       compensate: async (_: number, context: StepContext<unknown>): Promise<void> => {
-        mine();
+        maybeInject();
         await pause(1);
         services.undo(context);
-        mine();
+        maybeInject();
       },
       retry: RETRY,
       compensateRetry: { ...RETRY, attempts: 10 },
@@ -89,88 +89,92 @@ async function live(at: number, fate: Fate, fails: boolean): Promise<Outcome> {
       .parallel({ b: step("b"), c: step("c") })
       .step("d", step("d"));
   };
-  const programs = [first, second].map((client) => {
+  const clients = [first, second].map((client) => {
     const q = new Quorate(client.store, { sessionTtlMs: 4_000 });
     return { q, orders: q.sagas.define("order", plan(client)) };
   });
-  const [one, two] = programs;
+  const [one, two] = clients;
   assert.ok(one !== undefined && two !== undefined);
   // Both follow what there is, and have their sessions.
-  await world.pass(200);
+  await world.advance(200);
   first.store.faults.latencyMs = () => {
-    moment();
+    faultPoint();
     return 0.5;
   };
   cancel = () => {
-    const asked = two.q.sagas.type("order").handle("x").cancel();
-    asked.then(
-      (answer) => {
-        cancelled = answer;
+    const cancellation = two.q.sagas.type("order").handle("x").cancel();
+    cancellation.then(
+      (accepted) => {
+        cancelled = accepted;
       },
       (error: { code: string }) => assert.equal(error.code, "SAGA_UNKNOWN"),
     );
   };
   const started = one.orders.start(1, { id: "x" });
   started.catch(() => undefined);
-  await world.pass(30_000);
+  await world.advance(30_000);
   const handle = two.q.sagas.type<number, unknown>("order").handle("x");
-  const result = await world.play(
+  const result = await world.runUntil(
     handle.result().then(
       () => "done",
       (error: { code: string }) => error.code,
     ),
   );
-  isOver = true;
+  isFinished = true;
   // Who stood still goes on, and finds out.
-  await world.pass(40_000);
-  const what = `${JSON.stringify(fate)} at moment ${at}: ${JSON.stringify([...services.standing])}`;
+  await world.advance(40_000);
+  const description = `${JSON.stringify(fault)} at moment ${at}: ${JSON.stringify([...services.stepStates])}`;
   if (result === "SAGA_UNKNOWN") {
     // It died before its start was durable.
-    assert.equal(services.standing.size, 0, what);
-    return { moments, state: result, cancelled };
+    assert.equal(services.stepStates.size, 0, description);
+    return { points, state: result, cancelled };
   }
-  const { state } = await world.play(handle.status());
-  for (const [branch, times] of services.times) assert.equal(times, 1, `${branch} ${times} times, ${what}`);
-  const standing = [...services.standing.values()];
+  const { state } = await world.runUntil(handle.status());
+  for (const [branch, applyCounts] of services.applyCounts)
+    assert.equal(applyCounts, 1, `${branch} ${applyCounts} times, ${description}`);
+  const stepStates = [...services.stepStates.values()];
   if (state === "done") {
-    assert.equal(standing.length, 4, what);
-    assert.ok(standing.every((one) => one === "done") && !fails, what);
+    assert.equal(stepStates.length, 4, description);
+    assert.ok(stepStates.every((one) => one === "done") && !fails, description);
   } else {
-    assert.equal(state, "compensated", what);
+    assert.equal(state, "compensated", description);
     assert.ok(
-      standing.every((one) => one === "undone"),
-      what,
+      stepStates.every((one) => one === "undone"),
+      description,
     );
   }
-  const left = await world.play(two.q.kv.count({ prefix: "saga/order//l/" }));
-  assert.equal(left, 0, what);
-  return { moments, state, cancelled };
+  const left = await world.runUntil(two.q.kv.count({ prefix: "saga/order//l/" }));
+  assert.equal(left, 0, description);
+  return { points, state, cancelled };
 }
 
-for (const fate of ["dies", "stands still", "lost", "applied", { lateMs: 3_000 }] as const) {
+for (const fault of ["dies", "stands still", "lost", "applied", { lateMs: 3_000 }] as const) {
   for (const fails of [false, true]) {
-    const which = typeof fate === "string" ? fate : "late";
-    test(`${which}, at every moment of a saga that is ${fails ? "undone" : "done"}`, async () => {
+    const faultName = typeof fault === "string" ? fault : "late";
+    test(`${faultName}, at every moment of a saga that is ${fails ? "undone" : "done"}`, async () => {
       const states = new Map<string, number>();
       // At first nothing befalls it.
-      for (let at = 0, most = 0; at <= most; at++) {
-        const { moments, state } = await live(at, fate, fails);
-        most = Math.max(most, moments);
+      for (let at = 0, maxPoints = 0; at <= maxPoints; at++) {
+        const { points, state } = await runWithFault(at, fault, fails);
+        maxPoints = Math.max(maxPoints, points);
         states.set(state, (states.get(state) ?? 0) + 1);
       }
-      const told = JSON.stringify([...states]);
-      assert.ok((states.get(fails ? "compensated" : "done") ?? 0) > 10, told);
+      const summary = JSON.stringify([...states]);
+      assert.ok((states.get(fails ? "compensated" : "done") ?? 0) > 10, summary);
     });
   }
 }
 
 test("cancelled at every moment: whoever is told that it is undone sees it undone, and nobody else does", async () => {
-  const told = new Map<boolean | null, number>();
-  for (let at = 0, most = 0; at <= most; at++) {
-    const { moments, state, cancelled } = await live(at, "is cancelled", false);
-    most = Math.max(most, moments);
+  const resultCounts = new Map<boolean | null, number>();
+  for (let at = 0, maxPoints = 0; at <= maxPoints; at++) {
+    const { points, state, cancelled } = await runWithFault(at, "is cancelled", false);
+    maxPoints = Math.max(maxPoints, points);
     assert.equal(state, cancelled === true ? "compensated" : "done", `at moment ${at}`);
-    told.set(cancelled, (told.get(cancelled) ?? 0) + 1);
+    resultCounts.set(cancelled, (resultCounts.get(cancelled) ?? 0) + 1);
   }
-  assert.ok((told.get(true) ?? 0) > 10 && (told.get(false) ?? 0) > 0, JSON.stringify([...told]));
+  assert.ok(
+    (resultCounts.get(true) ?? 0) > 10 && (resultCounts.get(false) ?? 0) > 0,
+    JSON.stringify([...resultCounts]),
+  );
 });

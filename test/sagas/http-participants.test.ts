@@ -17,9 +17,9 @@ import {
 import { type HttpSecrets, Signatures } from "../../src/client/transactions/http/signature.ts";
 import type { Participant } from "../../src/client/transactions/participant.ts";
 import {
+  MemoryDatabase,
   type MemoryHandle,
   MemoryParticipant,
-  MemoryPlace,
 } from "../../src/client/transactions/testing/memory-participant.ts";
 import { QuorateError } from "../../src/errors.ts";
 import { nodeClock } from "../../src/shared/node/clock.ts";
@@ -32,24 +32,24 @@ const CALL = { timeoutMs: 30_000 };
 const IDLE_MS = 2_000;
 const clock = nodeClock;
 
-type Sent = Omit<RequestInit, "headers"> & { readonly headers: Readonly<Record<string, string>> };
+type SentRequest = Omit<RequestInit, "headers"> & { readonly headers: Readonly<Record<string, string>> };
 
 /** What becomes of a request on its way. */
-type Way = "lost" | "doubled" | "answer lost" | "unavailable" | "kept";
+type NetworkFault = "lost" | "doubled" | "answer lost" | "unavailable" | "kept";
 
-const closing: (() => Promise<void> | void)[] = [];
+const cleanups: (() => Promise<void> | void)[] = [];
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
+  for (const close of cleanups.splice(0).reverse()) await close();
 });
 
 /** A service with accounts, and the way to it. */
 class Bank {
-  readonly place = new MemoryPlace("bank");
-  readonly ways: { readonly of: string; readonly way: Way }[] = [];
+  readonly database = new MemoryDatabase("bank");
+  readonly faults: { readonly operation: string; readonly fault: NetworkFault }[] = [];
   /** Requests that were kept on their way, to be sent later. */
-  readonly kept: (() => Promise<Response>)[] = [];
-  readonly asked: string[] = [];
-  memory = new MemoryParticipant(this.place, clock);
+  readonly delayed: (() => Promise<Response>)[] = [];
+  readonly events: string[] = [];
+  memory = new MemoryParticipant(this.database, clock);
   #server: Server | null = null;
   #handler: ParticipantHandler | null = null;
   #options: Partial<ParticipantHandlerOptions<MemoryHandle>> = {};
@@ -60,7 +60,7 @@ class Bank {
     bank.#options = options;
     bank.#port = await freePort();
     await bank.start();
-    closing.push(() => bank.stop());
+    cleanups.push(() => bank.stop());
     return bank;
   }
 
@@ -70,8 +70,8 @@ class Bank {
       basePath: "/quorate",
       work: async (handle, { path, body, key, signal }) => {
         if (path === "hang") {
-          signal.addEventListener("abort", () => this.asked.push("told to stop"));
-          this.asked.push("hangs");
+          signal.addEventListener("abort", () => this.events.push("told to stop"));
+          this.events.push("hangs");
           await new Promise(() => undefined);
         }
         const { to, by } = body as { to: string; by: number };
@@ -102,8 +102,8 @@ class Bank {
     const server = this.#server;
     server?.closeAllConnections();
     if (server !== null) await new Promise((resolve) => server.close(resolve));
-    this.memory.die();
-    this.memory = new MemoryParticipant(this.place, clock);
+    this.memory.crash();
+    this.memory = new MemoryParticipant(this.database, clock);
     await this.start();
   }
 
@@ -114,11 +114,11 @@ class Bank {
   participant(options: Partial<HttpParticipantOptions> = {}): Participant<HttpHandle> {
     const send = async (url: string, init: RequestInit): Promise<Response> => {
       const operation = url.split("/").at(-1) ?? "";
-      this.asked.push(operation);
-      const at = this.ways.findIndex(({ of }) => of === operation);
-      const way = at < 0 ? null : this.ways.splice(at, 1)[0]?.way;
+      this.events.push(operation);
+      const at = this.faults.findIndex(({ operation: of }) => of === operation);
+      const fault = at < 0 ? null : this.faults.splice(at, 1)[0]?.fault;
       const later = { ...init, signal: AbortSignal.timeout(30_000) };
-      switch (way) {
+      switch (fault) {
         case "lost":
           throw new TypeError("lost on its way");
         case "unavailable":
@@ -132,7 +132,7 @@ class Bank {
           return second;
         }
         case "kept":
-          this.kept.push(() => fetch(url, later));
+          this.delayed.push(() => fetch(url, later));
           throw new TypeError("kept on its way");
         default:
           return await fetch(url, init);
@@ -153,22 +153,22 @@ const hasCode =
 
 test("a branch does its work, prepares, is in doubt, and is committed or aborted by its name alone, and again", async () => {
   const bank = await Bank.open();
-  const [here, there] = [bank.participant(), bank.participant()];
+  const [owner, other] = [bank.participant(), bank.participant()];
   for (const end of ["commit", "abort"] as const) {
     const name = `quorate-test-${end}`;
-    const branch = await here.begin(name, CALL);
-    const answer = await branch.handle.call<{ balance: number; key: string }>("add", add(5));
-    assert.equal(answer.key, `${name}/call/1`);
-    assert.equal(bank.place.values.get("ada"), end === "commit" ? undefined : "5");
+    const branch = await owner.begin(name, CALL);
+    const response = await branch.handle.call<{ balance: number; key: string }>("add", add(5));
+    assert.equal(response.key, `${name}/call/1`);
+    assert.equal(bank.database.values.get("ada"), end === "commit" ? undefined : "5");
     assert.equal(await branch.prepare(CALL), "yes");
-    assert.deepEqual(await there.inDoubt(CALL), [name]);
-    assert.equal(await there.status(name, CALL), "prepared");
-    for (let i = 0; i < 2; i++) await there[end](name, CALL);
-    assert.equal(bank.place.values.get("ada"), "5");
-    assert.equal(await here.status(name, CALL), "unknown");
+    assert.deepEqual(await other.inDoubt(CALL), [name]);
+    assert.equal(await other.status(name, CALL), "prepared");
+    for (let i = 0; i < 2; i++) await other[end](name, CALL);
+    assert.equal(bank.database.values.get("ada"), "5");
+    assert.equal(await owner.status(name, CALL), "unknown");
     await assert.rejects(branch.handle.call("add", add(1), CALL), hasCode("BRANCH_OVER"));
   }
-  assert.deepEqual(await here.inDoubt(CALL), []);
+  assert.deepEqual(await owner.inDoubt(CALL), []);
 });
 
 test("without a change the vote is readOnly; alone it commits at once; rolled back nothing is left", async () => {
@@ -179,21 +179,21 @@ test("without a change the vote is readOnly; alone it commits at once; rolled ba
   const alone = await participant.begin("t-2", CALL);
   await alone.handle.call("add", add(7));
   await alone.commitAlone(CALL);
-  assert.equal(bank.place.values.get("ada"), "7");
+  assert.equal(bank.database.values.get("ada"), "7");
   const undone = await participant.begin("t-3", CALL);
   await undone.handle.call("add", add(7));
   await undone.rollback(CALL);
   await undone.rollback(CALL);
-  assert.equal(bank.place.values.get("ada"), "7");
+  assert.equal(bank.database.values.get("ada"), "7");
   await assert.rejects(undone.prepare(CALL), hasCode("BRANCH_OVER"));
 });
 
 test("each message is carried out once, however often it is lost, doubled or answered in vain", async () => {
-  for (const way of ["lost", "doubled", "answer lost", "unavailable"] as const) {
+  for (const fault of ["lost", "doubled", "answer lost", "unavailable"] as const) {
     const bank = await Bank.open();
     const participant = bank.participant();
     for (const operation of ["begin", "call", "prepare", "commit", "abort", "status", "in-doubt"])
-      bank.ways.push({ of: operation, way });
+      bank.faults.push({ operation, fault });
     const branch = await participant.begin("t-1", CALL);
     assert.equal((await branch.handle.call<{ balance: number }>("add", add(5), CALL)).balance, 5);
     assert.equal(await branch.prepare(CALL), "yes");
@@ -201,10 +201,10 @@ test("each message is carried out once, however often it is lost, doubled or ans
     assert.equal(await participant.status("t-1", CALL), "prepared");
     await participant.commit("t-1", CALL);
     await participant.abort("t-2", CALL);
-    assert.equal(bank.place.values.get("ada"), "5", way);
-    const made = bank.place.log.map((line) => line.split(" ")[0]);
+    assert.equal(bank.database.values.get("ada"), "5", fault);
+    const operations = bank.database.log.map((line) => line.split(" ")[0]);
     for (const once of ["begin", "prepare"])
-      assert.equal(made.filter((one) => one === once).length, 1, `${way} ${once}`);
+      assert.equal(operations.filter((one) => one === once).length, 1, `${fault} ${once}`);
   }
 });
 
@@ -213,20 +213,20 @@ test("what comes late finds its branch over", async () => {
   const participant = bank.participant();
   const branch = await participant.begin("t-1", CALL);
   await branch.handle.call("add", add(5));
-  for (const operation of ["call", "prepare"]) bank.ways.push({ of: operation, way: "kept" });
+  for (const operation of ["call", "prepare"]) bank.faults.push({ operation, fault: "kept" });
   const short = { timeoutMs: 20 };
   await assert.rejects(branch.handle.call("add", add(5), short), hasCode("UNAVAILABLE", true));
   await assert.rejects(branch.prepare(short), hasCode("UNAVAILABLE", true));
   await participant.abort("t-1", CALL);
   // Undone before it was begun: it never is.
-  bank.ways.push({ of: "begin", way: "kept" });
+  bank.faults.push({ operation: "begin", fault: "kept" });
   await assert.rejects(participant.begin("t-2", short), hasCode("UNAVAILABLE", true));
   await participant.abort("t-2", CALL);
-  const statuses = await Promise.all(bank.kept.map(async (send) => (await send()).status));
+  const statuses = await Promise.all(bank.delayed.map(async (send) => (await send()).status));
   assert.deepEqual(statuses, [409, 409, 409]);
   assert.deepEqual(await participant.inDoubt(CALL), []);
-  assert.deepEqual([...bank.place.values], []);
-  assert.equal(bank.place.holds("t-1") || bank.place.holds("t-2"), false);
+  assert.deepEqual([...bank.database.values], []);
+  assert.equal(bank.database.hasBranch("t-1") || bank.database.hasBranch("t-2"), false);
 });
 
 test("what is prepared survives the service, what is not is gone with it", async () => {
@@ -243,7 +243,7 @@ test("what is prepared survives the service, what is not is gone with it", async
   assert.equal(await prepared.prepare(CALL), "yes");
   assert.deepEqual(await participant.inDoubt(CALL), ["t-1"]);
   await participant.commit("t-1", CALL);
-  assert.deepEqual([...bank.place.values], [["ada", "5"]]);
+  assert.deepEqual([...bank.database.values], [["ada", "5"]]);
 });
 
 test("alone, it is said when nobody knows whether it was committed", async () => {
@@ -251,21 +251,21 @@ test("alone, it is said when nobody knows whether it was committed", async () =>
   const participant = bank.participant();
   const again = await participant.begin("t-1", CALL);
   await again.handle.call("add", add(5));
-  bank.ways.push({ of: "commit-alone", way: "answer lost" });
+  bank.faults.push({ operation: "commit-alone", fault: "answer lost" });
   await again.commitAlone(CALL);
   const lost = await participant.begin("t-2", CALL);
   await lost.handle.call("add", add(5));
-  bank.ways.push({ of: "commit-alone", way: "kept" });
+  bank.faults.push({ operation: "commit-alone", fault: "kept" });
   await assert.rejects(lost.commitAlone({ timeoutMs: 20 }), hasCode("OUTCOME_UNKNOWN"));
-  const over = await participant.begin("t-3", CALL);
-  await over.rollback(CALL);
-  await assert.rejects(over.commitAlone(CALL), hasCode("BRANCH_OVER"));
+  const rolledBack = await participant.begin("t-3", CALL);
+  await rolledBack.rollback(CALL);
+  await assert.rejects(rolledBack.commitAlone(CALL), hasCode("BRANCH_OVER"));
   const restarted = await participant.begin("t-4", CALL);
-  bank.ways.push({ of: "commit-alone", way: "answer lost" });
+  bank.faults.push({ operation: "commit-alone", fault: "answer lost" });
   const { memory } = bank;
-  memory.next("commitAlone", "refuse");
+  memory.injectFault("commitAlone", "refuse");
   await assert.rejects(restarted.commitAlone(CALL), hasCode("REFUSED"));
-  assert.equal(bank.place.values.get("ada"), "5");
+  assert.equal(bank.database.values.get("ada"), "5");
 });
 
 test("alone, it is not taken for aborted because nobody waits for its answer any more, or another one gives it", async () => {
@@ -273,10 +273,10 @@ test("alone, it is not taken for aborted because nobody waits for its answer any
   const slow = await bank.participant().begin("t-1", CALL);
   await slow.handle.call("add", add(5));
   bank.memory.latencyMs = 200;
-  const commit = bank.memory.place.commit.bind(bank.place);
+  const commit = bank.memory.database.commit.bind(bank.database);
   const { promise: committed, resolve } = Promise.withResolvers<void>();
   const stop = new AbortController();
-  bank.place.commit = (name) => {
+  bank.database.commit = (name) => {
     commit(name);
     // Its time is over before the answer is there.
     stop.abort(new QuorateError("TIMEOUT", 4, "it takes too long", { retryable: true }));
@@ -284,12 +284,12 @@ test("alone, it is not taken for aborted because nobody waits for its answer any
   };
   await assert.rejects(slow.commitAlone({ ...CALL, signal: stop.signal }), hasCode("OUTCOME_UNKNOWN"));
   await committed;
-  assert.equal(bank.place.values.get("ada"), "5");
-  for (const answer of [new Response("<h1>log in</h1>", { status: 401 }), new Response("x".repeat(2_000_000))]) {
-    let isBetween = false;
-    const send = async (url: string, init: RequestInit) => (isBetween ? answer : await fetch(url, init));
-    const branch = await bank.participant({ fetch: send }).begin(`t-${answer.status}`, CALL);
-    isBetween = true;
+  assert.equal(bank.database.values.get("ada"), "5");
+  for (const response of [new Response("<h1>log in</h1>", { status: 401 }), new Response("x".repeat(2_000_000))]) {
+    let isIntercepted = false;
+    const send = async (url: string, init: RequestInit) => (isIntercepted ? response : await fetch(url, init));
+    const branch = await bank.participant({ fetch: send }).begin(`t-${response.status}`, CALL);
+    isIntercepted = true;
     await assert.rejects(branch.commitAlone(CALL), hasCode("OUTCOME_UNKNOWN"));
   }
 });
@@ -303,7 +303,7 @@ test("what the service says comes through with its code", async () => {
     assert.match(error.message, /bank: call of t-1: no such account/);
     return hasCode("REFUSED")(error);
   });
-  bank.memory.next("prepare", "refuse");
+  bank.memory.injectFault("prepare", "refuse");
   await assert.rejects(branch.prepare(CALL), hasCode("REFUSED"));
   // The same answer again: it was not prepared by the second message either.
   await assert.rejects(branch.prepare(CALL), hasCode("REFUSED"));
@@ -315,16 +315,16 @@ test("a branch that is left alone is undone", async () => {
   const participant = bank.participant();
   const branch = await participant.begin("t-1", CALL);
   await branch.handle.call("add", add(5), CALL);
-  while (bank.place.holds("t-1")) await new Promise((resolve) => setTimeout(resolve, 10));
+  while (bank.database.hasBranch("t-1")) await new Promise((resolve) => setTimeout(resolve, 10));
   await assert.rejects(branch.prepare(CALL), hasCode("BRANCH_OVER"));
 });
 
 test("a call that never ends holds nobody up: not who undoes the branch, nor the service when its sender is gone", async () => {
   const bank = await Bank.open({ idleMs: IDLE_MS });
   const participant = bank.participant();
-  const times = (what: string): number => bank.asked.filter((one) => one === what).length;
-  const comesTo = async (what: string, count: number): Promise<void> => {
-    while (times(what) < count) await new Promise((resolve) => setTimeout(resolve, 10));
+  const countOf = (event: string): number => bank.events.filter((one) => one === event).length;
+  const waitForCount = async (event: string, count: number): Promise<void> => {
+    while (countOf(event) < count) await new Promise((resolve) => setTimeout(resolve, 10));
   };
   for (const name of ["t-1", "t-2"]) {
     const branch = await participant.begin(name, CALL);
@@ -332,23 +332,27 @@ test("a call that never ends holds nobody up: not who undoes the branch, nor the
     const hanging = branch.handle.call("hang", {}, name === "t-1" ? CALL : { timeoutMs: 1_000 });
     hanging.catch(() => undefined);
     if (name === "t-1") {
-      await comesTo("hangs", 1);
+      await waitForCount("hangs", 1);
       await participant.abort(name, CALL);
       await assert.rejects(hanging, hasCode("BRANCH_OVER"));
     } else await assert.rejects(hanging, QuorateError);
-    while (bank.place.holds(name)) await new Promise((resolve) => setTimeout(resolve, 10));
+    while (bank.database.hasBranch(name)) await new Promise((resolve) => setTimeout(resolve, 10));
   }
-  await comesTo("told to stop", times("hangs"));
-  assert.deepEqual([...bank.place.values], []);
+  await waitForCount("told to stop", countOf("hangs"));
+  assert.deepEqual([...bank.database.values], []);
 });
 
 test("a clock that is set back lets nobody wait longer than the time that was given", async () => {
   let now = Date.now();
-  const away = (): Promise<Response> => {
+  const unreachable = (): Promise<Response> => {
     now -= 3_600_000;
     return Promise.reject(new TypeError("away"));
   };
-  const bank = httpParticipant("bank", "http://127.0.0.1/quorate", { secret: SECRET, now: () => now, fetch: away });
+  const bank = httpParticipant("bank", "http://127.0.0.1/quorate", {
+    secret: SECRET,
+    now: () => now,
+    fetch: unreachable,
+  });
   await assert.rejects(bank.commit("quorate-1", { timeoutMs: 200 }), { code: "UNAVAILABLE" });
 });
 
@@ -356,14 +360,14 @@ test("only what is signed with a known secret, for this service, now, is heard",
   const old = { id: "2025", secret: "an old secret of 2025" };
   const fresh = { id: "2026", secret: "a fresh secret of 2026" };
   const bank = await Bank.open({ secret: [fresh, old] });
-  const begins = (secret: HttpSecrets, options: Partial<HttpParticipantOptions> = {}): Promise<unknown> =>
-    bank.participant({ secret, ...options }).begin(`t-${++begun}`, CALL);
-  let begun = 0;
-  for (const secret of [[old], [fresh, old], [old, fresh]]) await begins(secret);
-  await assert.rejects(begins("a secret of somebody else"), hasCode("UNAUTHENTICATED"));
-  await assert.rejects(begins([{ ...fresh, secret: "the right id, the wrong secret" }]), hasCode("UNAUTHENTICATED"));
+  const beginWith = (secret: HttpSecrets, options: Partial<HttpParticipantOptions> = {}): Promise<unknown> =>
+    bank.participant({ secret, ...options }).begin(`t-${++branchCount}`, CALL);
+  let branchCount = 0;
+  for (const secret of [[old], [fresh, old], [old, fresh]]) await beginWith(secret);
+  await assert.rejects(beginWith("a secret of somebody else"), hasCode("UNAUTHENTICATED"));
+  await assert.rejects(beginWith([{ ...fresh, secret: "the right id, the wrong secret" }]), hasCode("UNAUTHENTICATED"));
   for (const byMs of [-120_000, 120_000]) {
-    await assert.rejects(begins([fresh], { now: () => Date.now() + byMs }), (error: QuorateError) => {
+    await assert.rejects(beginWith([fresh], { now: () => Date.now() + byMs }), (error: QuorateError) => {
       assert.match(error.message, /the clocks differ/);
       return hasCode("UNAUTHENTICATED")(error);
     });
@@ -371,7 +375,7 @@ test("only what is signed with a known secret, for this service, now, is heard",
   const other = httpParticipant("store", bank.url, { secret: [fresh] });
   await assert.rejects(other.begin("t-9", CALL), hasCode("UNAUTHENTICATED"));
   // Changed on its way, in each place that is signed; then not at all.
-  const changes: ((init: Sent) => readonly [string, RequestInit])[] = [
+  const changes: ((init: SentRequest) => readonly [string, RequestInit])[] = [
     (init) => ["", { ...init, body: '{"more":1}' }],
     (init) => ["", { ...init, headers: { ...init.headers, "quorate-timestamp": String(Date.now() + 1) } }],
     (init) => ["", { ...init, headers: { ...init.headers, "quorate-idempotency-key": "t-20/prepare" } }],
@@ -380,13 +384,13 @@ test("only what is signed with a known secret, for this service, now, is heard",
   ];
   for (const change of changes) {
     const send = (url: string, init: RequestInit): Promise<Response> => {
-      const [suffix, changed] = change(init as Sent);
+      const [suffix, changed] = change(init as SentRequest);
       return fetch(url.replace("/t-20/", `/t-20${suffix}/`), changed);
     };
     const participant = bank.participant({ secret: [fresh], fetch: send });
     await assert.rejects(participant.begin("t-20", CALL), hasCode("UNAUTHENTICATED"));
   }
-  assert.equal(bank.place.log.length, 3);
+  assert.equal(bank.database.log.length, 3);
 });
 
 test("an answer counts only if the service signed it, to this request", async () => {
@@ -398,7 +402,7 @@ test("an answer counts only if the service signed it, to this request", async ()
     async () => {
       const signatures = new Signatures(SECRET);
       const body = new TextEncoder().encode('{"vote":"yes"}');
-      const { hex } = await signatures.ofAnswer("default", { of: "0".repeat(64), status: 200, body });
+      const { hex } = await signatures.signResponse("default", { requestSignature: "0".repeat(64), status: 200, body });
       return new Response(body, { headers: { "quorate-signature": hex } });
     },
     async () => new Response("not here", { status: 404 }),
@@ -418,8 +422,8 @@ test("limits and what cannot be used", async () => {
   const branch = await participant.begin("t-1", CALL);
   const large = { to: "x".repeat(3_000), by: 1 };
   await assert.rejects(branch.handle.call("add", large), hasCode("REQUEST_TOO_LARGE"));
-  const careful = bank.participant({ maxBytes: 1_000 });
-  const small = await careful.begin("t-2", CALL);
+  const limited = bank.participant({ maxBytes: 1_000 });
+  const small = await limited.begin("t-2", CALL);
   await assert.rejects(small.handle.call("add", large), hasCode("INVALID_ARGUMENT"));
   await assert.rejects(participant.begin("t-3", CALL), hasCode("EXHAUSTED", true));
   const signal = AbortSignal.abort(new QuorateError("ABORTED", 1, "stop"));
@@ -438,7 +442,7 @@ test("limits and what cannot be used", async () => {
 
 test("the signatures are those that the reference shows to other languages", async () => {
   const page = readFileSync(new URL("../../docs/reference/http-participants.md", import.meta.url), "utf8");
-  const [request, answer] = [...page.matchAll(/quorate-signature: ([0-9a-f]{64})\n\n(.*)\n/g)];
+  const [request, response] = [...page.matchAll(/quorate-signature: ([0-9a-f]{64})\n\n(.*)\n/g)];
   const signatures = new Signatures(SECRET);
   const bytes = (text = ""): Uint8Array => new TextEncoder().encode(text);
   const name = "quorate-0123456789abcdef-1-2-3";
@@ -449,8 +453,12 @@ test("the signatures are those that the reference shows to other languages", asy
     idempotencyKey: `${name}/prepare`,
     body: bytes(request?.[2]),
   };
-  const { keyId, hex } = await signatures.ofRequest(signed);
+  const { keyId, hex } = await signatures.signRequest(signed);
   assert.equal(hex, request?.[1]);
-  const answered = await signatures.ofAnswer(keyId, { of: hex, status: 200, body: bytes(answer?.[2]) });
-  assert.equal(answered.hex, answer?.[1]);
+  const responseSignature = await signatures.signResponse(keyId, {
+    requestSignature: hex,
+    status: 200,
+    body: bytes(response?.[2]),
+  });
+  assert.equal(responseSignature.hex, response?.[1]);
 });

@@ -8,61 +8,61 @@ import { connect } from "../../src/client/api/connect.ts";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 
-const program = fileURLToPath(new URL("processes/worker.ts", import.meta.url));
+const workerScript = fileURLToPath(new URL("processes/worker.ts", import.meta.url));
 const PROCESSES = 2;
 const SAGAS = 40;
 const KILLS = 4;
 /** Calls after which one is killed. */
-const CALLS_A_LIFE = 6;
-const PATIENT = { timeoutMs: 240_000 };
+const CALLS_BEFORE_KILL = 6;
+const LONG_TIMEOUT = { timeoutMs: 240_000 };
 
 describe("sagas of processes that are killed", { timeout: 600_000 }, () => {
   let cluster: ClusterUnderTest;
   let q: Quorate;
   const workers = new Set<ChildProcess>();
-  let isOver = false;
+  let isFinished = false;
 
   before(async () => {
     cluster = await ClusterUnderTest.start();
     q = await connect(cluster.endpoints);
   });
   after(async () => {
-    isOver = true;
+    isFinished = true;
     for (const worker of workers) worker.kill("SIGKILL");
     await q?.close({ timeoutMs: 5_000 });
     await cluster?.stop();
   });
 
   /** Lives until it has begun so many calls; then it is killed in the midst of one. */
-  async function life(calls: number): Promise<void> {
-    const worker = spawn(process.execPath, [program, cluster.endpoints.join(",")], {
+  async function runWorker(calls: number): Promise<void> {
+    const worker = spawn(process.execPath, [workerScript, cluster.endpoints.join(",")], {
       stdio: ["ignore", "pipe", "inherit"],
     });
     workers.add(worker);
-    let begun = 0;
+    let startedCalls = 0;
     worker.stdout?.on("data", (chunk: Buffer) => {
-      begun += String(chunk).split("\n").length - 1;
-      if (begun >= calls) worker.kill("SIGKILL");
+      startedCalls += String(chunk).split("\n").length - 1;
+      if (startedCalls >= calls) worker.kill("SIGKILL");
     });
     await once(worker, "close");
     workers.delete(worker);
   }
 
   /** So many short ones, then one that lasts. */
-  async function lives(short: number): Promise<void> {
-    for (let lived = 0; lived <= short && !isOver; lived++) {
-      await life(lived < short ? CALLS_A_LIFE : Number.POSITIVE_INFINITY);
+  async function runWorkers(kills: number): Promise<void> {
+    for (let killed = 0; killed <= kills && !isFinished; killed++) {
+      await runWorker(killed < kills ? CALLS_BEFORE_KILL : Number.POSITIVE_INFINITY);
     }
   }
 
   test("each saga is done once", async () => {
     await q.kv.put("from", "1000");
-    for (let at = 0; at < PROCESSES; at++) void lives(KILLS / PROCESSES);
+    for (let at = 0; at < PROCESSES; at++) void runWorkers(KILLS / PROCESSES);
     const type = q.sagas.type<number, unknown>("move");
     const handles = await Promise.all(
-      Array.from({ length: SAGAS }, (_, n) => type.start(1, { id: `m${n}`, ...PATIENT })),
+      Array.from({ length: SAGAS }, (_, n) => type.start(1, { id: `m${n}`, ...LONG_TIMEOUT })),
     );
-    await Promise.all(handles.map((handle) => handle.result(PATIENT)));
+    await Promise.all(handles.map((handle) => handle.result(LONG_TIMEOUT)));
     const [from, to] = [(await q.kv.get("from"))?.value, (await q.kv.get("to"))?.value];
     assert.deepEqual([from, to], [String(1_000 - SAGAS), String(SAGAS)]);
     assert.equal(await q.kv.count({ prefix: "saga/move//l/" }), 0);

@@ -6,12 +6,12 @@ import { rangeRequest } from "../../src/client/kv/requests.ts";
 import { refused } from "../../src/client/transactions/saga/errors.ts";
 import { type SagaPlan, type StepContext, saga } from "../../src/client/transactions/saga/plan.ts";
 
-interface Program extends MemoryClient {
+interface TestClient extends MemoryClient {
   readonly q: Quorate;
   readonly sleep: (ms: number) => Promise<void>;
 }
 
-function join(world: MemoryWorld): Program {
+function createClient(world: MemoryWorld): TestClient {
   const client = world.client();
   const { store } = client;
   return {
@@ -24,15 +24,18 @@ function join(world: MemoryWorld): Program {
 const RETRY = { baseMs: 10, mostMs: 20, attempts: 3 };
 
 /** A plan whose calls are noted; `fail` says what a call does beside: it may throw. */
-function noted(calls: string[], fail: (call: string, context: StepContext<unknown>) => unknown = () => undefined) {
-  const note = async (call: string, context: StepContext<unknown>): Promise<string> => {
+function recordingSteps(
+  calls: string[],
+  fail: (call: string, context: StepContext<unknown>) => unknown = () => undefined,
+) {
+  const record = async (call: string, context: StepContext<unknown>): Promise<string> => {
     calls.push(call);
     await fail(call, context);
     return `${call} of ${context.key}`;
   };
   const step = (name: string) => ({
-    run: (_: number, context: StepContext<unknown>) => note(name, context),
-    compensate: (_: number, context: StepContext<unknown>) => note(`un${name}`, context),
+    run: (_: number, context: StepContext<unknown>) => record(name, context),
+    compensate: (_: number, context: StepContext<unknown>) => record(`un${name}`, context),
     retry: RETRY,
     compensateRetry: RETRY,
   });
@@ -41,7 +44,7 @@ function noted(calls: string[], fail: (call: string, context: StepContext<unknow
 
 test("steps are done one after the other, and each has what those before returned", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = createClient(world);
   const seen: string[] = [];
   const plan = saga<{ readonly amount: number }>()
     .step("a", {
@@ -64,36 +67,36 @@ test("steps are done one after the other, and each has what those before returne
       },
     });
   const orders = q.sagas.define("order/eu", plan, { keepMs: 60_000 });
-  const order = await world.play(orders.start({ amount: 7 }, { id: "4 2" }));
+  const order = await world.runUntil(orders.start({ amount: 7 }, { id: "4 2" }));
   assert.equal(order.duplicate, false);
   // @ts-expect-error An order has an amount.
-  await assert.rejects(world.play(orders.start({ amount: "a lot", count: 1n })), {
+  await assert.rejects(world.runUntil(orders.start({ amount: "a lot", count: 1n })), {
     code: "INVALID_ARGUMENT",
     message: /not a JSON value/,
   });
-  assert.deepEqual(await world.play(order.result()), {
+  assert.deepEqual(await world.runUntil(order.result()), {
     a: { amount: 7, key: "saga/order%2Feu/4%202/a/run", attempt: 1 },
     b: 8,
     c: "7 saga/order%2Feu/4%202/c",
     d: true,
   });
   assert.equal(seen.length, 1);
-  const again = await world.play(orders.start({ amount: 9 }, { id: "4 2" }));
+  const again = await world.runUntil(orders.start({ amount: 9 }, { id: "4 2" }));
   assert.equal(again.duplicate, true);
-  const status = await world.play(again.status());
+  const status = await world.runUntil(again.status());
   assert.deepEqual([status.state, status.owned, status.outputs.b], ["done", false, 8]);
-  const history = await world.play(order.history());
+  const history = await world.runUntil(order.history());
   assert.deepEqual(
     history.map(({ what, step = "" }) => `${what} ${step}`.trim()),
     ["started", "begun a", "done a", "begun b", "begun c", "done b", "done c", "begun d", "done d", "ended"],
   );
   // Nothing is left of it but what is kept for a time.
-  const { kvs } = await world.play(
+  const { kvs } = await world.runUntil(
     q.store.range({ ...RANGE, key: "saga/order/eu//l/", rangeEnd: "saga/order/eu//l0" }),
   );
   assert.equal(kvs.length, 0);
-  await world.pass(300_000);
-  await assert.rejects(world.play(order.status()), { code: "SAGA_UNKNOWN" });
+  await world.advance(300_000);
+  await assert.rejects(world.runUntil(order.status()), { code: "SAGA_UNKNOWN" });
 });
 
 const RANGE = {
@@ -114,15 +117,15 @@ const RANGE = {
 
 test("what was done is undone in reverse, also the step whose answer may be lost", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = createClient(world);
   const calls: string[] = [];
-  const { step } = noted(calls, (call) => {
+  const { step } = recordingSteps(calls, (call) => {
     if (call === "c") throw new Error("no answer");
     if (call === "unb" && calls.filter((one) => one === call).length < 3) throw new Error("try again");
   });
   const plan = saga<number>().step("a", step("a")).step("b", step("b")).step("c", step("c")).step("d", step("d"));
-  const order = await world.play(q.sagas.define("order", plan).start(1));
-  await assert.rejects(world.play(order.result()), {
+  const order = await world.runUntil(q.sagas.define("order", plan).start(1));
+  await assert.rejects(world.runUntil(order.result()), {
     code: "SAGA_COMPENSATED",
     message: /the step c failed: no answer/,
   });
@@ -131,9 +134,9 @@ test("what was done is undone in reverse, also the step whose answer may be lost
 
 test("a step that refuses is neither tried again nor undone, unless it may have been done before", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = createClient(world);
   const calls: string[] = [];
-  const { step } = noted(calls, (call, { attempt, id }) => {
+  const { step } = recordingSteps(calls, (call, { attempt, id }) => {
     if (call === "b" && (id === "at once" || attempt === 2)) throw refused("sold out");
     if (call === "b") throw new Error("no answer");
   });
@@ -143,15 +146,15 @@ test("a step that refuses is neither tried again nor undone, unless it may have 
     ["later", ["a", "b", "b", "unb", "una"]],
   ] as const) {
     calls.length = 0;
-    const order = await world.play(orders.start(1, { id }));
-    await assert.rejects(world.play(order.result()), { code: "SAGA_COMPENSATED", message: /sold out/ });
+    const order = await world.runUntil(orders.start(1, { id }));
+    await assert.rejects(world.runUntil(order.result()), { code: "SAGA_COMPENSATED", message: /sold out/ });
     assert.deepEqual(calls, expected);
   }
 });
 
 test("steps of a stage that go on when another failed are told to stop, and undone", async () => {
   const world = new MemoryWorld();
-  const { q, sleep } = join(world);
+  const { q, sleep } = createClient(world);
   const calls: string[] = [];
   const plan = saga<number>().parallel({
     slow: {
@@ -173,32 +176,32 @@ test("steps of a stage that go on when another failed are told to stop, and undo
       compensate: (_, { output }) => calls.push(`undo ${output}`),
     },
   });
-  const order = await world.play(q.sagas.define("order", plan).start(1));
-  await assert.rejects(world.play(order.result()), { code: "SAGA_COMPENSATED" });
+  const order = await world.runUntil(q.sagas.define("order", plan).start(1));
+  await assert.rejects(world.runUntil(order.result()), { code: "SAGA_COMPENSATED" });
   assert.deepEqual(calls, ["slow", "undo slow null", "undo yes"]);
 });
 
 test("another process goes on when one dies, with the same keys and a greater fence", async () => {
   const world = new MemoryWorld();
-  const [one, two, desk] = [join(world), join(world), join(world)];
+  const [one, two, observer] = [createClient(world), createClient(world), createClient(world)];
   const seen: [string, number, bigint, string][] = [];
-  const plan = (program: Program, who: string): SagaPlan<number, unknown> =>
+  const plan = (client: TestClient, name: string): SagaPlan<number, unknown> =>
     saga<number>()
-      .step("a", { run: () => who })
+      .step("a", { run: () => name })
       .step("b", {
         run: async (_, { key, attempt, fence, outputs }) => {
           seen.push([key, attempt, fence, outputs.a]);
-          if (who === "one") await program.sleep(1_000_000);
-          return who;
+          if (name === "one") await client.sleep(1_000_000);
+          return name;
         },
       });
   const orders = one.q.sagas.define("order", plan(one, "one"));
   two.q.sagas.define("order", plan(two, "two"));
-  const order = await world.play(orders.start(1, { id: "x" }));
-  await world.pass(100);
+  const order = await world.runUntil(orders.start(1, { id: "x" }));
+  await world.advance(100);
   one.process.kill();
-  const result = desk.q.sagas.type<number, { a: string; b: string }>("order").handle("x").result();
-  assert.deepEqual(await world.play(result), { a: "one", b: "two" });
+  const result = observer.q.sagas.type<number, { a: string; b: string }>("order").handle("x").result();
+  assert.deepEqual(await world.runUntil(result), { a: "one", b: "two" });
   const [first, second] = seen;
   assert.deepEqual([first?.[0], first?.[1], first?.[3]], ["saga/order/x/b/run", 1, "one"]);
   assert.deepEqual([second?.[0], second?.[1], second?.[3]], ["saga/order/x/b/run", 2, "one"]);
@@ -208,75 +211,78 @@ test("another process goes on when one dies, with the same keys and a greater fe
 
 test("a process that stood still is told that its saga is another's, and writes nothing more", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [createClient(world), createClient(world)];
   const reasons: unknown[] = [];
-  const plan = (program: Program, who: string): SagaPlan<number, { a: string; b: string }> =>
+  const plan = (client: TestClient, name: string): SagaPlan<number, { a: string; b: string }> =>
     saga<number>()
       .step("a", {
         run: async (_, { signal }) => {
           signal.addEventListener("abort", () => reasons.push((signal.reason as { code: string }).code));
-          await program.sleep(who === "one" ? 30_000 : 0);
-          return who;
+          await client.sleep(name === "one" ? 30_000 : 0);
+          return name;
         },
       })
-      .step("b", { run: () => who });
+      .step("b", { run: () => name });
   const orders = one.q.sagas.define("order", plan(one, "one"));
   two.q.sagas.define("order", plan(two, "two"));
-  const order = await world.play(orders.start(1, { id: "x" }));
-  await world.pass(10);
+  const order = await world.runUntil(orders.start(1, { id: "x" }));
+  await world.advance(10);
   one.process.pause();
-  await world.pass(20_000);
-  const { state, outputs } = await world.play(two.q.sagas.type("order").handle("x").status());
+  await world.advance(20_000);
+  const { state, outputs } = await world.runUntil(two.q.sagas.type("order").handle("x").status());
   assert.deepEqual([state, outputs], ["done", { a: "two", b: "two" }]);
   one.process.resume();
-  assert.deepEqual(await world.play(order.result()), { a: "two", b: "two" });
-  await world.pass(5_000);
+  assert.deepEqual(await world.runUntil(order.result()), { a: "two", b: "two" });
+  await world.advance(5_000);
   assert.deepEqual(reasons, ["SESSION_LOST"]);
-  assert.deepEqual((await world.play(order.status())).outputs, { a: "two", b: "two" });
+  assert.deepEqual((await world.runUntil(order.status())).outputs, { a: "two", b: "two" });
   assert.deepEqual(orders.running, []);
 });
 
 test("a saga is cancelled from elsewhere, until it is behind its pivot", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [createClient(world), createClient(world)];
   const calls: string[] = [];
-  const { step } = noted(calls, async (call, { id }) => {
+  const { step } = recordingSteps(calls, async (call, { id }) => {
     if (call === "b" && id === "early") await one.sleep(1_000);
     if (call === "c") await one.sleep(1_000);
   });
   const { compensate: _, ...forward } = step("c");
   const plan = saga<number>().step("a", step("a")).step("b", step("b")).pivot().step("c", forward);
   const orders = one.q.sagas.define("order", plan);
-  const seen = two.q.sagas.type<number, unknown>("order");
-  const early = await world.play(orders.start(1, { id: "early" }));
-  await world.pass(100);
-  assert.equal(await world.play(seen.handle("early").cancel({ reason: "changed my mind" })), true);
-  assert.equal(await world.play(seen.handle("early").cancel({ reason: "really" })), true);
-  await assert.rejects(world.play(early.result()), { code: "SAGA_COMPENSATED", message: /changed my mind/ });
+  const remoteOrders = two.q.sagas.type<number, unknown>("order");
+  const early = await world.runUntil(orders.start(1, { id: "early" }));
+  await world.advance(100);
+  assert.equal(await world.runUntil(remoteOrders.handle("early").cancel({ reason: "changed my mind" })), true);
+  assert.equal(await world.runUntil(remoteOrders.handle("early").cancel({ reason: "really" })), true);
+  await assert.rejects(world.runUntil(early.result()), { code: "SAGA_COMPENSATED", message: /changed my mind/ });
   assert.deepEqual(calls, ["a", "b", "unb", "una"]);
-  assert.equal(await world.play(seen.handle("early").cancel()), false);
-  const late = await world.play(orders.start(1, { id: "late" }));
-  await world.pass(100);
-  assert.equal(await world.play(seen.handle("late").cancel()), false);
-  assert.equal(Object.keys((await world.play(late.result())) as object).length, 3);
-  await assert.rejects(world.play(seen.handle("none").cancel()), { code: "SAGA_UNKNOWN" });
+  assert.equal(await world.runUntil(remoteOrders.handle("early").cancel()), false);
+  const late = await world.runUntil(orders.start(1, { id: "late" }));
+  await world.advance(100);
+  assert.equal(await world.runUntil(remoteOrders.handle("late").cancel()), false);
+  assert.equal(Object.keys((await world.runUntil(late.result())) as object).length, 3);
+  await assert.rejects(world.runUntil(remoteOrders.handle("none").cancel()), { code: "SAGA_UNKNOWN" });
 });
 
 test("a compensation that never succeeds waits for an operator, who leaves a trace", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = createClient(world);
   const calls: string[] = [];
   let broken = true;
-  const { step } = noted(calls, (call) => {
+  const { step } = recordingSteps(calls, (call) => {
     if (call === "c") throw refused("no");
     if (broken && call === "unb") throw new Error("the bank is closed");
   });
   const plan = saga<number>().step("a", step("a")).step("b", step("b")).step("c", step("c"));
   const orders = q.sagas.define("order", plan);
-  const one = await world.play(orders.start(1, { id: "one" }));
-  const two = await world.play(orders.start(1, { id: "two" }));
+  const one = await world.runUntil(orders.start(1, { id: "one" }));
+  const two = await world.runUntil(orders.start(1, { id: "two" }));
   for (const order of [one, two]) {
-    await assert.rejects(world.play(order.result()), { code: "SAGA_STUCK", message: /the compensation of b failed/ });
+    await assert.rejects(world.runUntil(order.result()), {
+      code: "SAGA_STUCK",
+      message: /the compensation of b failed/,
+    });
   }
   const { operations } = q.sagas.type("order");
   const list = async (...states: Parameters<typeof operations.list>): Promise<string[]> => {
@@ -284,31 +290,33 @@ test("a compensation that never succeeds waits for an operator, who leaves a tra
     for await (const { id } of operations.list(...states)) ids.push(id);
     return ids;
   };
-  assert.deepEqual(await world.play(list({ states: ["stuck"] })), ["one", "two"]);
-  const deed = { by: "ada", reason: "refunded by hand" };
-  await assert.rejects(world.play(operations.skip("one", "a", deed)), {
+  assert.deepEqual(await world.runUntil(list({ states: ["stuck"] })), ["one", "two"]);
+  const auditInfo = { by: "ada", reason: "refunded by hand" };
+  await assert.rejects(world.runUntil(operations.skip("one", "a", auditInfo)), {
     code: "INVALID_ARGUMENT",
     message: /specify b/,
   });
-  await assert.rejects(world.play(operations.skip("one", "b", { by: "", reason: "" })), { code: "INVALID_ARGUMENT" });
-  await world.play(operations.skip("one", "b", deed));
-  await assert.rejects(world.play(one.result()), { code: "SAGA_COMPENSATED" });
+  await assert.rejects(world.runUntil(operations.skip("one", "b", { by: "", reason: "" })), {
+    code: "INVALID_ARGUMENT",
+  });
+  await world.runUntil(operations.skip("one", "b", auditInfo));
+  await assert.rejects(world.runUntil(one.result()), { code: "SAGA_COMPENSATED" });
   assert.deepEqual(
-    (await world.play(one.status())).audit.map(({ did, by, step }) => [did, by, step]),
+    (await world.runUntil(one.status())).audit.map(({ did, by, step }) => [did, by, step]),
     [["skip", "ada", "b"]],
   );
-  assert.equal((await world.play(one.status())).steps["b"]?.undo, "skipped");
+  assert.equal((await world.runUntil(one.status())).steps["b"]?.undo, "skipped");
   broken = false;
-  await world.play(operations.retry("two", deed));
-  await assert.rejects(world.play(two.result()), { code: "SAGA_COMPENSATED" });
-  assert.equal((await world.play(two.status())).steps["b"]?.undo, "done");
-  await assert.rejects(world.play(operations.retry("two", deed)), { code: "NOT_STUCK" });
-  assert.deepEqual(await world.play(list()), ["one", "two"]);
+  await world.runUntil(operations.retry("two", auditInfo));
+  await assert.rejects(world.runUntil(two.result()), { code: "SAGA_COMPENSATED" });
+  assert.equal((await world.runUntil(two.status())).steps["b"]?.undo, "done");
+  await assert.rejects(world.runUntil(operations.retry("two", auditInfo)), { code: "NOT_STUCK" });
+  assert.deepEqual(await world.runUntil(list()), ["one", "two"]);
 });
 
 test("a step behind the pivot is tried until it succeeds, or an operator says what came of it", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = createClient(world);
   const plan = saga<number>()
     .step("a", { run: () => 1, compensate: () => assert.fail("there is no way back") })
     .pivot()
@@ -319,18 +327,18 @@ test("a step behind the pivot is tried until it succeeds, or an operator says wh
       retry: RETRY,
     })
     .step("c", { run: (_, { outputs }) => `after ${outputs.b}` });
-  const order = await world.play(q.sagas.define("order", plan).start(1, { id: "x" }));
-  await assert.rejects(world.play(order.result()), { code: "SAGA_STUCK", message: /the step b failed: down/ });
-  const deed = { by: "ada", reason: "called them" };
-  await world.play(q.sagas.type("order").operations.skip("x", "b", { ...deed, output: "by hand" }));
-  assert.deepEqual(await world.play(order.result()), { a: 1, b: "by hand", c: "after by hand" });
+  const order = await world.runUntil(q.sagas.define("order", plan).start(1, { id: "x" }));
+  await assert.rejects(world.runUntil(order.result()), { code: "SAGA_STUCK", message: /the step b failed: down/ });
+  const auditInfo = { by: "ada", reason: "called them" };
+  await world.runUntil(q.sagas.type("order").operations.skip("x", "b", { ...auditInfo, output: "by hand" }));
+  assert.deepEqual(await world.runUntil(order.result()), { a: 1, b: "by hand", c: "after by hand" });
 });
 
 test("time limits: of an attempt, and of the whole", async () => {
   const world = new MemoryWorld();
-  const { q, sleep } = join(world);
+  const { q, sleep } = createClient(world);
   const seen: string[] = [];
-  const stubborn = saga<number>().step("a", {
+  const ignoresSignal = saga<number>().step("a", {
     run: async () => {
       seen.push("a");
       await sleep(100_000);
@@ -339,87 +347,87 @@ test("time limits: of an attempt, and of the whole", async () => {
     timeoutMs: 500,
     retry: { ...RETRY, attempts: 2 },
   });
-  const slow = await world.play(q.sagas.define("slow", stubborn).start(1));
-  await assert.rejects(world.play(slow.result()), { code: "SAGA_COMPENSATED", message: /timed out after 500 ms/ });
+  const slow = await world.runUntil(q.sagas.define("slow", ignoresSignal).start(1));
+  await assert.rejects(world.runUntil(slow.result()), { code: "SAGA_COMPENSATED", message: /timed out after 500 ms/ });
   assert.deepEqual(seen, ["a", "a", "una"]);
   const waiting = saga<number>().step("a", {
     run: (_, { signal }) =>
       new Promise((_done, reject) => signal.addEventListener("abort", () => reject(signal.reason))),
   });
-  const late = await world.play(q.sagas.define("late", waiting, { timeoutMs: 2_000 }).start(1));
-  await assert.rejects(world.play(late.result()), { message: /the saga timed out after 2000 ms/ });
+  const late = await world.runUntil(q.sagas.define("late", waiting, { timeoutMs: 2_000 }).start(1));
+  await assert.rejects(world.runUntil(late.result()), { message: /the saga timed out after 2000 ms/ });
 });
 
 test("who is closed gives its sagas up, and others go on at once; those beyond its room wait", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
-  const who: string[] = [];
-  const plan = (program: Program, name: string): SagaPlan<number, unknown> =>
+  const [one, two] = [createClient(world), createClient(world)];
+  const ranBy: string[] = [];
+  const plan = (client: TestClient, name: string): SagaPlan<number, unknown> =>
     saga<number>()
-      .step("a", { run: () => program.sleep(100) })
+      .step("a", { run: () => client.sleep(100) })
       // Once only: it must not count as begun by who leaves.
-      .step("b", { run: () => who.push(name), retry: { attempts: 1 } });
+      .step("b", { run: () => ranBy.push(name), retry: { attempts: 1 } });
   const orders = one.q.sagas.define("order", plan(one, "one"), { capacity: 2 });
-  const all = await world.play(Promise.all([1, 2, 3].map((n) => orders.start(n))));
+  const all = await world.runUntil(Promise.all([1, 2, 3].map((n) => orders.start(n))));
   assert.equal(orders.running.length, 2);
   two.q.sagas.define("order", plan(two, "two"));
-  await world.pass(10);
+  await world.advance(10);
   const before = one.store.clock.now();
-  await world.play(orders.close());
-  await world.play(Promise.all(all.map((order) => order.result())));
+  await world.runUntil(orders.close());
+  await world.runUntil(Promise.all(all.map((order) => order.result())));
   assert.ok(one.store.clock.now() - before < 1_000, "nobody waited for a lease to end");
-  assert.deepEqual(who, ["two", "two", "two"]);
-  await assert.rejects(world.play(orders.start(1)), { code: "CLOSED" });
+  assert.deepEqual(ranBy, ["two", "two", "two"]);
+  await assert.rejects(world.runUntil(orders.start(1)), { code: "CLOSED" });
 });
 
 test("who gives up waiting for a start does not know whether there is one, and it goes on all the same", async () => {
   const world = new MemoryWorld();
-  const { q, store } = join(world);
+  const { q, store } = createClient(world);
   const orders = q.sagas.define("order", saga<number>().step("a", { run: (n) => n + 1 }));
-  await world.play(orders.start(1));
+  await world.runUntil(orders.start(1));
   store.faults.latencyMs = () => 100;
-  await assert.rejects(world.play(orders.start(1, { id: "x", timeoutMs: 150 })), { code: "OUTCOME_UNKNOWN" });
-  const again = await world.play(orders.start(1, { id: "x" }));
+  await assert.rejects(world.runUntil(orders.start(1, { id: "x", timeoutMs: 150 })), { code: "OUTCOME_UNKNOWN" });
+  const again = await world.runUntil(orders.start(1, { id: "x" }));
   assert.equal(again.duplicate, true);
-  assert.deepEqual(await world.play(again.result()), { a: 2 });
+  assert.deepEqual(await world.runUntil(again.result()), { a: 2 });
 });
 
 test("a saga of other steps is left to those that have them", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [createClient(world), createClient(world)];
   const old = saga<number>().step("a", { run: () => one.sleep(1_000_000) });
   const fresh = saga<number>().step("b", { run: () => "fresh" });
-  const order = await world.play(one.q.sagas.define("order", old).start(1, { id: "old" }));
+  const order = await world.runUntil(one.q.sagas.define("order", old).start(1, { id: "old" }));
   const { q } = two;
-  const newer = await world.play(q.sagas.type<number, unknown>("order").start(1, { id: "any" }));
+  const newer = await world.runUntil(q.sagas.type<number, unknown>("order").start(1, { id: "any" }));
   q.sagas.define("order", fresh);
   one.process.kill();
-  await world.pass(60_000);
-  const seen = q.sagas.type("order");
-  assert.deepEqual(await world.play(seen.handle("any").result()), { b: "fresh" });
-  const status = await world.play(seen.handle("old").status());
+  await world.advance(60_000);
+  const orders = q.sagas.type("order");
+  assert.deepEqual(await world.runUntil(orders.handle("any").result()), { b: "fresh" });
+  const status = await world.runUntil(orders.handle("old").status());
   assert.deepEqual([status.state, status.owned], ["running", false]);
   assert.deepEqual([order.id, newer.id], ["old", "any"]);
 });
 
 test("an output that does not fit in the saga record is stored as null, and nothing is undone", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = createClient(world);
   const undone: string[] = [];
   const step = (name: string) => ({ run: () => name.repeat(240_000), compensate: () => undone.push(name) });
   const plan = saga<number>().step("a", step("a")).step("b", step("b")).step("c", step("c")).step("d", step("d"));
-  const order = await world.play(q.sagas.define("order", plan).start(1));
-  const { a, b, c, d } = await world.play(order.result());
+  const order = await world.runUntil(q.sagas.define("order", plan).start(1));
+  const { a, b, c, d } = await world.runUntil(order.result());
   assert.deepEqual([a.length, b.length, c.length, d, undone], [240_000, 240_000, 240_000, null, []]);
 });
 
 test("sagas come to their end also when the lease of those before has gone before its time", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = createClient(world);
   const orders = q.sagas.define("order", saga<number>().step("a", { run: () => "done" }));
   for (const id of ["1", "2"]) {
-    const order = await world.play(orders.start(1, { id }));
-    assert.deepEqual(await world.play(order.result()), { a: "done" });
+    const order = await world.runUntil(orders.start(1, { id }));
+    assert.deepEqual(await world.runUntil(order.result()), { a: "done" });
     const [record] = world.server.keyspace.range(rangeRequest(`saga/order//r/${id}`)).kvs;
     world.server.execute({ type: "leaseRevoke", id: record?.lease ?? 0n });
   }
@@ -427,21 +435,21 @@ test("sagas come to their end also when the lease of those before has gone befor
 
 test("a saga whose record is almost too large can be undone", async () => {
   // What steps have returned leaves room for the first of the notes that follow, or for some more.
-  for (let room = 600; room < 2_000; room += 100) {
+  for (let freeBytes = 600; freeBytes < 2_000; freeBytes += 100) {
     const world = new MemoryWorld();
-    const { q } = join(world);
+    const { q } = createClient(world);
     const step = (length: number) => ({ run: () => "x".repeat(length), compensate: () => undefined });
-    const [a, b, c, d] = [step(250_000), step(250_000), step(250_000), step(150_000 - room)];
+    const [a, b, c, d] = [step(250_000), step(250_000), step(250_000), step(150_000 - freeBytes)];
     const plan = saga<number>().step("a", a).step("b", b).step("c", c).step("d", d);
     const failing = plan.step("e", { run: () => Promise.reject(refused("no")) });
-    const order = await world.play(q.sagas.define("order", failing).start(1));
-    await assert.rejects(world.play(order.result()), { code: "SAGA_COMPENSATED" }, `${room}`);
+    const order = await world.runUntil(q.sagas.define("order", failing).start(1));
+    await assert.rejects(world.runUntil(order.result()), { code: "SAGA_COMPENSATED" }, `${freeBytes}`);
   }
 });
 
 test("what cannot be used is said", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = createClient(world);
   const run = (): number => 1;
   const invalid = { code: "INVALID_ARGUMENT" };
   assert.throws(() => saga<number>().step("a/b", { run }), invalid);
@@ -453,7 +461,7 @@ test("what cannot be used is said", async () => {
   assert.throws(() => q.sagas.define("a//b", saga<number>().step("a", { run })), invalid);
   assert.throws(() => q.sagas.define("a", saga<number>().step("a", { run }), { capacity: 0 }), invalid);
   const texts = q.sagas.define("texts", saga<string>().step("a", { run: () => "x".repeat(300_000) }));
-  await assert.rejects(world.play(texts.start("x".repeat(500_000))), invalid);
-  const order = await world.play(texts.start("x"));
-  assert.equal((await world.play(order.result())).a.length, 300_000);
+  await assert.rejects(world.runUntil(texts.start("x".repeat(500_000))), invalid);
+  const order = await world.runUntil(texts.start("x"));
+  assert.equal((await world.runUntil(order.result())).a.length, 300_000);
 });

@@ -7,7 +7,7 @@ import { type SqlBarrier, type SqlOutcome, sqlBarrier } from "../../src/client/t
 import { MARIADB, MariadbServer, MYSQL } from "../support/mariadb-server.ts";
 import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing } from "../support/programs.ts";
-import { everyOrder } from "./barriers/orders.ts";
+import { checkEveryOrder } from "./barriers/orders.ts";
 
 /** A service with one account behind a barrier. */
 interface Bank {
@@ -121,7 +121,7 @@ for (const { name, program, start } of KINDS) {
   describe(`a barrier in ${name}`, { skip: missing(program), timeout: SUITE_MS }, () => {
     let bank: Bank;
     let barrier: SqlBarrier<Session>;
-    let setUp = 0;
+    let readCount = 0;
 
     before(async () => {
       bank = await start();
@@ -138,12 +138,12 @@ for (const { name, program, start } of KINDS) {
     test("keeps empty cancels, hanging tries and duplicates out, in every order", async () => {
       const tables = ["CREATE TABLE account (sum INT NOT NULL)", "INSERT INTO account VALUES (0)"];
       await bank.run([barrier.createTable, barrier.createTable, ...tables]);
-      await everyOrder({
+      await checkEveryOrder({
         call: (key, by) => barrier.once(key, (session) => add(session, by)),
         sum: async () => {
-          const passed = await barrier.once(`saga/sums/${++setUp}/sum/run`, (session) => add(session, 0));
-          assert.equal(passed.did, "done");
-          return passed.did === "done" ? passed.result : Number.NaN;
+          const outcome = await barrier.once(`saga/sums/${++readCount}/sum/run`, (session) => add(session, 0));
+          assert.equal(outcome.did, "done");
+          return outcome.did === "done" ? outcome.result : Number.NaN;
         },
       });
     });

@@ -14,7 +14,7 @@ import { SeededRandom } from "../../src/server/consensus/random.ts";
 const PROCESSES = 3;
 const SAGAS = 12;
 /** How long there are faults, virtual ms. */
-const TROUBLE_MS = 60_000;
+const FAULT_PHASE_MS = 60_000;
 const RETRY = { baseMs: 20, mostMs: 2_000 };
 
 interface Process {
@@ -25,11 +25,11 @@ interface Process {
 async function runSeed(seed: number): Promise<Map<string, number>> {
   const world = new MemoryWorld(seed);
   const random = new SeededRandom(seed);
-  const chance = (share: number): boolean => random.uint32() / 2 ** 32 < share;
-  const below = (most: number): number => random.uint32() % most;
-  const standing = new Map<string, "done" | "undone">();
-  const times = new Map<string, number>();
-  let calm = false;
+  const withProbability = (probability: number): boolean => random.uint32() / 2 ** 32 < probability;
+  const below = (limit: number): number => random.uint32() % limit;
+  const states = new Map<string, "done" | "undone">();
+  const applyCounts = new Map<string, number>();
+  let faultsStopped = false;
 
   const plan = ({ store }: MemoryClient): SagaPlan<number, unknown> => {
     const pause = (ms: number): Promise<void> => new Promise((done) => store.clock.after(ms, done));
@@ -37,22 +37,22 @@ async function runSeed(seed: number): Promise<Map<string, number>> {
       run: async (n: number, { branch, signal }: StepContext<unknown>): Promise<string> => {
         await pause(below(200));
         // One that has stopped listening goes on all the same: services keep it apart.
-        if (signal.aborted && chance(0.5)) throw signal.reason;
-        if (standing.get(branch) === "undone") throw refused("undone before it came");
+        if (signal.aborted && withProbability(0.5)) throw signal.reason;
+        if (states.get(branch) === "undone") throw refused("undone before it came");
         if (n % 4 === 0 && name === "c") throw refused("no");
-        if (!standing.has(branch)) times.set(branch, (times.get(branch) ?? 0) + 1);
-        standing.set(branch, "done");
+        if (!states.has(branch)) applyCounts.set(branch, (applyCounts.get(branch) ?? 0) + 1);
+        states.set(branch, "done");
         await pause(below(100));
-        if (!calm && chance(0.2)) throw new Error("the answer is lost");
+        if (!faultsStopped && withProbability(0.2)) throw new Error("the answer is lost");
         return name;
       },
       ...(undoable
         ? {
             compensate: async (_: number, { branch }: StepContext<unknown>): Promise<void> => {
               await pause(below(100));
-              if (!calm && chance(0.2)) throw new Error("not now");
-              standing.set(branch, "undone");
-              if (!calm && chance(0.2)) throw new Error("the answer is lost");
+              if (!faultsStopped && withProbability(0.2)) throw new Error("not now");
+              states.set(branch, "undone");
+              if (!faultsStopped && withProbability(0.2)) throw new Error("the answer is lost");
             },
           }
         : {}),
@@ -66,14 +66,14 @@ async function runSeed(seed: number): Promise<Map<string, number>> {
       .pivot()
       .step("d", step("d", false));
   };
-  const spawned = (): Process => {
+  const spawnProcess = (): Process => {
     const client = world.client();
     client.store.faults.latencyMs = () => 0.5 + below(20);
     const q = new Quorate(client.store, { sessionTtlMs: 3_000 });
     return { client, definition: q.sagas.define("order", plan(client), { capacity: 5 }) };
   };
   /** Something that befalls a process; most of the time nothing does. */
-  const trouble = ({ client, definition }: Process, replace: () => void): void => {
+  const injectFault = ({ client, definition }: Process, replace: () => void): void => {
     switch (below(12)) {
       case 0:
         client.process.kill();
@@ -85,7 +85,7 @@ async function runSeed(seed: number): Promise<Map<string, number>> {
         return;
       case 3:
       case 4:
-        client.store.faults.nextWrites(chance(0.5) ? "lost" : "applied", { lateMs: below(4_000) });
+        client.store.faults.nextWrites(withProbability(0.5) ? "lost" : "applied", { lateMs: below(4_000) });
         return;
       case 5:
         client.store.faults.refuse(below(5_000));
@@ -99,55 +99,55 @@ async function runSeed(seed: number): Promise<Map<string, number>> {
       default:
     }
   };
-  const processes = Array.from({ length: PROCESSES }, spawned);
-  const desk = world.client();
-  const q = new Quorate(desk.store, { sessionTtlMs: 30_000 });
+  const processes = Array.from({ length: PROCESSES }, spawnProcess);
+  const observer = world.client();
+  const q = new Quorate(observer.store, { sessionTtlMs: 30_000 });
   const type = q.sagas.type<number, unknown>("order");
   const started = Array.from({ length: SAGAS }, async (_, n) => {
-    await new Promise<void>((done) => desk.store.clock.after(below(TROUBLE_MS / 2), done));
-    const starting = chance(0.5) ? type : (processes[below(PROCESSES)]?.definition ?? type);
+    await new Promise<void>((done) => observer.store.clock.after(below(FAULT_PHASE_MS / 2), done));
+    const starting = withProbability(0.5) ? type : (processes[below(PROCESSES)]?.definition ?? type);
     // Started by a process that may be dead by then; whoever does not hear of it starts it again.
     await Promise.race([
       starting.start(n, { id: `s${n}` }).catch(() => undefined),
-      new Promise<void>((done) => desk.store.clock.after(10_000, done)),
+      new Promise<void>((done) => observer.store.clock.after(10_000, done)),
     ]);
     await type.start(n, { id: `s${n}` });
-    if (chance(0.3)) await type.handle(`s${n}`).cancel();
+    if (withProbability(0.3)) await type.handle(`s${n}`).cancel();
   });
-  for (let passed = 0; passed < TROUBLE_MS; ) {
+  for (let elapsedMs = 0; elapsedMs < FAULT_PHASE_MS; ) {
     const ms = 200 + below(3_000);
-    await world.pass(ms);
-    passed += ms;
+    await world.advance(ms);
+    elapsedMs += ms;
     const at = below(PROCESSES);
     const victim = processes[at];
     if (victim === undefined) continue;
-    trouble(victim, () => {
-      processes[at] = spawned();
+    injectFault(victim, () => {
+      processes[at] = spawnProcess();
     });
   }
-  calm = true;
-  await world.play(Promise.all(started));
-  const ends = new Map<string, number>();
+  faultsStopped = true;
+  await world.runUntil(Promise.all(started));
+  const finalStates = new Map<string, number>();
   for (let n = 0; n < SAGAS; n++) {
     const handle = type.handle(`s${n}`);
-    await world.play(handle.result().catch(() => undefined));
-    const { state } = await world.play(handle.status());
-    ends.set(state, (ends.get(state) ?? 0) + 1);
+    await world.runUntil(handle.result().catch(() => undefined));
+    const { state } = await world.runUntil(handle.status());
+    finalStates.set(state, (finalStates.get(state) ?? 0) + 1);
   }
-  await world.pass(20_000);
+  await world.advance(20_000);
   for (let n = 0; n < SAGAS; n++) {
-    const { state } = await world.play(type.handle(`s${n}`).status());
-    const mine = ["a", "b", "c", "d"].map((name) => standing.get(`saga/order/s${n}/${name}`));
-    const what = `seed ${seed}, s${n} is ${state}: ${mine.join(" ")}`;
-    if (state === "done") assert.deepEqual(mine, ["done", "done", "done", "done"], what);
+    const { state } = await world.runUntil(type.handle(`s${n}`).status());
+    const stepStates = ["a", "b", "c", "d"].map((name) => states.get(`saga/order/s${n}/${name}`));
+    const description = `seed ${seed}, s${n} is ${state}: ${stepStates.join(" ")}`;
+    if (state === "done") assert.deepEqual(stepStates, ["done", "done", "done", "done"], description);
     else {
-      assert.equal(state, "compensated", what);
-      assert.ok(!mine.includes("done"), what);
+      assert.equal(state, "compensated", description);
+      assert.ok(!stepStates.includes("done"), description);
     }
   }
-  for (const [branch, count] of times) assert.equal(count, 1, `seed ${seed}: ${branch} was done ${count} times`);
-  assert.equal(await world.play(q.kv.count({ prefix: "saga/order//l/" })), 0, `seed ${seed}: something is left`);
-  return ends;
+  for (const [branch, count] of applyCounts) assert.equal(count, 1, `seed ${seed}: ${branch} was done ${count} times`);
+  assert.equal(await world.runUntil(q.kv.count({ prefix: "saga/order//l/" })), 0, `seed ${seed}: something is left`);
+  return finalStates;
 }
 
 const [first = 1, count = 12] = (process.env["QUORATE_SEEDS"] ?? "")
@@ -155,9 +155,12 @@ const [first = 1, count = 12] = (process.env["QUORATE_SEEDS"] ?? "")
   .flatMap((part) => (part === "" ? [] : [Number(part)]));
 
 test("sagas of processes in trouble end as a whole", async () => {
-  const ends = new Map<string, number>();
+  const finalStates = new Map<string, number>();
   for (let seed = first; seed < first + count; seed++) {
-    for (const [state, times] of await runSeed(seed)) ends.set(state, (ends.get(state) ?? 0) + times);
+    for (const [state, times] of await runSeed(seed)) finalStates.set(state, (finalStates.get(state) ?? 0) + times);
   }
-  assert.ok((ends.get("done") ?? 0) > 0 && (ends.get("compensated") ?? 0) > 0, JSON.stringify([...ends]));
+  assert.ok(
+    (finalStates.get("done") ?? 0) > 0 && (finalStates.get("compensated") ?? 0) > 0,
+    JSON.stringify([...finalStates]),
+  );
 });

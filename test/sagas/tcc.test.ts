@@ -10,13 +10,13 @@ import { type TccService, tcc } from "../../src/client/transactions/tcc/tcc.ts";
 /** Seats that are free, reserved and sold, kept in the store behind a barrier. */
 function seats(q: Quorate, name: string): TccService<number, string> {
   const barrier = storeBarrier(q.kv, name);
-  const kept = async (tx: Transaction<string | Uint8Array, string>, kind: string): Promise<number> =>
+  const readCount = async (tx: Transaction<string | Uint8Array, string>, kind: string): Promise<number> =>
     Number((await tx.get(`${name}/${kind}`))?.value ?? 0);
   const move = async (tx: Transaction<string | Uint8Array, string>, from: string, to: string, n: number) => {
-    const there = await kept(tx, from);
-    if (there < n) throw refused(`${name} has ${there} ${from}`);
-    tx.put(`${name}/${from}`, String(there - n));
-    tx.put(`${name}/${to}`, String((await kept(tx, to)) + n));
+    const available = await readCount(tx, from);
+    if (available < n) throw refused(`${name} has ${available} ${from}`);
+    tx.put(`${name}/${from}`, String(available - n));
+    tx.put(`${name}/${to}`, String((await readCount(tx, to)) + n));
   };
   return {
     try: async (n, { key }) => {
@@ -30,61 +30,63 @@ function seats(q: Quorate, name: string): TccService<number, string> {
   };
 }
 
-const standing = async (q: Quorate, name: string): Promise<readonly (string | undefined)[]> =>
+const seatCounts = async (q: Quorate, name: string): Promise<readonly (string | undefined)[]> =>
   await Promise.all(["free", "reserved", "sold"].map(async (kind) => (await q.kv.get(`${name}/${kind}`))?.value));
 
 test("all confirm, or all cancel", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
-  await world.play(Promise.all([q.kv.put("train/free", "10"), q.kv.put("hotel/free", "2")]));
+  await world.runUntil(Promise.all([q.kv.put("train/free", "10"), q.kv.put("hotel/free", "2")]));
   const trips = q.tcc.define(
     "trip",
     tcc<number>().service("train", seats(q, "train")).service("hotel", seats(q, "hotel")),
   );
-  const good = await world.play(trips.start(2, { id: "a b" }));
-  assert.deepEqual(await world.play(good.result()), {
+  const good = await world.runUntil(trips.start(2, { id: "a b" }));
+  assert.deepEqual(await world.runUntil(good.result()), {
     train: "tcc/trip/a%20b/train/try",
     hotel: "tcc/trip/a%20b/hotel/try",
   });
-  assert.deepEqual(await world.play(standing(q, "train")), ["8", "0", "2"]);
-  assert.deepEqual(await world.play(standing(q, "hotel")), ["0", "0", "2"]);
-  const bad = await world.play(trips.start(1));
-  await assert.rejects(world.play(bad.result()), { code: "SAGA_COMPENSATED", message: /hotel has 0 free/ });
-  assert.deepEqual(await world.play(standing(q, "train")), ["8", "0", "2"]);
-  assert.equal(await world.play(bad.cancel()), false);
+  assert.deepEqual(await world.runUntil(seatCounts(q, "train")), ["8", "0", "2"]);
+  assert.deepEqual(await world.runUntil(seatCounts(q, "hotel")), ["0", "0", "2"]);
+  const bad = await world.runUntil(trips.start(1));
+  await assert.rejects(world.runUntil(bad.result()), { code: "SAGA_COMPENSATED", message: /hotel has 0 free/ });
+  assert.deepEqual(await world.runUntil(seatCounts(q, "train")), ["8", "0", "2"]);
+  assert.equal(await world.runUntil(bad.cancel()), false);
 });
 
 test("a process that dies at any moment leaves nothing reserved, sells all or none, and each once", async () => {
-  let ends = new Set<string>();
-  let most = 0;
-  for (let at = 0; at <= most; at += at === 0 ? 1 : 3) {
+  let outcomes = new Set<string>();
+  let maxPoints = 0;
+  for (let at = 0; at <= maxPoints; at += at === 0 ? 1 : 3) {
     const world = new MemoryWorld(at + 1);
     const [one, two] = [world.client(), world.client()];
     const [first, second] = [one, two].map(({ store }) => new Quorate(store, { sessionTtlMs: 4_000 }));
     assert.ok(first !== undefined && second !== undefined);
-    await world.play(Promise.all([second.kv.put("train/free", "10"), second.kv.put("hotel/free", "2")]));
+    await world.runUntil(Promise.all([second.kv.put("train/free", "10"), second.kv.put("hotel/free", "2")]));
     const [trips] = [first, second].map((q) =>
       q.tcc.define("trip", tcc<number>().service("train", seats(q, "train")).service("hotel", seats(q, "hotel"))),
     );
-    await world.pass(100);
-    let moments = 0;
+    await world.advance(100);
+    let points = 0;
     one.store.faults.latencyMs = () => {
-      if (++moments === at) one.process.kill();
+      if (++points === at) one.process.kill();
       return 0.5;
     };
     trips?.start(2, { id: "x" }).catch(() => undefined);
-    await world.pass(20_000);
-    most = Math.max(most, moments);
+    await world.advance(20_000);
+    maxPoints = Math.max(maxPoints, points);
     const trip = second.tcc.type<number, unknown>("trip").handle("x");
-    const end = await world.play(
+    const outcome = await world.runUntil(
       trip.result().then(
         () => "done",
         (error: { code: string }) => error.code,
       ),
     );
-    ends = ends.add(end);
-    const [train, hotel] = await world.play(Promise.all([standing(second, "train"), standing(second, "hotel")]));
-    if (end === "done")
+    outcomes = outcomes.add(outcome);
+    const [train, hotel] = await world.runUntil(
+      Promise.all([seatCounts(second, "train"), seatCounts(second, "hotel")]),
+    );
+    if (outcome === "done")
       assert.deepEqual(
         [train, hotel],
         [
@@ -93,17 +95,17 @@ test("a process that dies at any moment leaves nothing reserved, sells all or no
         ],
         `at ${at}`,
       );
-    else assert.deepEqual([train?.[0], hotel?.[0]], ["10", "2"], `${end} at ${at}`);
+    else assert.deepEqual([train?.[0], hotel?.[0]], ["10", "2"], `${outcome} at ${at}`);
   }
-  assert.ok(ends.has("done") && most > 30, `${[...ends].join(", ")}, ${most} moments`);
+  assert.ok(outcomes.has("done") && maxPoints > 30, `${[...outcomes].join(", ")}, ${maxPoints} moments`);
 });
 
 test("what cannot be used is said", () => {
-  const whole = { try: () => 1, confirm: () => 1, cancel: () => 1 };
+  const service = { try: () => 1, confirm: () => 1, cancel: () => 1 };
   const invalid = { code: "INVALID_ARGUMENT" };
-  assert.throws(() => tcc<number>().service("a", whole).service("a", whole), invalid);
-  assert.throws(() => tcc<number>().service("a.confirm", whole), invalid);
-  assert.throws(() => tcc<number>().service("a", { ...whole, cancel: undefined as never }), invalid);
+  assert.throws(() => tcc<number>().service("a", service).service("a", service), invalid);
+  assert.throws(() => tcc<number>().service("a.confirm", service), invalid);
+  assert.throws(() => tcc<number>().service("a", { ...service, cancel: undefined as never }), invalid);
   const q = new Quorate(new MemoryWorld().client().store);
   assert.throws(() => q.tcc.define("trip", tcc<number>()), invalid);
 });

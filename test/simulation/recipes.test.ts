@@ -4,11 +4,11 @@ import { engines } from "../../src/server/consensus/engines.ts";
 import { simulate } from "./simulate.ts";
 
 /** Number of seeds per engine; `QUORATE_TEST_RECIPE_SEEDS` overrides it. */
-const FIXED = 5;
-const wanted = Number(process.env["QUORATE_TEST_RECIPE_SEEDS"] ?? 0);
+const DEFAULT_SEEDS = 5;
+const seedsOverride = Number(process.env["QUORATE_TEST_RECIPE_SEEDS"] ?? 0);
 
 for (const engine of engines.keys()) {
   test(`recipes keep their promises on ${engine}, in a fixed batch of seeds`, () => {
-    simulate("--recipes", "--engine", engine, "--seed", "1", "--seeds", String(wanted || FIXED));
+    simulate("--recipes", "--engine", engine, "--seed", "1", "--seeds", String(seedsOverride || DEFAULT_SEEDS));
   });
 }

@@ -10,13 +10,13 @@ const quorate = fileURLToPath(new URL("../../bin/quorate", import.meta.url));
 const MINUTE_MS = 60_000;
 
 /** Number of seeds; `QUORATE_TEST_SEEDS` overrides it. */
-const FIXED = 60;
-const wanted = Number(process.env["QUORATE_TEST_SEEDS"] ?? 0);
+const DEFAULT_SEEDS = 60;
+const seedsOverride = Number(process.env["QUORATE_TEST_SEEDS"] ?? 0);
 
 test("a fixed batch of seeds keeps every guarantee, and reaches every fast path of the server", () => {
-  const seeds = wanted || FIXED;
+  const seeds = seedsOverride || DEFAULT_SEEDS;
   const report = simulate("--seed", "1", "--seeds", String(seeds));
-  if (seeds >= FIXED) assertReached(report, fastPathCounters);
+  if (seeds >= DEFAULT_SEEDS) assertReached(report, fastPathCounters);
 });
 
 test("a failing seed is replayed by the command that was printed", () => {

@@ -4,11 +4,11 @@ import { engines } from "../../src/server/consensus/engines.ts";
 import { simulate } from "./simulate.ts";
 
 /** Number of seeds per engine; `QUORATE_TEST_TRANSACTION_SEEDS` overrides it. */
-const FIXED = 3;
-const wanted = Number(process.env["QUORATE_TEST_TRANSACTION_SEEDS"] ?? 0);
+const DEFAULT_SEEDS = 3;
+const seedsOverride = Number(process.env["QUORATE_TEST_TRANSACTION_SEEDS"] ?? 0);
 
 for (const engine of engines.keys()) {
   test(`transactions keep their promises on ${engine}, in a fixed batch of seeds`, () => {
-    simulate("--transactions", "--engine", engine, "--seed", "1", "--seeds", String(wanted || FIXED));
+    simulate("--transactions", "--engine", engine, "--seed", "1", "--seeds", String(seedsOverride || DEFAULT_SEEDS));
   });
 }

@@ -5,18 +5,18 @@ import { HANDOFF_COUNTER } from "../../src/simulator/cluster/work/handoffs.ts";
 import { assertReached, simulate } from "./simulate.ts";
 
 /** Number of seeds per engine; `QUORATE_TEST_WORK_SEEDS` overrides it. */
-const FIXED = 4;
-const wanted = Number(process.env["QUORATE_TEST_WORK_SEEDS"] ?? 0);
+const DEFAULT_SEEDS = 4;
+const seedsOverride = Number(process.env["QUORATE_TEST_WORK_SEEDS"] ?? 0);
 
 /** Seeds that once left a claim without a consumer. */
-const ONCE_BROKEN = [
+const REGRESSION_SEEDS = [
   ["raft", 2001],
   ["zab", 2005],
   ["paxos", 2024],
   ["zab", 3055],
 ] as const;
 
-for (const [engine, seed] of ONCE_BROKEN) {
+for (const [engine, seed] of REGRESSION_SEEDS) {
   test(`seed ${seed} of ${engine} leaves nothing behind`, () => {
     simulate("--work", "--engine", engine, "--seed", String(seed), "--seeds", "1");
   });
@@ -24,8 +24,8 @@ for (const [engine, seed] of ONCE_BROKEN) {
 
 for (const engine of engines.keys()) {
   test(`no work is lost on ${engine}, in a fixed batch of seeds that reaches direct handoffs`, () => {
-    const seeds = wanted || FIXED;
+    const seeds = seedsOverride || DEFAULT_SEEDS;
     const report = simulate("--work", "--engine", engine, "--seed", "1", "--seeds", String(seeds));
-    if (seeds >= FIXED) assertReached(report, [HANDOFF_COUNTER]);
+    if (seeds >= DEFAULT_SEEDS) assertReached(report, [HANDOFF_COUNTER]);
   });
 }

@@ -33,7 +33,7 @@ interface Opened {
 }
 
 async function open(directory: string, segmentBytes = 64 * 1024): Promise<Opened> {
-  let told = 0;
+  let lastDurable = 0;
   let wake: () => void = () => undefined;
   const storage = await openStorage(nodeEnvironment(), directory, {
     identity: testIdentity,
@@ -42,7 +42,7 @@ async function open(directory: string, segmentBytes = 64 * 1024): Promise<Opened
     segmentReuse: { batchBytes: 8 * 1024, busyMs: 30_000 },
     events: {
       durable: (_group, write) => {
-        told = write;
+        lastDurable = write;
         wake();
       },
       full: () => undefined,
@@ -50,7 +50,7 @@ async function open(directory: string, segmentBytes = 64 * 1024): Promise<Opened
     },
   });
   const written = async (number: number): Promise<void> => {
-    while (told < number) await new Promise<void>((resolve) => (wake = resolve));
+    while (lastDurable < number) await new Promise<void>((resolve) => (wake = resolve));
   };
   return { storage, written };
 }
@@ -58,7 +58,7 @@ async function open(directory: string, segmentBytes = 64 * 1024): Promise<Opened
 test("what was written is there after closing and opening, over segments, snapshots and releases", async (context) => {
   const directory = directoryFor(context);
   let last = 0;
-  for (let life = 1; life <= 3; life++) {
+  for (let incarnation = 1; incarnation <= 3; incarnation++) {
     const { storage, written } = await open(directory);
     const group = storage.group(0);
     const { recovered } = group;
@@ -66,13 +66,13 @@ test("what was written is there after closing and opening, over segments, snapsh
     assert.equal(recovered.entries.at(-1)?.index ?? recovered.snapshot?.index ?? 0, last);
     assert.equal(Buffer.from(recovered.state ?? "").toString(), last === 0 ? "" : `state ${last}`);
     for (let number = 1; number <= 50; number++) {
-      const entries = [1, 2, 3].map((ahead) => entry(last + ahead, life, Buffer.alloc(1500, ahead)));
+      const entries = [1, 2, 3].map((ahead) => entry(last + ahead, incarnation, Buffer.alloc(1500, ahead)));
       last += 3;
       group.write(writeOf(number, { entries, state: Buffer.from(`state ${last}`) }));
       await written(number);
     }
     const before = storage.bytes;
-    await takeSnapshot(group, { index: last - 10, epoch: life, membership }, Buffer.from(`life ${life}`));
+    await takeSnapshot(group, { index: last - 10, epoch: incarnation, membership }, Buffer.from(`life ${incarnation}`));
     await group.release(last - 10);
     assert.ok(storage.bytes < before, "released segments give room back");
     await storage.close();
@@ -92,7 +92,8 @@ test("reused segments hold only their new entries, after a copy of the open log 
   const { storage, written } = await open(directory);
   const group = storage.group(0);
   const dataOf = (index: number) => Buffer.alloc(20_000 + index, index);
-  const kept = () => fs.readdirSync(join(directory, "log")).filter((name) => name.startsWith("recycled-")).length;
+  const recycledCount = () =>
+    fs.readdirSync(join(directory, "log")).filter((name) => name.startsWith("recycled-")).length;
   const write = async (from: number, to: number) => {
     for (let index = from; index <= to; index++) {
       group.write(writeOf(index, { entries: [entry(index, 1, dataOf(index))] }));
@@ -102,13 +103,13 @@ test("reused segments hold only their new entries, after a copy of the open log 
   await write(1, 40);
   await takeSnapshot(group, { index: 40, epoch: 1, membership }, Buffer.from("state"));
   await group.release(40);
-  const before = kept();
+  const before = recycledCount();
   await write(41, 50);
-  assert.ok(kept() < before, `${before} segments were kept, and none was reused`);
+  assert.ok(recycledCount() < before, `${before} segments were kept, and none was reused`);
   const copy = directoryFor(context);
   fs.cpSync(directory, copy, { recursive: true, filter: (path) => !/\/(lock-|spare)[^/]*$/.test(path) });
   await storage.close();
-  assert.equal(kept(), 0);
+  assert.equal(recycledCount(), 0);
   for (const path of [copy, directory]) {
     const { storage: reopened } = await open(path);
     const found = reopened.group(0).recovered.entries.map(({ data }) => Buffer.from(data));
@@ -126,16 +127,16 @@ test("a writer killed again and again loses nothing that it said was durable", a
   let durable = 0;
   for (let round = 0; round < 4; round++) {
     const child = spawn(process.execPath, [script, directory], { stdio: ["ignore", "pipe", "inherit"] });
-    let said = "";
+    let output = "";
     let lines = 0;
     for await (const chunk of child.stdout as AsyncIterable<Buffer>) {
-      said += chunk.toString();
+      output += chunk.toString();
       lines += chunk.toString().split("\n").length - 1;
       if (lines > 100 + 50 * round) break;
     }
     child.kill("SIGKILL");
     if (child.exitCode === null && child.signalCode === null) await once(child, "exit");
-    const numbers = said.split("\n").slice(0, -1).map(Number);
+    const numbers = output.split("\n").slice(0, -1).map(Number);
     assert.ok(numbers.length > 100, "the writer wrote");
     durable = Math.max(durable, ...numbers);
 

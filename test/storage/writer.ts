@@ -33,12 +33,12 @@ const { snapshot, entries } = group.recovered;
 let last = entries.at(-1)?.index ?? snapshot?.index ?? 0;
 for (let number = 1; ; number++) {
   const count = 1 + (number % 3);
-  const made = Array.from({ length: count }, (_, at) =>
+  const batch = Array.from({ length: count }, (_, at) =>
     entry(last + 1 + at, 1, Buffer.alloc(100 * count, `${last + 1 + at};`)),
   );
   last += count;
   indexes.push(last);
-  group.write(writeOf(number, { entries: made, state: Buffer.from(`state ${last}`) }));
+  group.write(writeOf(number, { entries: batch, state: Buffer.from(`state ${last}`) }));
   if (number % 3 === 0) await new Promise((resolve) => setImmediate(resolve));
   if (number % 100 === 0) {
     await takeSnapshot(group, { index: last, epoch: 1, membership }, Buffer.from(`up to ${last}`));

@@ -45,12 +45,12 @@ describe("a store in an etcd with authentication", { skip: missing(ETCD) || miss
   });
 
   test("says who is not let in", async () => {
-    await using nobody = await connectStore(cluster.endpoints);
-    await assert.rejects(nobody.put(putOf("mine", "1")), {
+    await using anonymous = await connectStore(cluster.endpoints);
+    await assert.rejects(anonymous.put(putOf("mine", "1")), {
       code: "UNAUTHENTICATED",
       message: /provide a username and password/,
     });
-    await assert.rejects(nobody.watch({ ...watchAll, key: "mine" }).ready, { code: "PERMISSION_DENIED" });
+    await assert.rejects(anonymous.watch({ ...watchAll, key: "mine" }).ready, { code: "PERMISSION_DENIED" });
     await using wrong = await connectStore(cluster.endpoints, { user: { name: "ann", password: "guess" } });
     await assert.rejects(wrong.put(putOf("mine", "1")), { code: "UNAUTHENTICATED", message: /user "ann"/ });
     await assert.rejects(wrong.watch({ ...watchAll, key: "mine" }).ready, { code: "UNAUTHENTICATED" });

@@ -12,7 +12,7 @@ const library = new URL("../../src/client/api/connect.ts", import.meta.url).href
 /** Runs a program that has `connectStore`, `put` and `watchAll`; what it printed, and whether it ended by itself. */
 function run(
   program: string,
-  hear: (printed: string) => void = () => undefined,
+  onOutput: (printed: string) => void = () => undefined,
 ): Promise<{ printed: string; code: number | null }> {
   const prelude = `
     import { connectStore } from ${JSON.stringify(module)};
@@ -24,7 +24,7 @@ function run(
   for (const stream of [child.stdout, child.stderr]) {
     stream.on("data", (text: Buffer) => {
       printed += text.toString();
-      hear(printed);
+      onOutput(printed);
     });
   }
   return new Promise((resolve) => child.once("close", (code) => resolve({ printed, code })));

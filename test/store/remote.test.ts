@@ -62,8 +62,8 @@ interface Written {
 
 /** Writes keys of its own, one after the other, until told to stop. */
 class Writers {
-  readonly ledger: Written[] = [];
-  readonly surprises: unknown[] = [];
+  readonly history: Written[] = [];
+  readonly unexpectedErrors: unknown[] = [];
   #stopped = false;
   readonly #done: Promise<unknown>;
 
@@ -81,11 +81,11 @@ class Writers {
       const key = `${prefix}${String(i).padStart(6, "0")}`;
       try {
         const { header } = await store.put(putOf(key, key));
-        this.ledger.push({ key, result: "acknowledged", revision: header.revision });
+        this.history.push({ key, result: "acknowledged", revision: header.revision });
       } catch (error) {
         const code = (error as { code?: unknown }).code;
-        if (code === "OUTCOME_UNKNOWN") this.ledger.push({ key, result: "unknown", revision: 0 });
-        else this.surprises.push(error);
+        if (code === "OUTCOME_UNKNOWN") this.history.push({ key, result: "unknown", revision: 0 });
+        else this.unexpectedErrors.push(error);
       }
       await delay(1);
     }
@@ -183,7 +183,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
     test("what was answered while the program stood still has an answer, and not an unknown outcome", async () => {
       const { id } = await store.grantLease(30);
       const inTime = { timeoutMs: 200 };
-      const answers = [
+      const responses = [
         store.put(putOf("still", "1"), inTime),
         store.range(rangeOf("still"), inTime),
         store.keepLeaseAlive(id, inTime),
@@ -192,7 +192,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
       await new Promise((resolve) => setImmediate(resolve));
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2 * inTime.timeoutMs);
       blockUntilCaughtUp(inUse(cluster, store));
-      await Promise.all(answers);
+      await Promise.all(responses);
     });
 
     // src/client/connection/remote/calls.test.ts checks the duration of this failover on the simulated clock.
@@ -244,7 +244,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
       const idle = store.watch(watchOf("never/", 0));
       await idle.ready;
       const writers = new Writers(store, "kill/");
-      const acknowledged = (): number => writers.ledger.filter(({ result }) => result === "acknowledged").length;
+      const acknowledged = (): number => writers.history.filter(({ result }) => result === "acknowledged").length;
       for (let round = 0; round < rounds; round++) {
         await eventually("writes go on", () => assert.ok(acknowledged() >= 100 * (round + 1)), { withinMs: 20_000 });
         const victim = inUse(cluster, store);
@@ -259,10 +259,10 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
         await cluster.ready();
       }
       await writers.stop();
-      assert.deepEqual(writers.surprises, []);
+      assert.deepEqual(writers.unexpectedErrors, []);
       const { kvs, header: end } = await store.range(rangeOf("kill/"));
       const held = new Map(kvs.map(({ key, modRevision, version }) => [key, { modRevision, version }]));
-      for (const { key, result, revision } of writers.ledger) {
+      for (const { key, result, revision } of writers.history) {
         const found = held.get(key);
         if (result === "acknowledged")
           assert.deepEqual(found, { modRevision: revision, version: 1 }, `${key} was acknowledged`);
@@ -276,7 +276,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
       });
       assert.deepEqual(watcher.faults, []);
       assert.deepEqual(watcher.changes, expected);
-      const unknown = writers.ledger.filter(({ result }) => result === "unknown").length;
+      const unknown = writers.history.filter(({ result }) => result === "unknown").length;
       t.diagnostic(`${acknowledged()} acknowledged, ${unknown} unknown, up to revision ${end.revision}`);
     });
   });

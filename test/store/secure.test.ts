@@ -5,7 +5,7 @@ import { after, before, describe, test } from "node:test";
 import { type ConnectStoreOptions, connectStore } from "../../src/client/connection/connect-store.ts";
 import type { TlsOptions } from "../../src/client/connection/grpc/options.ts";
 import type { PutRequest, RangeRequest } from "../../src/shared/wire/kv.ts";
-import { Authority } from "../e2e/certificates.ts";
+import { CertificateAuthority } from "../e2e/certificates.ts";
 import { SecureEtcd } from "../e2e/secure-etcd.ts";
 import { ETCD, missing } from "../support/programs.ts";
 
@@ -25,14 +25,14 @@ const ALL: RangeRequest = {
   maxCreateRevision: 0,
 };
 const watchAll = { key: "\0", rangeEnd: "\0", startRevision: 0, prevKv: false, without: [], progress: false };
-const PATIENT = { timeoutMs: 30_000 };
+const LONG_TIMEOUT = { timeoutMs: 30_000 };
 
 function putOf(key: string, value: string): PutRequest {
   return { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
 }
 
 describe("a store in an etcd that asks for certificates", { skip: missing(ETCD), timeout: 600_000 }, () => {
-  let authority: Authority;
+  let certificateAuthority: CertificateAuthority;
   let etcd: SecureEtcd;
   let endpoint: string;
   let tls: TlsOptions;
@@ -41,19 +41,19 @@ describe("a store in an etcd that asks for certificates", { skip: missing(ETCD),
     connectStore(endpoint, { connectTimeoutMs: 20_000, dialTimeoutMs: 20_000, ...options });
 
   before(async () => {
-    authority = await Authority.found();
-    etcd = await SecureEtcd.start(await authority.sign("server"), authority);
-    endpoint = `https://${etcd.authority}`;
-    const client = await authority.sign("client");
+    certificateAuthority = await CertificateAuthority.create();
+    etcd = await SecureEtcd.start(await certificateAuthority.sign("server"), certificateAuthority);
+    endpoint = `https://${etcd.address}`;
+    const client = await certificateAuthority.sign("client");
     const [ca, cert, key] = await Promise.all(
-      [authority.cacert, client.cert, client.key].map((path) => readFile(path)),
+      [certificateAuthority.cacert, client.cert, client.key].map((path) => readFile(path)),
     );
     assert.ok(ca !== undefined && cert !== undefined && key !== undefined);
     tls = { ca, cert, key };
   });
   after(async () => {
     await etcd?.[Symbol.asyncDispose]();
-    await authority?.[Symbol.asyncDispose]();
+    await certificateAuthority?.[Symbol.asyncDispose]();
   });
 
   test("carries many calls at once, large requests and answers, and watches", async () => {
@@ -67,10 +67,10 @@ describe("a store in an etcd that asks for certificates", { skip: missing(ETCD),
       }
     })();
     await watch.ready;
-    await Promise.all(Array.from({ length: 300 }, (_, n) => one.put(putOf(`small/${n}`, String(n)), PATIENT)));
+    await Promise.all(Array.from({ length: 300 }, (_, n) => one.put(putOf(`small/${n}`, String(n)), LONG_TIMEOUT)));
     const large = (n: number): string => String.fromCharCode(97 + n).repeat(1_000_000);
-    await Promise.all(Array.from({ length: 10 }, (_, n) => one.put(putOf(`large/${n}`, large(n)), PATIENT)));
-    const { kvs } = await one.range(ALL, PATIENT);
+    await Promise.all(Array.from({ length: 10 }, (_, n) => one.put(putOf(`large/${n}`, large(n)), LONG_TIMEOUT)));
+    const { kvs } = await one.range(ALL, LONG_TIMEOUT);
     assert.equal(kvs.length, 310);
     for (const { key, value } of kvs) {
       const [kind, n] = key.split("/");
@@ -84,7 +84,7 @@ describe("a store in an etcd that asks for certificates", { skip: missing(ETCD),
     const brief = { connectTimeoutMs: 3_000 };
     await assert.rejects(store({ ...brief, tls: { ca: tls.ca } }), { code: "UNAVAILABLE", message: /certificate/ });
     await assert.rejects(store(brief), { code: "UNAVAILABLE", message: /certificate/ });
-    await assert.rejects(connectStore(etcd.authority, brief), { code: "UNAVAILABLE", message: /https:\/\// });
+    await assert.rejects(connectStore(etcd.address, brief), { code: "UNAVAILABLE", message: /https:\/\// });
     await assert.rejects(store({ tls: { ca: "no PEM", cert: "x", key: "y" } }), {
       code: "INVALID_ARGUMENT",
       message: /invalid tls options/,

@@ -4,7 +4,7 @@ import { eventually } from "./eventually.ts";
 import { bytesOf, MemberClient } from "./member-client.ts";
 
 /** etcd's default limit is 128 operations in a transaction. */
-const MOST_KEYS_PER_TXN = 120;
+const MAX_KEYS_PER_TXN = 120;
 const TXN_TIMEOUT_MS = 60_000;
 
 export interface BulkOptions {
@@ -26,7 +26,7 @@ export function bulkKey(prefix: string, number: number): string {
 
 /** Puts `count` keys, many in a transaction; each value says which key it belongs to. */
 export async function putMany(options: BulkOptions): Promise<void> {
-  const { prefix, count, valueBytes, endpoints, inFlight = 4, keysPerTxn = MOST_KEYS_PER_TXN } = options;
+  const { prefix, count, valueBytes, endpoints, inFlight = 4, keysPerTxn = MAX_KEYS_PER_TXN } = options;
   let next = 0;
   const work = async (client: MemberClient): Promise<void> => {
     while (next < count) {
@@ -100,6 +100,7 @@ export class LatencyProbe {
 /** Of milliseconds, in any order. */
 function summarize(times: readonly number[], failed = 0): Latencies {
   const sorted = times.toSorted((a, b) => a - b);
-  const at = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0;
+  const at = (quantile: number): number =>
+    sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * quantile))] ?? 0;
   return { count: sorted.length, failed, medianMs: at(0.5), p99Ms: at(0.99), maxMs: at(1) };
 }

@@ -49,7 +49,7 @@ export class ClusterUnderTest {
   readonly #env: Readonly<Record<string, string>>;
   readonly #token: string;
   readonly #bin: string | undefined;
-  #named = 0;
+  #plannedCount = 0;
 
   private constructor(options: ClusterOptions) {
     this.target = options.target ?? targetFromEnvironment();
@@ -176,10 +176,10 @@ export class ClusterUnderTest {
   }
 
   async #plan(): Promise<Plan> {
-    const name = `m${++this.#named}`;
+    const name = `m${++this.#plannedCount}`;
     const [client, peer] = (await freePorts(2)) as [number, number];
     const listened = `http://127.0.0.1:${peer}`;
-    const advertised = this.links === null ? listened : await this.links.front(name, peer);
+    const advertised = this.links === null ? listened : await this.links.addProxy(name, peer);
     return { name, clientUrl: `http://127.0.0.1:${client}`, listened, advertised };
   }
 
@@ -198,7 +198,7 @@ export class ClusterUnderTest {
       bin: this.#bin,
     };
     const member = new MemberProcess(this.target, settings, this.#env);
-    this.links?.learn(member);
+    this.links?.register(member);
     return member;
   }
 }

@@ -2,7 +2,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 
 /** So much longer than on an idle machine it may take on one that runs four test files, and has neighbours. */
-const PATIENCE = 4;
+const TIMEOUT_FACTOR = 4;
 
 export interface EventuallyOptions {
   /** How long it may take on an idle machine, in milliseconds. */
@@ -16,11 +16,11 @@ export interface EventuallyOptions {
  * names `what` and carries the last failure.
  */
 export async function eventually<T>(
-  what: string,
+  description: string,
   check: () => T | Promise<T>,
   { withinMs, everyMs = 50 }: EventuallyOptions,
 ): Promise<T> {
-  const limitMs = PATIENCE * withinMs;
+  const limitMs = TIMEOUT_FACTOR * withinMs;
   const started = performance.now();
   for (;;) {
     try {
@@ -28,7 +28,7 @@ export async function eventually<T>(
     } catch (error) {
       if (performance.now() - started > limitMs) {
         const last = error instanceof Error ? error.message : String(error);
-        throw new Error(`not within ${limitMs} ms: ${what} (last answer: ${last})`, { cause: error });
+        throw new Error(`not within ${limitMs} ms: ${description} (last answer: ${last})`, { cause: error });
       }
     }
     await delay(everyMs);
@@ -36,11 +36,11 @@ export async function eventually<T>(
 }
 
 /** Waits for `promise`, at most `ms` milliseconds of an idle machine; then throws an error that names `what`. */
-export async function within<T>(what: string, ms: number, promise: Promise<T>): Promise<T> {
-  const limitMs = PATIENCE * ms;
+export async function within<T>(description: string, ms: number, promise: Promise<T>): Promise<T> {
+  const limitMs = TIMEOUT_FACTOR * ms;
   let timer: NodeJS.Timeout | undefined;
   const limit = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(new Error(`not within ${limitMs} ms: ${what}`)), limitMs);
+    timer = setTimeout(() => reject(new Error(`not within ${limitMs} ms: ${description}`)), limitMs);
   });
   try {
     return await Promise.race([promise, limit]);

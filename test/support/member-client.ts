@@ -111,19 +111,19 @@ export class MemberClient {
   /** One key, linearizable unless `serializable` is set in `more`. */
   get(
     key: string,
-    more: MessageInitShape<typeof RangeRequestSchema> = {},
+    fields: MessageInitShape<typeof RangeRequestSchema> = {},
     options?: CallOptions,
   ): Promise<RangeResponse> {
-    return this.call(KV.method.range, { ...more, key: bytesOf(key) }, options);
+    return this.call(KV.method.range, { ...fields, key: bytesOf(key) }, options);
   }
 
   /** All keys that begin with `prefix`. */
   list(
     prefix: string,
-    more: MessageInitShape<typeof RangeRequestSchema> = {},
+    fields: MessageInitShape<typeof RangeRequestSchema> = {},
     options?: CallOptions,
   ): Promise<RangeResponse> {
-    return this.call(KV.method.range, { ...more, key: bytesOf(prefix), rangeEnd: prefixEnd(prefix) }, options);
+    return this.call(KV.method.range, { ...fields, key: bytesOf(prefix), rangeEnd: prefixEnd(prefix) }, options);
   }
 
   status(options?: CallOptions): Promise<StatusResponse> {

@@ -10,7 +10,7 @@ import { MemberClient } from "./member-client.ts";
 import { serverEnvironment } from "./server-process.ts";
 import { type MemberSettings, serveCommand, type TargetName } from "./target.ts";
 
-const LOG_LINES_KEPT = 400;
+const MAX_LOG_LINES = 400;
 
 /** Process groups that must not outlive us. */
 const running = new Set<number>();
@@ -77,15 +77,15 @@ export class MemberProcess {
     if (group !== undefined) running.add(group);
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding("utf8");
-      stream.on("data", (text: string) => this.#remember(text));
+      stream.on("data", (text: string) => this.#appendLog(text));
     }
     child.once("error", (error) => {
-      this.#remember(`cannot start ${file}: ${error.message}`);
+      this.#appendLog(`cannot start ${file}: ${error.message}`);
       // A failed spawn emits no "exit", so end() must not wait for one.
       if (this.#child === child) this.#child = null;
     });
     child.once("exit", (code, signal) => {
-      this.#remember(`[ended: ${signal ?? `exit code ${code}`}]`);
+      this.#appendLog(`[ended: ${signal ?? `exit code ${code}`}]`);
       if (group !== undefined) {
         // Whatever the command left behind must not write to the data directory of the next start.
         signalGroup(group, "SIGKILL");
@@ -137,9 +137,9 @@ export class MemberProcess {
     signalGroup(pid, signal);
   }
 
-  #remember(text: string): void {
+  #appendLog(text: string): void {
     this.#log.push(...text.trimEnd().split("\n"));
-    if (this.#log.length > LOG_LINES_KEPT) this.#log = this.#log.slice(-LOG_LINES_KEPT);
+    if (this.#log.length > MAX_LOG_LINES) this.#log = this.#log.slice(-MAX_LOG_LINES);
   }
 }
 

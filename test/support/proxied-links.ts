@@ -22,7 +22,7 @@ export class ProxiedLinks {
   readonly #cuts = new Set<string>();
 
   /** Opens a proxy in front of `peerPort` of the member `name`; returns the URL that the others shall use. */
-  async front(name: string, peerPort: number): Promise<string> {
+  async addProxy(name: string, peerPort: number): Promise<string> {
     const server = createServer({ allowHalfOpen: false }, (socket) => this.#accept(socket, name, peerPort));
     this.#servers.push(server);
     await new Promise<void>((resolve, reject) => {
@@ -35,14 +35,14 @@ export class ProxiedLinks {
   }
 
   /** Makes `member` known as a possible caller. */
-  learn(member: MemberProcess): void {
+  register(member: MemberProcess): void {
     this.#members.set(member.name, member);
   }
 
   /** Nothing that `from` sends reaches `to` any more. The other way stays open. */
   cutOneWay(from: MemberProcess, to: MemberProcess): void {
     this.#cuts.add(key({ from: from.name, to: to.name }));
-    this.#obey();
+    this.#applyCuts();
   }
 
   /** Both ways between each of `some` and each of `others`. */
@@ -58,7 +58,7 @@ export class ProxiedLinks {
   /** All links work again. */
   heal(): void {
     this.#cuts.clear();
-    this.#obey();
+    this.#applyCuts();
   }
 
   async close(): Promise<void> {
@@ -71,11 +71,11 @@ export class ProxiedLinks {
     const connection = new Connection(socket, peerPort, { from, to }, (direction) => !this.#cuts.has(key(direction)));
     this.#connections.add(connection);
     connection.onClosed = () => this.#connections.delete(connection);
-    connection.obey();
+    connection.applyCuts();
   }
 
-  #obey(): void {
-    for (const connection of this.#connections) connection.obey();
+  #applyCuts(): void {
+    for (const connection of this.#connections) connection.applyCuts();
   }
 
   /** The member whose process holds the other end of `socket`; "?" for someone else, who is never cut off. */
@@ -91,60 +91,65 @@ export class ProxiedLinks {
 
 /** One proxied connection: two flows, each of which stands still while its direction is cut. */
 class Connection {
-  readonly #near: Socket;
+  readonly #downstream: Socket;
   readonly #peerPort: number;
-  readonly #there: Direction;
-  readonly #back: Direction;
+  readonly #forward: Direction;
+  readonly #reverse: Direction;
   readonly #isOpen: (direction: Direction) => boolean;
-  #far: Socket | null = null;
-  #nearEnded = false;
-  #farEnded = false;
+  #upstream: Socket | null = null;
+  #downstreamClosed = false;
+  #upstreamClosed = false;
   onClosed: () => void = () => {};
 
-  constructor(near: Socket, peerPort: number, there: Direction, isOpen: (direction: Direction) => boolean) {
-    this.#near = near;
+  constructor(
+    downstream: Socket,
+    peerPort: number,
+    forwardDirection: Direction,
+    isOpen: (direction: Direction) => boolean,
+  ) {
+    this.#downstream = downstream;
     this.#peerPort = peerPort;
-    this.#there = there;
-    this.#back = { from: there.to, to: there.from };
+    this.#forward = forwardDirection;
+    this.#reverse = { from: forwardDirection.to, to: forwardDirection.from };
     this.#isOpen = isOpen;
-    near.setNoDelay(true);
-    near.pause();
-    near.on("error", () => {});
-    near.on("close", () => {
-      this.#nearEnded = true;
-      this.obey();
+    downstream.setNoDelay(true);
+    downstream.pause();
+    downstream.on("error", () => {});
+    downstream.on("close", () => {
+      this.#downstreamClosed = true;
+      this.applyCuts();
     });
   }
 
   /** Brings the flows in line with the cuts of this moment. */
-  obey(): void {
-    const there = this.#isOpen(this.#there);
-    const back = this.#isOpen(this.#back);
-    if (this.#nearEnded && (this.#far === null || there)) return this.destroy();
-    if (this.#farEnded && back) return this.destroy();
+  applyCuts(): void {
+    const isForwardOpen = this.#isOpen(this.#forward);
+    const isReverseOpen = this.#isOpen(this.#reverse);
+    if (this.#downstreamClosed && (this.#upstream === null || isForwardOpen)) return this.destroy();
+    if (this.#upstreamClosed && isReverseOpen) return this.destroy();
     // A connection needs both directions to come about.
-    if (this.#far === null && there && back) this.#far = this.#dial();
-    if (this.#far === null) return;
-    steer(this.#near, this.#far, there);
-    steer(this.#far, this.#near, back);
+    if (this.#upstream === null && isForwardOpen && isReverseOpen) this.#upstream = this.#dial();
+    if (this.#upstream === null) return;
+    setFlowing(this.#downstream, this.#upstream, isForwardOpen);
+    setFlowing(this.#upstream, this.#downstream, isReverseOpen);
   }
 
   destroy(): void {
-    this.#near.destroy();
-    this.#far?.destroy();
+    this.#downstream.destroy();
+    this.#upstream?.destroy();
     this.onClosed();
   }
 
   #dial(): Socket {
-    const far = connect({ host: "127.0.0.1", port: this.#peerPort, noDelay: true });
-    forward(this.#near, far, () => this.#isOpen(this.#there));
-    forward(far, this.#near, () => this.#isOpen(this.#back));
-    far.on("error", () => {});
-    far.on("close", () => {
-      this.#farEnded = true;
-      this.obey();
+    const upstream = connect({ host: "127.0.0.1", port: this.#peerPort, noDelay: true });
+    forward(this.#downstream, upstream, () => this.#isOpen(this.#forward));
+    forward(upstream, this.#downstream, () => this.#isOpen(this.#reverse));
+    upstream.on("error", () => {});
+    upstream.on("close", () => {
+      this.#upstreamClosed = true;
+      this.applyCuts();
     });
-    return far;
+    return upstream;
   }
 }
 
@@ -157,7 +162,7 @@ function forward(source: Socket, sink: Socket, isOpen: () => boolean): void {
   });
 }
 
-function steer(source: Socket, sink: Socket, open: boolean): void {
+function setFlowing(source: Socket, sink: Socket, open: boolean): void {
   if (!open) source.pause();
   else if (!sink.writableNeedDrain) source.resume();
 }

@@ -8,8 +8,8 @@ import { chownSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-const LOG_LINES_KEPT = 200;
-const SET_UP_MS = 120_000;
+const MAX_LOG_LINES = 200;
+const SETUP_TIMEOUT_MS = 120_000;
 
 /** Processes that must not outlive us. */
 const running = new Set<ServerProcess>();
@@ -72,7 +72,7 @@ export class ServerProcess {
       cwd: this.folder,
       env: this.#env,
       stdio: ["ignore", "pipe", "pipe"],
-      timeout: SET_UP_MS,
+      timeout: SETUP_TIMEOUT_MS,
     });
   }
 
@@ -84,7 +84,7 @@ export class ServerProcess {
     running.add(this);
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding("utf8").on("data", (text: string) => {
-        this.#log = [...this.#log, ...text.trimEnd().split("\n")].slice(-LOG_LINES_KEPT);
+        this.#log = [...this.#log, ...text.trimEnd().split("\n")].slice(-MAX_LOG_LINES);
       });
     }
     child.once("exit", (code, signal) => {

@@ -10,21 +10,21 @@ import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts
 import { FakeWorld } from "../../src/client/drivers/testing/fake-backend.ts";
 import { rangeRequest } from "../../src/client/kv/requests.ts";
 import { start } from "../../src/index.ts";
-import { join, type Program } from "../work/program.ts";
+import { addClient, type TestClient } from "../work/program.ts";
 import { queueTelemetryTest, topicTelemetryTest } from "./messages.ts";
 import { assertChildren, inRequest, registerSdk } from "./sdk.ts";
 
 const WAIT = "quorate.lock.wait.duration";
 const DEPTH = "quorate.queue.depth";
 
-function scenario(name: string, body: (t: TestContext, one: Program, two: Program) => Promise<void>): void {
+function scenario(name: string, body: (t: TestContext, one: TestClient, two: TestClient) => Promise<void>): void {
   test(name, async (t) => {
     const world = new MemoryWorld();
-    await world.play(body(t, join(world), join(world)));
+    await world.runUntil(body(t, addClient(world), addClient(world)));
   });
 }
 
-async function stored({ store }: Program): Promise<string> {
+async function stored({ store }: TestClient): Promise<string> {
   const { kvs } = await store.range(rangeRequest("\0", { rangeEnd: "\0" }));
   return kvs.map(({ value }) => value).join("\n");
 }
@@ -159,7 +159,7 @@ test("other backends record lock waits, under a bounded number of names", async 
   const world = new FakeWorld();
   const { q } = world.connect();
   const names = ["order/7", `order/${crypto.randomUUID()}`, ...Array.from({ length: 110 }, (_, at) => `user${at}`)];
-  for (const name of names) await world.play(q.lock(name).run(async () => undefined));
+  for (const name of names) await world.runUntil(q.lock(name).run(async () => undefined));
   const points = await sdk.points<Histogram>(WAIT);
   const counts = new Map(points.map(({ attributes, value }) => [attributes["quorate.lock.name"], value.count]));
   assert.deepEqual([points.length, counts.get("order/*"), counts.get("_OTHER")], [101, 2, 11]);

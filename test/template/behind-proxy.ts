@@ -30,16 +30,16 @@ export interface ProxyUnderTest {
 
 class InstanceProcess {
   readonly #child: ChildProcess;
-  readonly #said: string[] = [];
+  readonly #lines: string[] = [];
 
   constructor(endpoint: string, id: string) {
     this.#child = spawn(process.execPath, [instanceProgram, endpoint, id], { stdio: ["ignore", "pipe", "inherit"] });
     if (this.#child.stdout === null) throw new Error("it has no output");
-    createInterface(this.#child.stdout).on("line", (line) => this.#said.push(line));
+    createInterface(this.#child.stdout).on("line", (line) => this.#lines.push(line));
   }
 
-  async says(line: string): Promise<void> {
-    await eventually(`it says ${line}`, () => assert.ok(this.#said.includes(line)), { withinMs: WITHIN_MS });
+  async waitForLine(line: string): Promise<void> {
+    await eventually(`it says ${line}`, () => assert.ok(this.#lines.includes(line)), { withinMs: WITHIN_MS });
   }
 
   signal(signal: NodeJS.Signals): void {
@@ -52,26 +52,26 @@ class InstanceProcess {
 }
 
 /** @returns how many requests were answered; fails if one was not */
-export async function followsInstances(proxy: ProxyUnderTest): Promise<number> {
+export async function checkProxyFollowsInstances(proxy: ProxyUnderTest): Promise<number> {
   const folder = mkdtempSync(join(tmpdir(), "quorate-proxy-"));
   const [port = 0] = await freePorts(1);
   const config = join(folder, "proxy.conf");
   mkdirSync(join(folder, "temp"));
   const cluster = await ClusterUnderTest.start({ size: 1 });
   const { endpoint } = cluster.member(0);
-  const patience = { QUORATE_DIAL_TIMEOUT: "20s", QUORATE_COMMAND_TIMEOUT: "20s" };
-  const env = { QUORATE_ENDPOINTS: endpoint, ...patience, RUN: folder, LISTEN: `127.0.0.1:${port}` };
+  const timeouts = { QUORATE_DIAL_TIMEOUT: "20s", QUORATE_COMMAND_TIMEOUT: "20s" };
+  const env = { QUORATE_ENDPOINTS: endpoint, ...timeouts, RUN: folder, LISTEN: `127.0.0.1:${port}` };
   const instances = new Map<string, InstanceProcess>();
-  const come = async (id: string): Promise<InstanceProcess> => {
+  const startInstance = async (id: string): Promise<InstanceProcess> => {
     const instance = new InstanceProcess(endpoint, id);
     instances.set(id, instance);
-    await instance.says("registered");
+    await instance.waitForLine("registered");
     return instance;
   };
-  const ends: (() => Promise<void> | void)[] = [];
+  const cleanups: (() => Promise<void> | void)[] = [];
   try {
-    const [a, b] = [await come("a"), await come("b")];
-    const words = [
+    const [a, b] = [await startInstance("a"), await startInstance("b")];
+    const templateArgs = [
       "template",
       join(templates, proxy.template),
       config,
@@ -80,7 +80,7 @@ export async function followsInstances(proxy: ProxyUnderTest): Promise<number> {
       "--timeout",
       "120s",
     ];
-    const first = await quorate([...words, "--once"], { env });
+    const first = await quorate([...templateArgs, "--once"], { env });
     assert.deepEqual([first.code, first.stdout], [0, `${config} replaced\n`], first.stderr);
     const [file, ...args] = proxy.start(folder, config);
     const server = spawn(file, args, { stdio: ["ignore", "ignore", "pipe"] });
@@ -88,7 +88,7 @@ export async function followsInstances(proxy: ProxyUnderTest): Promise<number> {
     server.stderr.setEncoding("utf8").on("data", (text: string) => {
       log = (log + text).slice(-4_000);
     });
-    ends.push(async () => {
+    cleanups.push(async () => {
       if (server.exitCode !== null || server.signalCode !== null) return;
       server.kill("SIGTERM");
       await once(server, "exit");
@@ -96,24 +96,26 @@ export async function followsInstances(proxy: ProxyUnderTest): Promise<number> {
     const probe = new Load(port);
     await eventually(
       "the proxy answers",
-      () => assert.ok(probe.answers.size === 2, `${probe.failures.at(-1)} ${log}`),
+      () => assert.ok(probe.responses.size === 2, `${probe.failures.at(-1)} ${log}`),
       {
         withinMs: WITHIN_MS,
       },
     );
     await probe.stop();
-    const template = new RunningCommand([...words, "--exec", proxy.reload(folder, config)], { env });
-    ends.push(async () => {
+    const template = new RunningCommand([...templateArgs, "--exec", proxy.reload(folder, config)], { env });
+    cleanups.push(async () => {
       template.signal("SIGTERM");
       await template.ended();
     });
 
     const load = new Load(port);
-    ends.push(() => load.stop());
-    const told = (): string => `${load.failures.slice(0, 5).join("; ")}\n${template.stderr}\n${log}`;
-    const answers = (id: string): Promise<void> =>
-      eventually(`${id} answers`, () => assert.ok((load.answers.get(id) ?? 0) > 20, told()), { withinMs: WITHIN_MS });
-    const isLeftOut = (id: string): Promise<void> =>
+    cleanups.push(() => load.stop());
+    const diagnostics = (): string => `${load.failures.slice(0, 5).join("; ")}\n${template.stderr}\n${log}`;
+    const waitForResponses = (id: string): Promise<void> =>
+      eventually(`${id} answers`, () => assert.ok((load.responses.get(id) ?? 0) > 20, diagnostics()), {
+        withinMs: WITHIN_MS,
+      });
+    const waitUntilRemoved = (id: string): Promise<void> =>
       eventually(
         `${id} is left out`,
         () => assert.doesNotMatch(readFileSync(config, "utf8"), new RegExp(`# ${id}$`, "m")),
@@ -122,30 +124,32 @@ export async function followsInstances(proxy: ProxyUnderTest): Promise<number> {
         },
       );
 
-    await answers("a");
-    await answers("b");
-    await come("c");
-    await answers("c");
+    await waitForResponses("a");
+    await waitForResponses("b");
+    await startInstance("c");
+    await waitForResponses("c");
     a.signal("SIGTERM");
-    await isLeftOut("a");
+    await waitUntilRemoved("a");
     await untilUnused(load, "a");
     a.signal("SIGUSR2");
-    await a.says("ended");
-    assert.deepEqual(load.failures, [], told());
+    await a.waitForLine("ended");
+    assert.deepEqual(load.failures, [], diagnostics());
     // What was under way with who is killed may be asked elsewhere only if it may be made twice.
     load.withPosts = false;
-    const posted = [...load.answers.values()].reduce((sum, count) => sum + count, 0);
-    await eventually("no post is under way", () => assert.ok(sumOf(load) > posted + 20), { withinMs: WITHIN_MS });
+    const posted = [...load.responses.values()].reduce((sum, count) => sum + count, 0);
+    await eventually("no post is under way", () => assert.ok(totalResponses(load) > posted + 20), {
+      withinMs: WITHIN_MS,
+    });
     b.signal("SIGKILL");
-    await isLeftOut("b");
-    await come("d");
-    await answers("d");
+    await waitUntilRemoved("b");
+    await startInstance("d");
+    await waitForResponses("d");
     await load.stop();
-    assert.deepEqual(load.failures, [], told());
+    assert.deepEqual(load.failures, [], diagnostics());
     assert.equal(template.stderr.match(/^quorate: /gm), null, template.stderr);
-    return sumOf(load);
+    return totalResponses(load);
   } finally {
-    for (const end of ends.reverse()) await end();
+    for (const cleanup of cleanups.reverse()) await cleanup();
     for (const instance of instances.values()) if (instance.isRunning) instance.signal("SIGKILL");
     await cluster.stop();
     if (existsSync(folder)) rmSync(folder, { recursive: true, force: true });
@@ -154,14 +158,14 @@ export async function followsInstances(proxy: ProxyUnderTest): Promise<number> {
 
 /** Waits until the proxy has sent 200 consecutive requests to other instances. */
 async function untilUnused(load: Load, id: string): Promise<void> {
-  let last = { own: load.answers.get(id), total: sumOf(load) };
+  let last = { own: load.responses.get(id), total: totalResponses(load) };
   const check = (): void => {
-    if (load.answers.get(id) !== last.own) last = { own: load.answers.get(id), total: sumOf(load) };
-    assert.ok(sumOf(load) >= last.total + 200);
+    if (load.responses.get(id) !== last.own) last = { own: load.responses.get(id), total: totalResponses(load) };
+    assert.ok(totalResponses(load) >= last.total + 200);
   };
   await eventually(`${id} receives no more requests`, check, { withinMs: WITHIN_MS });
 }
 
-function sumOf({ answers }: Load): number {
-  return [...answers.values()].reduce((sum, count) => sum + count, 0);
+function totalResponses({ responses }: Load): number {
+  return [...responses.values()].reduce((sum, count) => sum + count, 0);
 }

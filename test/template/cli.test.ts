@@ -40,8 +40,8 @@ describe("template", { timeout: 600_000 }, () => {
       [[at("ok.eta"), at("y"), "--once", "--exec", "exit 3"], 1, /exit 3: exit code 3/],
     ];
     writeFileSync(at("ok.eta"), "fine");
-    for (const [words, code, line] of cases) {
-      const outcome = await quorate(["template", ...words], { env });
+    for (const [args, code, line] of cases) {
+      const outcome = await quorate(["template", ...args], { env });
       assert.match(outcome.stderr, line);
       assert.equal(outcome.code, code, outcome.stderr);
       assert.equal(outcome.stderr.trimEnd().split("\n").length, 1, outcome.stderr);
@@ -64,15 +64,15 @@ describe("template", { timeout: 600_000 }, () => {
     const member = cluster.member(0);
     await member.client.put("mode", "fast");
     await eventually("it follows", () => assert.equal(text("one"), "fast"), WITHIN);
-    await running.says(/told/);
+    await running.waitForOutput(/told/);
     await member.end("SIGKILL");
-    await running.says(/the cluster is unreachable, keeping the current files: /);
+    await running.waitForOutput(/the cluster is unreachable, keeping the current files: /);
     assert.deepEqual([text("one"), text("two")], ["fast", "!"]);
     member.start();
     await cluster.ready();
     await member.client.put("set/a", "");
     await eventually("it follows again", () => assert.equal(text("two"), "a!"), WITHIN);
-    await running.says(/the cluster is reachable again/);
+    await running.waitForOutput(/the cluster is reachable again/);
     running.signal("SIGTERM");
     assert.equal((await running.ended()).code, 0);
   });

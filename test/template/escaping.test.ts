@@ -7,7 +7,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
-import { outputsOf, pairsIn } from "../../src/cli/template/arguments.ts";
+import { compileOutputs, parsePairs } from "../../src/cli/template/arguments.ts";
 import { identifier, quoteHaproxy, quoteNginx } from "../../src/cli/template/escape.ts";
 import { Renderer } from "../../src/cli/template/renderer.ts";
 import type { Services } from "../../src/client/discovery/registry/services.ts";
@@ -39,13 +39,13 @@ async function render(
   using renderer = new Renderer(
     { store: services.store, services },
     {
-      outputs: outputsOf([{ source, destination }]),
+      outputs: compileOutputs([{ source, destination }]),
       check,
       exec: null,
       debounceMs: 0,
       timeoutMs: 60_000,
       env: { ...process.env, RUN: folder, LISTEN: listen },
-      replaced: () => undefined,
+      onReplaced: () => undefined,
       note: (line) => notes.push(line),
     },
   );
@@ -162,6 +162,6 @@ test("a template may declare the names of the escaping functions itself", async 
 test("an output never overwrites a template", () => {
   const source = saved("source.eta", "");
   symlinkSync(source, join(folder, "link"));
-  assert.throws(() => pairsIn([source, join(folder, "link")]), /would overwrite itself/);
-  assert.throws(() => pairsIn(["a:b", "b:c"]), /b is a template/);
+  assert.throws(() => parsePairs([source, join(folder, "link")]), /would overwrite itself/);
+  assert.throws(() => parsePairs(["a:b", "b:c"]), /b is a template/);
 });

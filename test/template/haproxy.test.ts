@@ -1,15 +1,15 @@
 import { describe, test } from "node:test";
 import { HAPROXY, missing } from "../support/programs.ts";
-import { followsInstances } from "./behind-proxy.ts";
+import { checkProxyFollowsInstances } from "./behind-proxy.ts";
 
 describe("haproxy behind quorate template", { skip: missing(HAPROXY), timeout: 600_000 }, () => {
   test("its servers follow instances that come, drain and die, without a failed request", async (t) => {
-    const answered = await followsInstances({
+    const served = await checkProxyFollowsInstances({
       template: "haproxy.cfg.eta",
       check: () => "haproxy -c -q -f {}",
       reload: (folder) => `kill -USR2 "$(cat ${folder}/haproxy.pid)"`,
       start: (folder, config) => ["haproxy", "-W", "-db", "-p", `${folder}/haproxy.pid`, "-f", config],
     });
-    t.diagnostic(`${answered} requests were answered`);
+    t.diagnostic(`${served} requests were answered`);
   });
 });

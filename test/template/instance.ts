@@ -20,12 +20,12 @@ const q = await connect(endpoint, { sessionTtlMs: TTL_MS });
 const registration = await q.services.register({ service: "web", id, address: "127.0.0.1", port });
 console.log("registered");
 
-const told = new Promise<void>((resolve) => void process.once("SIGTERM", () => resolve()));
-const unused = new Promise<void>((resolve) => void process.once("SIGUSR2", () => resolve()));
-await stayAlive(told);
+const drainRequested = new Promise<void>((resolve) => void process.once("SIGTERM", () => resolve()));
+const exitRequested = new Promise<void>((resolve) => void process.once("SIGUSR2", () => resolve()));
+await stayAlive(drainRequested);
 await registration.drain("stopping");
 console.log("draining");
-await unused;
+await exitRequested;
 await new Promise((resolve) => void server.close(resolve));
 await q.close();
 console.log("ended");

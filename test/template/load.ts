@@ -8,13 +8,13 @@ const REQUEST_MS = 60_000;
 /** Clients that ask a port again and again, each time over a connection of its own, until they are told to stop. */
 export class Load {
   /** How often each answer came. */
-  readonly answers: Map<string, number> = new Map();
+  readonly responses: Map<string, number> = new Map();
   readonly failures: string[] = [];
   /** Whether every second request is one that may be made once only. */
   withPosts: boolean;
   readonly #port: number;
   readonly #clients: Promise<void>[];
-  #isOver = false;
+  #isStopped = false;
 
   constructor(port: number) {
     this.#port = port;
@@ -23,16 +23,16 @@ export class Load {
   }
 
   async stop(): Promise<void> {
-    this.#isOver = true;
+    this.#isStopped = true;
     await Promise.all(this.#clients);
   }
 
   async #client(): Promise<void> {
-    for (let n = 0; !this.#isOver; n++) {
+    for (let n = 0; !this.#isStopped; n++) {
       const method = this.withPosts && n % 2 === 1 ? "POST" : "GET";
       try {
-        const { status, text } = await this.#ask(method);
-        if (status === 200) this.answers.set(text, (this.answers.get(text) ?? 0) + 1);
+        const { status, text } = await this.#send(method);
+        if (status === 200) this.responses.set(text, (this.responses.get(text) ?? 0) + 1);
         else this.failures.push(`${method}: ${status} ${text}`);
       } catch (error) {
         this.failures.push(`${method}: ${String(error)}`);
@@ -41,10 +41,10 @@ export class Load {
     }
   }
 
-  #ask(method: string): Promise<{ readonly status: number; readonly text: string }> {
+  #send(method: string): Promise<{ readonly status: number; readonly text: string }> {
     return new Promise((resolve, reject) => {
       const options = { host: "127.0.0.1", port: this.#port, method, agent: false, timeout: REQUEST_MS };
-      const asked = request(options, (response: IncomingMessage) => {
+      const outgoing = request(options, (response: IncomingMessage) => {
         let text = "";
         response.setEncoding("utf8").on("data", (part: string) => {
           text += part;
@@ -52,9 +52,9 @@ export class Load {
         response.once("end", () => resolve({ status: response.statusCode ?? 0, text }));
         response.once("error", reject);
       });
-      asked.once("error", reject);
-      asked.once("timeout", () => asked.destroy(new Error("no answer in time")));
-      asked.end(method === "POST" ? "order" : undefined);
+      outgoing.once("error", reject);
+      outgoing.once("timeout", () => outgoing.destroy(new Error("no answer in time")));
+      outgoing.end(method === "POST" ? "order" : undefined);
     });
   }
 }

@@ -13,7 +13,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
-import { outputsOf } from "../../src/cli/template/arguments.ts";
+import { compileOutputs } from "../../src/cli/template/arguments.ts";
 import { Renderer, type RendererOptions } from "../../src/cli/template/renderer.ts";
 import { MemoryServer } from "../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../src/client/connection/testing/memory-store.ts";
@@ -25,11 +25,11 @@ import { nodeRandom } from "../../src/shared/node/random.ts";
 import { byteStringOfText } from "../../src/shared/wire/byte-string.ts";
 import { eventually as within } from "../support/eventually.ts";
 
-const eventually = (what: string, check: () => void | Promise<void>): Promise<void> =>
-  within(what, check, { withinMs: 60_000, everyMs: 10 });
+const eventually = (description: string, check: () => void | Promise<void>): Promise<void> =>
+  within(description, check, { withinMs: 60_000, everyMs: 10 });
 
 /** A folder, a keyspace, and a renderer that goes on until the test ends. */
-function setting(templates: Readonly<Record<string, string>>, options: Partial<RendererOptions> = {}) {
+function createFixture(templates: Readonly<Record<string, string>>, options: Partial<RendererOptions> = {}) {
   const folder = mkdtempSync(join(tmpdir(), "quorate-render-"));
   const at = (name: string): string => join(folder, name);
   for (const [name, text] of Object.entries(templates)) writeFileSync(at(`${name}.eta`), text);
@@ -37,22 +37,24 @@ function setting(templates: Readonly<Record<string, string>>, options: Partial<R
   const services = new Services(new SharedSession(store, { ttlMs: 600_000 }));
   const notes: string[] = [];
   const replaced: string[] = [];
-  const whole: RendererOptions = {
-    outputs: outputsOf(Object.keys(templates).map((name) => ({ source: at(`${name}.eta`), destination: at(name) }))),
+  const allOptions: RendererOptions = {
+    outputs: compileOutputs(
+      Object.keys(templates).map((name) => ({ source: at(`${name}.eta`), destination: at(name) })),
+    ),
     check: null,
     exec: null,
     debounceMs: 5,
     timeoutMs: 30_000,
     env: { ...process.env, FOLDER: folder },
-    replaced: (path) => replaced.push(path.slice(folder.length + 1)),
+    onReplaced: (path) => replaced.push(path.slice(folder.length + 1)),
     note: (line) => notes.push(line),
     ...options,
   };
-  const renderer = new Renderer({ store, services }, whole);
-  const over = new AbortController();
-  const { signal } = over;
+  const renderer = new Renderer({ store, services }, allOptions);
+  const controller = new AbortController();
+  const { signal } = controller;
   after(async () => {
-    over.abort();
+    controller.abort();
     renderer[Symbol.dispose]();
     await store.close();
     rmSync(folder, { recursive: true });
@@ -60,12 +62,26 @@ function setting(templates: Readonly<Record<string, string>>, options: Partial<R
   const put = (key: string, value: string) => store.put(putRequest(byteStringOfText(key), byteStringOfText(value)));
   const remove = (key: string) => store.txn({ compare: [], success: [deleteOp(byteStringOfText(key))], failure: [] });
   const text = (name: string): string | null => (existsSync(at(name)) ? readFileSync(at(name), "utf8") : null);
-  return { at, folder, options: whole, store, services, renderer, notes, replaced, signal, over, put, remove, text };
+  return {
+    at,
+    folder,
+    options: allOptions,
+    store,
+    services,
+    renderer,
+    notes,
+    replaced,
+    signal,
+    controller,
+    put,
+    remove,
+    text,
+  };
 }
 
 describe("files made of templates", { timeout: 300_000 }, () => {
   test("follow keys and services, each with what it asks for", async () => {
-    const { renderer, signal, services, put, remove, text, replaced, over } = setting({
+    const { renderer, signal, services, put, remove, text, replaced, controller } = createFixture({
       web: '<% for (const { id, endpoint, weight } of services("shop")) { -%>\nserver <%= id %> <%= endpoint %> <%= weight %>\n<% } -%>\n',
       all: '<%= services("shop", { states: "all" }).map(({ id, state }) => `${id}=${state}`).join() %>',
       limits: '<%= keys("limit/").map(({ name, value }) => `${name}:${value}`) .join() %> <%= key("mode", "none") %>',
@@ -90,13 +106,13 @@ describe("files made of templates", { timeout: 300_000 }, () => {
       assert.equal(text("all"), "a=draining,b=up");
       assert.equal(text("limits"), "a:1,é:2 none");
     });
-    over.abort();
+    controller.abort();
     await running;
     assert.ok(replaced.length >= 8, replaced.join());
   });
 
   test("what a template asks for may depend on what it was told", async () => {
-    const { renderer, signal, put, text } = setting({ a: '<%= key(key("which")) %>' });
+    const { renderer, signal, put, text } = createFixture({ a: '<%= key(key("which")) %>' });
     await put("which", "one");
     await put("one", "1");
     await put("two", "2");
@@ -107,7 +123,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
   });
 
   test("one that is wrong stays as it is, says why once, and does not hold up the others", async () => {
-    const { renderer, signal, put, remove, text, notes, at } = setting({
+    const { renderer, signal, put, remove, text, notes, at } = createFixture({
       a: 'x\n<%= key("a") %>',
       b: '<%= key("b") %>',
     });
@@ -127,7 +143,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
   });
 
   test("are checked first, and the command runs only when something was replaced", async () => {
-    const { renderer, signal, put, text, notes, folder, at } = setting(
+    const { renderer, signal, put, text, notes, folder, at } = createFixture(
       { a: '<%= key("a") %>', "b c": '<%= key("b", "-") %>' },
       {
         check: 'test -f {} && ! grep -q ill "{}" && echo "checked" >>"$FOLDER/log"',
@@ -156,7 +172,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
   });
 
   test("a command that fails runs again, never beside itself, and with what came last", async () => {
-    const { renderer, signal, put, notes, at } = setting(
+    const { renderer, signal, put, notes, at } = createFixture(
       { a: '<%= key("a") %>' },
       {
         exec: 'mkdir "$FOLDER/running" || echo twice >>"$FOLDER/log"; sleep 0.1; cat "$FOLDER/a" >>"$FOLDER/log"; rmdir "$FOLDER/running"; test -e "$FOLDER/ready"',
@@ -174,7 +190,10 @@ describe("files made of templates", { timeout: 300_000 }, () => {
 
   test("a command that has not succeeded is left to the next process, which finds nothing new in the files", async () => {
     const exec = 'echo ran >>"$FOLDER/log"; test -e "$FOLDER/ready"';
-    const { options, renderer, signal, put, at, folder, store, services } = setting({ a: '<%= key("a") %>' }, { exec });
+    const { options, renderer, signal, put, at, folder, store, services } = createFixture(
+      { a: '<%= key("a") %>' },
+      { exec },
+    );
     await put("a", "1");
     assert.equal(await renderer.once(signal), false);
     const runs = (): number => readFileSync(at("log"), "utf8").length / "ran\n".length;
@@ -192,7 +211,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
   });
 
   test("a command that does not end is ended, with all it has started", async (t) => {
-    const { renderer, signal, put, notes, at, text } = setting(
+    const { renderer, signal, put, notes, at, text } = createFixture(
       { a: '<%= key("a") %>' },
       { exec: 'sleep 1000 & echo $! >"$FOLDER/pid"; wait', timeoutMs: 200 },
     );
@@ -214,7 +233,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
   });
 
   test("a file that cannot be replaced is tried again", async () => {
-    const { renderer, signal, put, text, notes, at } = setting({ a: '<%= key("a") %>' });
+    const { renderer, signal, put, text, notes, at } = createFixture({ a: '<%= key("a") %>' });
     await put("a", "1");
     mkdirSync(at("a"));
     void renderer.forever(signal);
@@ -226,7 +245,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
   });
 
   test("stay while the store cannot be reached, and follow what has changed meanwhile", async () => {
-    const { renderer, signal, put, text, store } = setting({ a: '<%= key("a") %>' });
+    const { renderer, signal, put, text, store } = createFixture({ a: '<%= key("a") %>' });
     await put("a", "1");
     void renderer.forever(signal);
     await eventually("it is there", () => assert.equal(text("a"), "1"));

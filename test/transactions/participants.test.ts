@@ -8,12 +8,12 @@ import type { Branch } from "../../src/client/transactions/participant.ts";
 import { QuorateError } from "../../src/errors.ts";
 import { eventually } from "../support/eventually.ts";
 import { missing } from "../support/programs.ts";
-import { KINDS, type Place } from "./participants/accounts.ts";
+import { type AccountsDatabase, KINDS } from "./participants/accounts.ts";
 import type { BranchSettings } from "./participants/branch-process.ts";
-import { LossyDoor } from "./participants/cutting-proxy.ts";
+import { CuttingProxy } from "./participants/cutting-proxy.ts";
 import type { AnyParticipant, Statements } from "./participants/participant-at.ts";
 
-const program = fileURLToPath(new URL("participants/branch-process.ts", import.meta.url));
+const branchScript = fileURLToPath(new URL("participants/branch-process.ts", import.meta.url));
 /** For a call that is to succeed, on a busy machine. */
 const CALL = { timeoutMs: 30_000 };
 const SUITE_MS = 600_000;
@@ -26,31 +26,31 @@ const hasCode = (code: string) => (error: unknown) => {
 
 for (const kind of KINDS) {
   describe(`${kind.name} takes part`, { skip: missing(kind.program), timeout: SUITE_MS }, () => {
-    let place: Place;
+    let database: AccountsDatabase;
     /** Of this process, and of another one. */
-    let here: AnyParticipant;
-    let there: AnyParticipant;
-    let named = 0;
-    const closing: (() => Promise<void>)[] = [];
+    let local: AnyParticipant;
+    let remote: AnyParticipant;
+    let nameCount = 0;
+    const cleanups: (() => Promise<void>)[] = [];
 
     before(async () => {
-      place = await kind.start();
-      here = place.participant();
-      there = place.participant();
+      database = await kind.start();
+      local = database.participant();
+      remote = database.participant();
     });
     after(async () => {
-      await Promise.all([here?.close(), there?.close()]);
-      await place?.stop();
+      await Promise.all([local?.close(), remote?.close()]);
+      await database?.stop();
     });
     afterEach(async () => {
-      for (const close of closing.splice(0)) await close();
-      for (const name of await there.inDoubt(CALL)) await there.abort(name, CALL);
-      await place.query("UPDATE accounts SET balance = 100");
+      for (const close of cleanups.splice(0)) await close();
+      for (const name of await remote.inDoubt(CALL)) await remote.abort(name, CALL);
+      await database.query("UPDATE accounts SET balance = 100");
     });
 
-    const name = (): string => `quorate-test-${++named}`;
+    const name = (): string => `quorate-test-${++nameCount}`;
     const balance = async (id: number): Promise<number> => {
-      const [row] = await place.query(`SELECT balance FROM accounts WHERE id = ${id}`);
+      const [row] = await database.query(`SELECT balance FROM accounts WHERE id = ${id}`);
       return (row as { readonly balance: number }).balance;
     };
     const add = (branch: Branch<Statements>, id: number, by: number) =>
@@ -64,155 +64,157 @@ for (const kind of KINDS) {
     }
 
     /** Another process, as far as it shall come. */
-    async function aProcess(settings: Pick<BranchSettings, "transaction" | "prepare">) {
+    async function spawnBranchProcess(settings: Pick<BranchSettings, "transaction" | "prepare">) {
       const all: BranchSettings = {
         kind: kind.name,
         name: "accounts",
-        port: place.port,
+        port: database.port,
         timeoutMs: 20_000,
         ...settings,
       };
-      const child = spawn(process.execPath, [program, JSON.stringify(all)], { stdio: ["ignore", "pipe", "inherit"] });
-      closing.push(async () => {
+      const child = spawn(process.execPath, [branchScript, JSON.stringify(all)], {
+        stdio: ["ignore", "pipe", "inherit"],
+      });
+      cleanups.push(async () => {
         if (child.exitCode === null && child.signalCode === null) {
           child.kill("SIGKILL");
           await once(child, "exit");
         }
       });
-      const [said] = (await once(child.stdout.setEncoding("utf8"), "data")) as [string];
-      assert.equal(said.trim(), settings.prepare ? "yes" : "changed");
+      const [output] = (await once(child.stdout.setEncoding("utf8"), "data")) as [string];
+      assert.equal(output.trim(), settings.prepare ? "yes" : "changed");
       return child;
     }
 
     test("what is prepared is in doubt, unseen, and done when it is committed, also again", async () => {
-      const transaction = await prepared(here);
+      const transaction = await prepared(local);
       assert.equal(await balance(1), 100);
-      assert.equal(await here.status(transaction, CALL), "prepared");
-      assert.deepEqual(await there.inDoubt(CALL), [transaction]);
-      await here.commit(transaction, CALL);
+      assert.equal(await local.status(transaction, CALL), "prepared");
+      assert.deepEqual(await remote.inDoubt(CALL), [transaction]);
+      await local.commit(transaction, CALL);
       assert.equal(await balance(1), 107);
-      assert.equal(await here.status(transaction, CALL), "unknown");
-      await here.commit(transaction, CALL);
-      await there.commit(transaction, CALL);
-      assert.deepEqual(await there.inDoubt(CALL), []);
+      assert.equal(await local.status(transaction, CALL), "unknown");
+      await local.commit(transaction, CALL);
+      await remote.commit(transaction, CALL);
+      assert.deepEqual(await remote.inDoubt(CALL), []);
       assert.equal(await balance(1), 107);
     });
 
     test("what is aborted leaves nothing, also again, and where nothing was prepared", async () => {
-      const transaction = await prepared(here);
-      await here.abort(transaction, CALL);
-      await here.abort(transaction, CALL);
-      await there.abort(name(), CALL);
-      assert.deepEqual(await here.inDoubt(CALL), []);
+      const transaction = await prepared(local);
+      await local.abort(transaction, CALL);
+      await local.abort(transaction, CALL);
+      await remote.abort(name(), CALL);
+      assert.deepEqual(await local.inDoubt(CALL), []);
       assert.equal(await balance(1), 100);
       // The locks are gone, too.
-      await place.query("UPDATE accounts SET balance = 1 WHERE id = 1");
+      await database.query("UPDATE accounts SET balance = 1 WHERE id = 1");
     });
 
-    for (const how of ["commit", "abort"] as const) {
-      test(`another process ends it while the one that prepared it lives: ${how}`, async () => {
-        const transaction = await prepared(here);
-        await there[how](transaction, CALL);
-        assert.equal(await balance(1), how === "commit" ? 107 : 100);
-        assert.deepEqual(await there.inDoubt(CALL), []);
-        await here[how](transaction, CALL);
+    for (const decision of ["commit", "abort"] as const) {
+      test(`another process ends it while the one that prepared it lives: ${decision}`, async () => {
+        const transaction = await prepared(local);
+        await remote[decision](transaction, CALL);
+        assert.equal(await balance(1), decision === "commit" ? 107 : 100);
+        assert.deepEqual(await remote.inDoubt(CALL), []);
+        await local[decision](transaction, CALL);
         // The session that prepared it is not left in its pool as it was.
-        await here.commit(await prepared(here), CALL);
+        await local.commit(await prepared(local), CALL);
       });
 
-      test(`a promise survives kill -9 of the server: ${how}`, async () => {
-        const transaction = await prepared(here);
-        await place.kill();
-        await assert.rejects(here.status(transaction, { timeoutMs: 2_000 }), QuorateError);
-        await place.restart();
-        await eventually("it is in doubt", async () => assert.deepEqual(await here.inDoubt(CALL), [transaction]), {
+      test(`a promise survives kill -9 of the server: ${decision}`, async () => {
+        const transaction = await prepared(local);
+        await database.kill();
+        await assert.rejects(local.status(transaction, { timeoutMs: 2_000 }), QuorateError);
+        await database.restart();
+        await eventually("it is in doubt", async () => assert.deepEqual(await local.inDoubt(CALL), [transaction]), {
           withinMs: 30_000,
         });
-        await here[how](transaction, CALL);
-        assert.equal(await balance(1), how === "commit" ? 107 : 100);
-        assert.deepEqual(await here.inDoubt(CALL), []);
+        await local[decision](transaction, CALL);
+        assert.equal(await balance(1), decision === "commit" ? 107 : 100);
+        assert.deepEqual(await local.inDoubt(CALL), []);
       });
     }
 
     test("a promise survives kill -9 of the client", async () => {
       const transaction = name();
-      const child = await aProcess({ transaction, prepare: true });
+      const child = await spawnBranchProcess({ transaction, prepare: true });
       child.kill("SIGKILL");
       await once(child, "exit");
-      assert.deepEqual(await here.inDoubt(CALL), [transaction]);
-      await here.commit(transaction, CALL);
+      assert.deepEqual(await local.inDoubt(CALL), [transaction]);
+      await local.commit(transaction, CALL);
       assert.equal(await balance(1), 107);
     });
 
     test("a client that is frozen keeps nobody from carrying its promise out", async () => {
       const transaction = name();
-      const child = await aProcess({ transaction, prepare: true });
+      const child = await spawnBranchProcess({ transaction, prepare: true });
       child.kill("SIGSTOP");
-      await here.commit(transaction, CALL);
+      await local.commit(transaction, CALL);
       assert.equal(await balance(1), 107);
     });
 
     test("what a killed client had not prepared is gone, with its locks", async () => {
       const transaction = name();
-      const child = await aProcess({ transaction, prepare: false });
+      const child = await spawnBranchProcess({ transaction, prepare: false });
       child.kill("SIGKILL");
       await once(child, "exit");
-      await here.abort(transaction, CALL);
-      const branch = await here.begin(name(), CALL);
+      await local.abort(transaction, CALL);
+      const branch = await local.begin(name(), CALL);
       await add(branch, 1, 1);
       await branch.commitAlone(CALL);
       assert.equal(await balance(1), 101);
     });
 
     test("kill -9 of the server takes what was not prepared, and the branch says so", async () => {
-      const branch = await here.begin(name(), CALL);
+      const branch = await local.begin(name(), CALL);
       await add(branch, 1, 7);
-      await place.kill();
+      await database.kill();
       const preparing = branch.prepare({ timeoutMs: 20_000 });
-      await Promise.all([assert.rejects(preparing, hasCode("UNAVAILABLE")), place.restart()]);
+      await Promise.all([assert.rejects(preparing, hasCode("UNAVAILABLE")), database.restart()]);
       await branch.rollback(CALL);
-      assert.deepEqual(await there.inDoubt(CALL), []);
+      assert.deepEqual(await remote.inDoubt(CALL), []);
       assert.equal(await balance(1), 100);
     });
 
     test("a lost answer to prepare is asked for", async () => {
-      const door = await LossyDoor.open(place.port, kind.prepares);
-      const outside = place.participant({ port: door.port });
-      closing.push(
-        () => outside.close(),
-        () => door.close(),
+      const proxy = await CuttingProxy.open(database.port, kind.prepareStatement);
+      const proxied = database.participant({ port: proxy.port });
+      cleanups.push(
+        () => proxied.close(),
+        () => proxy.close(),
       );
-      const transaction = await prepared(outside);
-      assert.deepEqual(await here.inDoubt(CALL), [transaction]);
-      await outside.commit(transaction, CALL);
+      const transaction = await prepared(proxied);
+      assert.deepEqual(await local.inDoubt(CALL), [transaction]);
+      await proxied.commit(transaction, CALL);
       assert.equal(await balance(1), 107);
     });
 
     test("a lost answer to a commit alone is an unknown outcome", async () => {
-      const door = await LossyDoor.open(place.port, "COMMIT");
-      const outside = place.participant({ port: door.port });
-      closing.push(
-        () => outside.close(),
-        () => door.close(),
+      const proxy = await CuttingProxy.open(database.port, "COMMIT");
+      const proxied = database.participant({ port: proxy.port });
+      cleanups.push(
+        () => proxied.close(),
+        () => proxy.close(),
       );
-      const branch = await outside.begin(name(), CALL);
+      const branch = await proxied.begin(name(), CALL);
       await add(branch, 1, 7);
       await assert.rejects(branch.commitAlone(CALL), hasCode("OUTCOME_UNKNOWN"));
       await eventually("it was committed", async () => assert.equal(await balance(1), 107), { withinMs: 10_000 });
     });
 
     test("who has changed nothing takes no further part", async () => {
-      const idle = await here.begin(name(), CALL);
+      const idle = await local.begin(name(), CALL);
       assert.equal(await idle.prepare(CALL), "readOnly");
-      const reader = await here.begin(name(), CALL);
+      const reader = await local.begin(name(), CALL);
       const { rows } = await reader.handle.query("SELECT balance FROM accounts WHERE id = 2");
       assert.deepEqual(rows, [{ balance: 100 }]);
       assert.equal(await reader.prepare(CALL), "readOnly");
-      assert.deepEqual(await here.inDoubt(CALL), []);
+      assert.deepEqual(await local.inDoubt(CALL), []);
     });
 
     test("a branch alone commits at once", async () => {
-      const branch = await here.begin(name(), CALL);
+      const branch = await local.begin(name(), CALL);
       await add(branch, 2, 5);
       await branch.commitAlone(CALL);
       assert.equal(await balance(2), 105);
@@ -222,103 +224,103 @@ for (const kind of KINDS) {
     });
 
     test("a branch that is rolled back leaves nothing, and its session goes on clean", async () => {
-      const branch = await here.begin(name(), CALL);
+      const branch = await local.begin(name(), CALL);
       await add(branch, 2, 5);
       await branch.rollback(CALL);
       await branch.rollback(CALL);
       assert.equal(await balance(2), 100);
-      const next = await here.begin(name(), CALL);
+      const next = await local.begin(name(), CALL);
       await add(next, 2, 1);
       await next.commitAlone(CALL);
       assert.equal(await balance(2), 101);
     });
 
     test("a rollback does not wait for a lock that a statement of it waits for", async () => {
-      const holder = await prepared(here);
-      const blocked = await here.begin(name(), CALL);
+      const holder = await prepared(local);
+      const blocked = await local.begin(name(), CALL);
       await add(blocked, 2, 5);
       const waiting = assert.rejects(add(blocked, 1, 5));
       const rolledBack = blocked.rollback({ timeoutMs: 5_000 });
       await Promise.all([waiting, rolledBack]);
       // It keeps no locks of its own either.
-      await eventually("account 2 is free", () => place.query("UPDATE accounts SET balance = 100 WHERE id = 2"), {
+      await eventually("account 2 is free", () => database.query("UPDATE accounts SET balance = 100 WHERE id = 2"), {
         withinMs: 5_000,
       });
-      await here.commit(holder, CALL);
+      await local.commit(holder, CALL);
       assert.equal(await balance(1), 107);
     });
 
     test("a statement ends with its time and its signal, and the branch with it", async () => {
-      const holder = await prepared(here);
-      const late = await here.begin(name(), { timeoutMs: 500 });
+      const holder = await prepared(local);
+      const late = await local.begin(name(), { timeoutMs: 500 });
       await assert.rejects(add(late, 1, 5), (error) => {
         assert.ok(error instanceof QuorateError && ["TIMEOUT", "CONFLICT"].includes(error.code), String(error));
         return true;
       });
       await late.rollback(CALL);
-      const given = new AbortController();
-      const branch = await there.begin(name(), CALL);
+      const controller = new AbortController();
+      const branch = await remote.begin(name(), CALL);
       const waiting = branch.handle.query("UPDATE accounts SET balance = 0 WHERE id = 1", [], {
-        signal: given.signal,
+        signal: controller.signal,
       });
-      given.abort(new Error("nobody wants it"));
+      controller.abort(new Error("nobody wants it"));
       await assert.rejects(waiting, hasCode("ABORTED"));
       await branch.rollback(CALL);
-      await here.abort(holder, CALL);
+      await local.abort(holder, CALL);
     });
 
     test("a branch that took too long to prepare can be aborted, however late it prepares", async () => {
       const transaction = name();
-      const branch = await here.begin(transaction, CALL);
+      const branch = await local.begin(transaction, CALL);
       await add(branch, 1, 7);
-      const given = new AbortController();
-      const preparing = branch.prepare({ ...CALL, signal: given.signal });
-      given.abort(new Error("too late"));
+      const controller = new AbortController();
+      const preparing = branch.prepare({ ...CALL, signal: controller.signal });
+      controller.abort(new Error("too late"));
       await assert.rejects(preparing, hasCode("ABORTED"));
       await branch.rollback(CALL);
-      await here.abort(transaction, CALL);
+      await local.abort(transaction, CALL);
       await eventually(
         "nothing is left",
         async () => {
-          for (const left of await there.inDoubt(CALL)) await there.abort(left, CALL);
-          await place.query("UPDATE accounts SET balance = 100 WHERE id = 1");
+          for (const left of await remote.inDoubt(CALL)) await remote.abort(left, CALL);
+          await database.query("UPDATE accounts SET balance = 100 WHERE id = 1");
         },
         { withinMs: 20_000 },
       );
-      assert.deepEqual(await there.inDoubt(CALL), []);
+      assert.deepEqual(await remote.inDoubt(CALL), []);
     });
 
     test("a name is prepared once", async () => {
-      const transaction = await prepared(here);
-      const again = await here.begin(transaction, CALL);
+      const transaction = await prepared(local);
+      const again = await local.begin(transaction, CALL);
       await add(again, 3, 7);
       await assert.rejects(again.prepare(CALL), hasCode("DATABASE_REFUSED"));
-      await here.commit(transaction, CALL);
+      await local.commit(transaction, CALL);
       assert.deepEqual([await balance(1), await balance(3)], [107, 100]);
     });
 
     test("two databases of one server take part in one transaction", async () => {
-      const other = place.participant({ name: "others" });
-      closing.push(() => other.close());
-      const transaction = await prepared(here);
+      const other = database.participant({ name: "others" });
+      cleanups.push(() => other.close());
+      const transaction = await prepared(local);
       const branch = await other.begin(transaction, CALL);
       await add(branch, 2, 7);
       assert.equal(await branch.prepare(CALL), "yes");
-      await here.commit(transaction, CALL);
-      assert.deepEqual([await here.inDoubt(CALL), await other.inDoubt(CALL)], [[], [transaction]]);
+      await local.commit(transaction, CALL);
+      assert.deepEqual([await local.inDoubt(CALL), await other.inDoubt(CALL)], [[], [transaction]]);
       await other.abort(transaction, CALL);
       assert.deepEqual([await balance(1), await balance(2)], [107, 100]);
     });
 
     test("a deadlock is a conflict, and leaves the other one its way", async () => {
-      const [one, two] = [await here.begin(name(), CALL), await here.begin(name(), CALL)];
+      const [one, two] = [await local.begin(name(), CALL), await local.begin(name(), CALL)];
       await add(one, 1, 1);
       await add(two, 2, 1);
-      const fates = await Promise.allSettled([add(one, 2, 1), add(two, 1, 1)]);
-      const lost = fates.findIndex(({ status }) => status === "rejected");
-      const fate = fates[lost];
-      assert.ok(fate?.status === "rejected", "somebody had to give way");
-      hasCode("CONFLICT")(fate.reason);
+      const outcomes = await Promise.allSettled([add(one, 2, 1), add(two, 1, 1)]);
+      const lost = outcomes.findIndex(({ status }) => status === "rejected");
+      const outcome = outcomes[lost];
+      assert.ok(outcome?.status === "rejected", "somebody had to give way");
+      hasCode("CONFLICT")(outcome.reason);
       const [loser, winner] = lost === 0 ? [one, two] : [two, one];
       await assert.rejects(loser.prepare(CALL), hasCode("CONFLICT"));
       await winner.commitAlone(CALL);
@@ -326,16 +328,16 @@ for (const kind of KINDS) {
     });
 
     test("names that can't be used are refused before anything is done", async () => {
-      assert.throws(() => place.participant({ name: "a name" }), hasCode("INVALID_ARGUMENT"));
+      assert.throws(() => database.participant({ name: "a name" }), hasCode("INVALID_ARGUMENT"));
       for (const bad of ["", "A", "a'b", "a".repeat(61)]) {
-        await assert.rejects(here.begin(bad, CALL), hasCode("INVALID_ARGUMENT"), bad);
-        await assert.rejects(here.commit(bad, CALL), hasCode("INVALID_ARGUMENT"), bad);
+        await assert.rejects(local.begin(bad, CALL), hasCode("INVALID_ARGUMENT"), bad);
+        await assert.rejects(local.commit(bad, CALL), hasCode("INVALID_ARGUMENT"), bad);
       }
     });
 
     test("names may be as long as they can be", async () => {
-      const long = place.participant({ name: "n".repeat(kind.name === "PostgreSQL" ? 60 : 53) });
-      closing.push(() => long.close());
+      const long = database.participant({ name: "n".repeat(kind.name === "PostgreSQL" ? 60 : 53) });
+      cleanups.push(() => long.close());
       const transaction = "t".repeat(60);
       await prepared(long, transaction);
       assert.deepEqual(await long.inDoubt(CALL), [transaction]);
@@ -344,11 +346,11 @@ for (const kind of KINDS) {
     });
 
     test("who is closed takes no calls", async () => {
-      const closed = place.participant();
+      const closed = database.participant();
       const transaction = await prepared(closed);
       await closed.close();
       await assert.rejects(closed.begin(name(), CALL), hasCode("CLOSED"));
-      await here.commit(transaction, CALL);
+      await local.commit(transaction, CALL);
       assert.equal(await balance(1), 107);
     });
   });

@@ -8,14 +8,14 @@ import { FrameKind } from "../../src/server/peers/transport.ts";
 import { nodeClock } from "../../src/shared/node/clock.ts";
 import { nodeNetwork } from "../../src/shared/node/network.ts";
 
-interface Waiting {
+interface TestMember {
   readonly transport: PeerTransport;
   readonly received: Uint8Array[];
   /** Resolves at the next event for which `is` holds. */
-  until(is: () => boolean): Promise<void>;
+  until(condition: () => boolean): Promise<void>;
 }
 
-async function member(memberId: MemberId): Promise<Waiting> {
+async function startMember(memberId: MemberId): Promise<TestMember> {
   const received: Uint8Array[] = [];
   const waiters = new Set<() => void>();
   const wake = (): void => {
@@ -44,10 +44,10 @@ async function member(memberId: MemberId): Promise<Waiting> {
   return {
     transport,
     received,
-    until: (is) =>
+    until: (condition) =>
       new Promise((resolve) => {
         const waiter = (): void => {
-          if (!is()) return;
+          if (!condition()) return;
           waiters.delete(waiter);
           resolve();
         };
@@ -59,8 +59,8 @@ async function member(memberId: MemberId): Promise<Waiting> {
 
 suite("transport over loopback", { timeout: 20_000 }, () => {
   test("thousands of frames of all sizes arrive in order, each way, and a lost link comes back", async () => {
-    const a = await member(1n);
-    const b = await member(2n);
+    const a = await startMember(1n);
+    const b = await startMember(2n);
     // The clock's timers do not keep a process alive.
     const keepAlive = setInterval(() => undefined, 1000);
     a.transport.setPeers([{ id: 2n, addresses: b.transport.addresses }]);
@@ -91,14 +91,14 @@ suite("transport over loopback", { timeout: 20_000 }, () => {
     assert.ok(address);
     await b.transport.close();
     await a.until(() => a.transport.link(2n)?.connected === false);
-    const again = await createTransport({
+    const restarted = await createTransport({
       environment: { clock: nodeClock, network: nodeNetwork, random: seededRandom(9), logger: recordingLogger([]) },
       identity: { clusterId: 5n, memberId: 2n },
       listenAddresses: [address],
       events: { frame: () => undefined, linkUp: () => undefined, linkLost: () => undefined },
     });
     await a.until(() => a.transport.link(2n)?.connected === true);
-    await again.close();
+    await restarted.close();
     await a.transport.close();
     clearInterval(keepAlive);
   });

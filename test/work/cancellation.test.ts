@@ -4,51 +4,51 @@ import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import type { TaskContext } from "../../src/client/work/tasks/attempt.ts";
 import type { TxnRequest } from "../../src/shared/wire/kv.ts";
-import { join } from "./program.ts";
+import { addClient } from "./program.ts";
 
 const HOUR_MS = 3_600_000;
 
 /** Stands still until it is told to end. */
-const stand = (_: null, { signal }: TaskContext): Promise<never> =>
+const blockUntilAborted = (_: null, { signal }: TaskContext): Promise<never> =>
   new Promise((_done, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
 
 test("one that is delayed, or waits for its next attempt, ends at once and leaves only its record and history", async () => {
   const world = new MemoryWorld();
-  const { q, store } = join(world);
+  const { q, store } = addClient(world);
   const fail = (): never => {
     throw new Error("not today");
   };
   const type = q.tasks.define<null, null>("job", fail, { retry: { baseMs: HOUR_MS, mostMs: HOUR_MS } });
-  const delayed = await world.play(type.submit(null, { delayMs: HOUR_MS }));
+  const delayed = await world.runUntil(type.submit(null, { delayMs: HOUR_MS }));
   const worker = type.start();
-  const failed = await world.play(type.submit(null));
-  await world.pass(1_000);
-  assert.equal((await world.play(failed.status())).state, "waiting");
+  const failed = await world.runUntil(type.submit(null));
+  await world.advance(1_000);
+  assert.equal((await world.runUntil(failed.status())).state, "waiting");
   for (const task of [delayed, failed]) {
-    assert.equal(await world.play(task.cancel()), true);
-    await assert.rejects(world.play(task.result()), { code: "TASK_CANCELLED" });
+    assert.equal(await world.runUntil(task.cancel()), true);
+    await assert.rejects(world.runUntil(task.result()), { code: "TASK_CANCELLED" });
   }
   assert.ok(store.clock.now() < 10_000);
-  await world.play(worker.drain());
-  const left: string[] = [];
-  const look = async (): Promise<void> => {
-    for await (const { key } of q.kv.range({ prefix: "task/job//" })) left.push(key.split("/")[3] ?? "");
+  await world.runUntil(worker.drain());
+  const remainingKinds: string[] = [];
+  const scan = async (): Promise<void> => {
+    for await (const { key } of q.kv.range({ prefix: "task/job//" })) remainingKinds.push(key.split("/")[3] ?? "");
   };
-  await world.play(look());
-  assert.deepEqual([...new Set(left)].toSorted(), ["n", "o", "t", "w"]);
+  await world.runUntil(scan());
+  assert.deepEqual([...new Set(remainingKinds)].toSorted(), ["n", "o", "t", "w"]);
 });
 
 test("one that is cancelled while its next attempt is prepared does not begin it", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
-  const begun: number[] = [];
+  const [one, two] = [addClient(world), addClient(world)];
+  const attempts: number[] = [];
   const handler = (input: null, context: TaskContext): Promise<never> => {
-    begun.push(context.attempt);
+    attempts.push(context.attempt);
     if (context.attempt === 1) throw new Error("again");
-    return stand(input, context);
+    return blockUntilAborted(input, context);
   };
   const worker = one.q.tasks.define("job", handler, { retry: { baseMs: 10 } }).start();
-  const task = await world.play(two.q.tasks.type<null, null>("job").submit(null));
+  const task = await world.runUntil(two.q.tasks.type<null, null>("job").submit(null));
   const range = one.store.range.bind(one.store);
   one.store.range = async (request, options) => {
     // The last checkpoint comes later than the cancellation.
@@ -58,40 +58,40 @@ test("one that is cancelled while its next attempt is prepared does not begin it
     }
     return await range(request, options);
   };
-  await assert.rejects(world.play(task.result()), { code: "TASK_CANCELLED" });
-  assert.deepEqual(begun, [1]);
-  await world.play(worker.drain());
+  await assert.rejects(world.runUntil(task.result()), { code: "TASK_CANCELLED" });
+  assert.deepEqual(attempts, [1]);
+  await world.runUntil(worker.drain());
 });
 
 test("one that is cancelled just before its worker puts it off does not wait until it is due", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [addClient(world), addClient(world)];
   const fail = (): never => {
     throw new Error("not today");
   };
   const worker = one.q.tasks.define("job", fail, { retry: { baseMs: HOUR_MS, mostMs: HOUR_MS } }).start();
-  const task = await world.play(two.q.tasks.type<null, null>("job").submit(null));
+  const task = await world.runUntil(two.q.tasks.type<null, null>("job").submit(null));
   const txn = one.store.txn.bind(one.store);
   one.store.txn = async (request, options) => {
     if (putsUnder("task/job//d/", request)) await task.cancel();
     return await txn(request, options);
   };
-  await assert.rejects(world.play(task.result()), { code: "TASK_CANCELLED" });
+  await assert.rejects(world.runUntil(task.result()), { code: "TASK_CANCELLED" });
   assert.ok(one.store.clock.now() < 10_000);
-  await world.play(worker.drain());
+  await world.runUntil(worker.drain());
 });
 
 test("one that waits for a task which was cancelled has failed, and was not cancelled", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const part = q.tasks.type<null, null>("part");
   const whole = q.tasks.define("whole", (id: string) => part.handle(id).result(), { attempts: 1 });
   const worker = whole.start();
-  const first = await world.play(part.submit(null));
-  const second = await world.play(whole.submit(first.id));
-  await world.play(first.cancel());
-  await assert.rejects(world.play(second.result()), { code: "TASK_FAILED", message: new RegExp(first.id) });
-  await world.play(worker.drain());
+  const first = await world.runUntil(part.submit(null));
+  const second = await world.runUntil(whole.submit(first.id));
+  await world.runUntil(first.cancel());
+  await assert.rejects(world.runUntil(second.result()), { code: "TASK_FAILED", message: new RegExp(first.id) });
+  await world.runUntil(worker.drain());
 });
 
 function putsUnder(prefix: string, { success }: TxnRequest): boolean {

@@ -22,12 +22,12 @@ for (const [name, call] of Object.entries(CALLS)) {
     const world = new MemoryWorld();
     const { store } = world.client();
     const q = new Quorate(store, { defaultTimeoutMs: 500 });
-    await world.play(q.sagas.type("a").start(1, { id: "x" }));
-    await world.play(call(q, {}));
+    await world.runUntil(q.sagas.type("a").start(1, { id: "x" }));
+    await world.runUntil(call(q, {}));
     store.faults.refuse(3_000);
     const from = store.clock.now();
-    await assert.rejects(world.play(call(q, {})), { code: /TIMEOUT|OUTCOME_UNKNOWN/ });
+    await assert.rejects(world.runUntil(call(q, {})), { code: /TIMEOUT|OUTCOME_UNKNOWN/ });
     assert.equal(Math.round(store.clock.now() - from), 500);
-    await world.play(call(q, { timeoutMs: 60_000 }));
+    await world.runUntil(call(q, { timeoutMs: 60_000 }));
   });
 }

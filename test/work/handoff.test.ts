@@ -7,7 +7,7 @@ import { prefixRange, rangeRequest } from "../../src/client/kv/requests.ts";
 import type { Processor } from "../../src/client/work/queue/processor.ts";
 import type { QueueOptions } from "../../src/client/work/queue/queue.ts";
 import type { TxnRequest } from "../../src/shared/wire/kv.ts";
-import { join, type Program } from "./program.ts";
+import { addClient, type TestClient } from "./program.ts";
 
 interface Received {
   readonly value: string;
@@ -17,7 +17,7 @@ interface Received {
 }
 
 class Flow extends MemoryWorld {
-  readonly sender = join(this);
+  readonly sender = addClient(this);
   readonly received: Received[] = [];
   options: QueueOptions = {};
 
@@ -26,8 +26,8 @@ class Flow extends MemoryWorld {
     return this.server.keyspace.range(rangeRequest(range.key, range)).kvs;
   }
 
-  worker(): Program & { readonly processor: Processor<string> } {
-    const program = join(this);
+  worker(): TestClient & { readonly processor: Processor<string> } {
+    const program = addClient(this);
     const processor = program.q.queue("mail", this.options).process(async ({ value, attempt, fence }) => {
       const isDirect = this.stored("m/").some(({ createRevision }) => createRevision === Number(fence));
       this.received.push({ value, attempt, isDirect });
@@ -36,8 +36,8 @@ class Flow extends MemoryWorld {
   }
 
   async send(value: string, thenMs = 10): Promise<void> {
-    await this.play(this.sender.q.queue("mail", this.options).send(value));
-    await this.pass(thenMs);
+    await this.runUntil(this.sender.q.queue("mail", this.options).send(value));
+    await this.advance(thenMs);
   }
 
   /** Sends a steady flow, and returns how many of its last 20 messages were handed off. */
@@ -90,8 +90,8 @@ test("concurrent sends are delivered by priority", async () => {
   flow.worker();
   await flow.warmUp();
   const queue = flow.sender.q.queue("mail");
-  await flow.play(Promise.all([queue.send("low", { priority: 9 }), queue.send("high", { priority: 0 })]));
-  await flow.pass(100);
+  await flow.runUntil(Promise.all([queue.send("low", { priority: 9 }), queue.send("high", { priority: 0 })]));
+  await flow.advance(100);
   assert.deepEqual(
     flow.received.map(({ value }) => value),
     ["high", "low"],
@@ -102,11 +102,11 @@ test("a paused queue hands nothing off", async () => {
   const flow = new Flow();
   flow.worker();
   await flow.warmUp();
-  await flow.play(flow.sender.q.queue("mail").pause());
+  await flow.runUntil(flow.sender.q.queue("mail").pause());
   await flow.send("a", 0);
   assert.deepEqual(flow.stored("c/"), []);
-  await flow.play(flow.sender.q.queue("mail").resume());
-  await flow.pass(100);
+  await flow.runUntil(flow.sender.q.queue("mail").resume());
+  await flow.advance(100);
   assert.deepEqual(flow.received, [{ value: "a", attempt: 1, isDirect: false }]);
 });
 
@@ -115,11 +115,11 @@ test("a handoff does not overtake another sender's waiting message", async () =>
   const { process } = flow.worker();
   await flow.warmUp();
   process.pause();
-  await flow.play(join(flow).q.queue("mail").send("urgent", { priority: 0 }));
+  await flow.runUntil(addClient(flow).q.queue("mail").send("urgent", { priority: 0 }));
   await flow.send("normal");
   assert.deepEqual(flow.stored("c/"), []);
   process.resume();
-  await flow.pass(100);
+  await flow.advance(100);
   assert.deepEqual(
     flow.received.map(({ value }) => value),
     ["urgent", "normal"],
@@ -136,7 +136,7 @@ for (const [afterMs, expected] of [
     await flow.warmUp();
     process.kill();
     flow.worker();
-    await flow.pass(afterMs);
+    await flow.advance(afterMs);
     await flow.send("a", 100);
     await flow.send("b", 10_000);
     assert.deepEqual(
@@ -152,11 +152,11 @@ test("a handoff that races with drain() is released without using an attempt", a
     const { processor } = flow.worker();
     await flow.warmUp();
     const sent = flow.sender.q.queue("mail").send("a");
-    await flow.pass(headStartMs);
-    await flow.play(Promise.all([sent, processor.drain()]));
+    await flow.advance(headStartMs);
+    await flow.runUntil(Promise.all([sent, processor.drain()]));
     assert.deepEqual([...flow.stored("c/"), ...flow.stored("f/")], []);
     flow.worker();
-    await flow.pass(100);
+    await flow.advance(100);
     assert.deepEqual(
       flow.received.map(({ attempt }) => attempt),
       [1],

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { putOp } from "../../src/client/kv/requests.ts";
 import { get, getAll, json, type MessageOperation, put, type Quorate, remove } from "../../src/core.ts";
-import { join } from "./program.ts";
+import { addClient } from "./program.ts";
 
 const SOURCES = {
   async queue(q: Quorate) {
@@ -22,14 +22,14 @@ for (const [source, consumerOf] of Object.entries(SOURCES)) {
   for (const method of ["ack", "reject", "write"] as const) {
     test(`${method}() of a ${source} message commits put(), remove() and raw requests atomically`, async () => {
       const world = new MemoryWorld();
-      const { q } = join(world);
-      const consumer = await world.play<Awaited<ReturnType<typeof consumerOf>>>(consumerOf(q));
-      const [message] = await world.play((async () => await consumer.receive())());
+      const { q } = addClient(world);
+      const consumer = await world.runUntil<Awaited<ReturnType<typeof consumerOf>>>(consumerOf(q));
+      const [message] = await world.runUntil((async () => await consumer.receive())());
       assert.ok(message !== undefined);
       const commit = (operations: readonly MessageOperation[]): Promise<void> =>
-        world.play(method === "reject" ? message.reject("invalid", operations) : message[method](operations));
-      const session = await world.play(q.session());
-      await world.play(q.kv.put("old/1", "x"));
+        world.runUntil(method === "reject" ? message.reject("invalid", operations) : message[method](operations));
+      const session = await world.runUntil(q.session());
+      await world.runUntil(q.kv.put("old/1", "x"));
 
       // @ts-expect-error The message's codec does not apply to these values.
       const unencoded = commit([put("never", "x"), put("object", { id: 1 })]);
@@ -46,19 +46,19 @@ for (const [source, consumerOf] of Object.entries(SOURCES)) {
         get("raw"),
         getAll({ prefix: "old/" }),
       ]);
-      const entries = await world.play(Promise.all(["größe", "bytes", "empty", "raw"].map((key) => q.kv.get(key))));
+      const entries = await world.runUntil(Promise.all(["größe", "bytes", "empty", "raw"].map((key) => q.kv.get(key))));
       assert.deepEqual(
         entries.map((entry) => entry?.value),
         ["groß", "A", "", "1"],
       );
       assert.equal(new Set(entries.map((entry) => entry?.revision)).size, 1);
       assert.equal(entries[1]?.lease, session.id);
-      assert.equal(await world.play(q.kv.get("old/1")), null);
+      assert.equal(await world.runUntil(q.kv.get("old/1")), null);
       assert.equal(message.held, method === "write");
 
-      if (message.held) await world.play(message.ack());
+      if (message.held) await world.runUntil(message.ack());
       await assert.rejects(commit([put("never", "x")]), { code: "FENCED" });
-      assert.equal(await world.play(q.kv.get("never")), null);
+      assert.equal(await world.runUntil(q.kv.get("never")), null);
     });
   }
 }

@@ -2,13 +2,13 @@
 import { Quorate } from "../../src/client/api/quorate.ts";
 import type { MemoryClient, MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 
-export interface Program extends MemoryClient {
+export interface TestClient extends MemoryClient {
   readonly q: Quorate;
   /** By the program's own clock. */
   readonly sleep: (ms: number) => Promise<void>;
 }
 
-export function join(world: MemoryWorld): Program {
+export function addClient(world: MemoryWorld): TestClient {
   const client = world.client();
   const { store } = client;
   return {

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { json } from "../../src/client/kv/codec.ts";
-import { join } from "./program.ts";
+import { addClient } from "./program.ts";
 
 const numbers = (length: number): string[] => Array.from({ length }, (_, n) => `${n}`);
 const withLarge = (length: number): string[] => numbers(length).map((n, at) => (at % 90 === 1 ? n.padEnd(70_000) : n));
@@ -19,9 +19,9 @@ test("an outage causes one warning, and only without a timeout", async (t) => {
     const world = new MemoryWorld();
     const { store } = world.client();
     const queue = new Quorate(store, options).queue("mail");
-    await world.play(queue.send("before"));
+    await world.runUntil(queue.send("before"));
     store.faults.refuse(20_000);
-    await world.play(queue.sendAll(["a", "b"]));
+    await world.runUntil(queue.sendAll(["a", "b"]));
     assert.equal(mock.callCount(), warnings);
   }
   assert.match(String(mock.calls[0]?.arguments[0]), /defaultTimeoutMs/);
@@ -38,87 +38,87 @@ test("defaultTimeoutMs limits waits for the cluster, unless the call has its own
     () => q.topic("a").publishAll(["x", "y"], { key: "k" }),
     () => q.tasks.type("a").submit("x"),
   ];
-  for (const call of calls) await world.play(call());
+  for (const call of calls) await world.runUntil(call());
   store.faults.refuse(20_000);
   for (const call of calls) {
     const from = store.clock.now();
-    await assert.rejects(world.play(call()), { code: /TIMEOUT|OUTCOME_UNKNOWN/ });
+    await assert.rejects(world.runUntil(call()), { code: /TIMEOUT|OUTCOME_UNKNOWN/ });
     assert.ok(store.clock.now() - from < 600, String(call));
   }
-  await world.play(q.queue("a").send("x", { timeoutMs: 60_000 }));
+  await world.runUntil(q.queue("a").send("x", { timeoutMs: 60_000 }));
 });
 
 test("defaultTimeoutMs neither limits nor starts waits for other clients", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store, { defaultTimeoutMs: 500 });
   const queue = q.queue("a", { maxLength: 1 });
-  const held = await world.play(join(world).q.lock("a").acquire());
+  const held = await world.runUntil(addClient(world).q.lock("a").acquire());
   const waiting = Promise.all([queue.consumer().receive(), q.lock("a").acquire()]);
-  await world.pass(3_000);
-  await world.play(Promise.all([queue.send("x"), held.release(), waiting]));
-  await assert.rejects(world.play(queue.send("y")), { code: "QUEUE_FULL" });
+  await world.advance(3_000);
+  await world.runUntil(Promise.all([queue.send("x"), held.release(), waiting]));
+  await assert.rejects(world.runUntil(queue.send("y")), { code: "QUEUE_FULL" });
 });
 
 for (const options of [{}, { key: "k" }]) {
   test(`pause stops running and new consumers without using attempts: ${JSON.stringify(options)}`, async () => {
     const world = new MemoryWorld();
-    const queue = join(world).q.queue("mail");
+    const queue = addClient(world).q.queue("mail");
     const seen: string[] = [];
     const consume = (): void => {
-      const { q, sleep } = join(world);
+      const { q, sleep } = addClient(world);
       const handle = async ({ value, attempt }: { value: string; attempt: number }): Promise<void> => {
         seen.push(`${value}/${attempt}`);
         await sleep(1_000);
       };
       q.queue("mail").process(handle, { prefetch: 4, pollMs: 60_000 });
     };
-    await world.play(queue.sendAll(numbers(4), options));
+    await world.runUntil(queue.sendAll(numbers(4), options));
     consume();
-    await world.pass(500);
-    await world.play(queue.pause());
+    await world.advance(500);
+    await world.runUntil(queue.pause());
     consume();
-    await world.play(queue.send("4", { ...options, delayMs: 100 }));
-    await world.pass(10_000);
+    await world.runUntil(queue.send("4", { ...options, delayMs: 100 }));
+    await world.advance(10_000);
     assert.equal(seen.length, 1);
-    assert.equal((await world.play(queue.length())).held, 0);
-    assert.equal(await world.play(queue.isPaused()), true);
-    await world.play(queue.resume());
-    await world.pass(6_000);
-    assert.equal(await world.play(queue.isPaused()), false);
+    assert.equal((await world.runUntil(queue.length())).held, 0);
+    assert.equal(await world.runUntil(queue.isPaused()), true);
+    await world.runUntil(queue.resume());
+    await world.advance(6_000);
+    assert.equal(await world.runUntil(queue.isPaused()), false);
     assert.deepEqual("key" in options ? seen : seen.toSorted(), ["0/1", "1/1", "2/1", "3/1", "4/1"]);
   });
 }
 
 test("queues, topics and groups are listed by name", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const names = ["a", "a-b", "a/b", "ü"];
   for (const name of names) {
-    await world.play(
+    await world.runUntil(
       Promise.all([q.queue(name).send(""), q.topic(name).publish(""), q.topic("a").group(name).create()]),
     );
   }
-  const listed = await world.play(Promise.all([q.queueNames(), q.topicNames(), q.topic("a").groupNames()]));
+  const listed = await world.runUntil(Promise.all([q.queueNames(), q.topicNames(), q.topic("a").groupNames()]));
   assert.deepEqual(listed, [names, names, names]);
 });
 
 test("a handle per request respects maxLength, however many other names are used", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const sends = numbers(30).flatMap((n) => {
     for (const other of numbers(300)) q.queue(other);
     return [q.queue("a", { maxLength: 10 }).send(n), q.tasks.type("a", { maxLength: 10 }).submit(n)];
   });
-  await world.play(Promise.allSettled(sends));
-  assert.equal((await world.play(q.queue("a").length())).ready, 10);
-  assert.equal((await world.play(q.tasks.type("a").length())).waiting, 10);
+  await world.runUntil(Promise.allSettled(sends));
+  assert.equal((await world.runUntil(q.queue("a").length())).ready, 10);
+  assert.equal((await world.runUntil(q.tasks.type("a").length())).waiting, 10);
 });
 
 test("handles share transactions and leases, but not codecs or options", async (t) => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const grants = t.mock.method(q.store, "grantLease");
-  await world.play(
+  await world.runUntil(
     Promise.all(
       numbers(100).flatMap((id) => [
         q.queue("a").send(id, { id }),
@@ -127,13 +127,13 @@ test("handles share transactions and leases, but not codecs or options", async (
       ]),
     ),
   );
-  assert.ok((await world.play(q.kv.put("mark", ""))).revision < 20);
+  assert.ok((await world.runUntil(q.kv.put("mark", ""))).revision < 20);
   assert.equal(grants.mock.callCount(), 2);
-  await assert.rejects(world.play(q.queue("a", { maxLength: 5 }).send("")), { code: "QUEUE_FULL" });
-  await assert.rejects(world.play(q.queue("a", { lanes: 2 }).send("")), { code: "MISMATCH" });
-  await assert.rejects(world.play(q.topic("a", { partitions: 2 }).publish("")), { code: "MISMATCH" });
-  await world.play(q.queue("a", { codec: json<string>() }).send("text", { priority: 0 }));
-  assert.equal((await world.play(q.queue("a").consumer().receive()))[0]?.value, '"text"');
+  await assert.rejects(world.runUntil(q.queue("a", { maxLength: 5 }).send("")), { code: "QUEUE_FULL" });
+  await assert.rejects(world.runUntil(q.queue("a", { lanes: 2 }).send("")), { code: "MISMATCH" });
+  await assert.rejects(world.runUntil(q.topic("a", { partitions: 2 }).publish("")), { code: "MISMATCH" });
+  await world.runUntil(q.queue("a", { codec: json<string>() }).send("text", { priority: 0 }));
+  assert.equal((await world.runUntil(q.queue("a").consumer().receive()))[0]?.value, '"text"');
 });
 
 for (const [limits, options] of [
@@ -144,15 +144,15 @@ for (const [limits, options] of [
   test(`competing sendAll calls with one key keep their order: ${JSON.stringify([limits, options])}`, async () => {
     const world = new MemoryWorld();
     const seen: { value: string; token: string }[] = [];
-    join(world)
+    addClient(world)
       .q.queue("chat")
       .process(async ({ value, token }) => void seen.push({ value: value.trim(), token }));
     const send = () =>
-      join(world)
+      addClient(world)
         .q.queue("chat", limits)
         .sendAll(withLarge(100), { key: "k", ...options });
-    const results = await world.play(Promise.all([send(), send()]));
-    await world.pass(10_000);
+    const results = await world.runUntil(Promise.all([send(), send()]));
+    await world.advance(10_000);
     for (const sent of results) {
       const tokens = sent.map(({ token }) => token);
       assert.deepEqual(
@@ -170,12 +170,12 @@ test("publishAll keeps the order of large and small messages in a partition", as
     [1, {}],
   ] as const) {
     const world = new MemoryWorld();
-    const topic = join(world).q.topic("chat", { partitions });
+    const topic = addClient(world).q.topic("chat", { partitions });
     const seen: string[] = [];
-    await world.play(topic.group("g").create());
-    await world.play(topic.publishAll(withLarge(100), options));
+    await world.runUntil(topic.group("g").create());
+    await world.runUntil(topic.publishAll(withLarge(100), options));
     topic.group("g").process(async ({ value }) => void seen.push(value.trim()));
-    await world.pass(10_000);
+    await world.advance(10_000);
     assert.deepEqual(seen, numbers(100));
   }
 });
@@ -183,20 +183,20 @@ test("publishAll keeps the order of large and small messages in a partition", as
 test("messages with keys survive a neighbour that kills their consumers", async () => {
   for (let seed = 1; seed <= 6; seed++) {
     const world = new MemoryWorld(seed);
-    const queue = join(world).q.queue("mail");
-    await world.play(queue.send("poison", seed % 2 === 0 ? { key: "p" } : {}));
-    for (const key of ["a", "b", "p"]) await world.play(queue.send(key, { key }));
-    await world.play(queue.send("plain"));
+    const queue = addClient(world).q.queue("mail");
+    await world.runUntil(queue.send("poison", seed % 2 === 0 ? { key: "p" } : {}));
+    for (const key of ["a", "b", "p"]) await world.runUntil(queue.send(key, { key }));
+    await world.runUntil(queue.send("plain"));
     for (let starts = 0; starts < 7; starts++) {
-      const { q, process, sleep } = join(world);
+      const { q, process, sleep } = addClient(world);
       const handle = async ({ value }: { readonly value: string }): Promise<void> => {
         await sleep(value === "poison" ? 100 : 300);
         if (value === "poison") process.kill();
       };
       q.queue("mail").process(handle, { concurrency: 5 });
-      await world.pass(10_000);
+      await world.advance(10_000);
     }
-    assert.deepEqual(await world.play(queue.length()), { ready: 0, inLines: 0, delayed: 0, held: 0, dead: 1 });
-    assert.equal((await world.play(queue.deadLetters.list().next())).value?.value, "poison");
+    assert.deepEqual(await world.runUntil(queue.length()), { ready: 0, inLines: 0, delayed: 0, held: 0, dead: 1 });
+    assert.equal((await world.runUntil(queue.deadLetters.list().next())).value?.value, "poison");
   }
 });

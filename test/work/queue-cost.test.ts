@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { storeErrors } from "../../src/client/connection/errors.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import type { ResponseOp, TxnRequest } from "../../src/shared/wire/kv.ts";
-import { join } from "./program.ts";
+import { addClient } from "./program.ts";
 
 const MESSAGES = 16_000;
 
@@ -21,8 +21,8 @@ for (const [workers, keysPerMessage] of [
 ] as const) {
   test(`${workers} workers drain a backlog in large batches, and lose few claims`, async () => {
     const world = new MemoryWorld();
-    await world.play(
-      join(world)
+    await world.runUntil(
+      addClient(world)
         .q.queue("mail")
         .sendAll(Array.from({ length: MESSAGES }, (_, n) => `${n}`)),
     );
@@ -37,7 +37,7 @@ for (const [workers, keysPerMessage] of [
       if (received.push(value) === MESSAGES) resolve();
     };
     const processors = Array.from({ length: workers }, () => {
-      const { q, store } = join(world);
+      const { q, store } = addClient(world);
       // A saturated cluster: each worker adds to the response time.
       store.faults.latencyMs = () => workers * (1 + store.random.uint32() / 2 ** 31);
       const txn = store.txn.bind(store);
@@ -50,8 +50,8 @@ for (const [workers, keysPerMessage] of [
       };
       return q.queue("mail").process(handle, { concurrency: 32 });
     });
-    await world.play(done);
-    await world.play(Promise.all(processors.map((processor) => processor.drain())));
+    await world.runUntil(done);
+    await world.runUntil(Promise.all(processors.map((processor) => processor.drain())));
     assert.deepEqual([received.length, new Set(received).size], [MESSAGES, MESSAGES]);
     // Without contention a message needs 7 operations and 2 keys read.
     assert.ok(cost.operations < 10 * MESSAGES, `${cost.operations} operations`);
@@ -62,26 +62,26 @@ for (const [workers, keysPerMessage] of [
 
 test("urgent messages in one partition all precede a backlog in the others", async () => {
   const world = new MemoryWorld();
-  const queue = join(world).q.queue("mail");
-  await world.play(queue.sendAll(Array<string>(400).fill("normal")));
-  await world.play(queue.sendAll(Array<string>(400).fill("urgent"), { priority: 0, affinity: "a" }));
+  const queue = addClient(world).q.queue("mail");
+  await world.runUntil(queue.sendAll(Array<string>(400).fill("normal")));
+  await world.runUntil(queue.sendAll(Array<string>(400).fill("urgent"), { priority: 0, affinity: "a" }));
   const consumer = queue.consumer({ prefetch: 800 });
   const received: string[] = [];
   while (received.length < 800) {
-    for (const { value } of await world.play(consumer.receive({ max: 800 }))) received.push(value);
+    for (const { value } of await world.runUntil(consumer.receive({ max: 800 }))) received.push(value);
   }
   assert.equal(received.indexOf("normal"), 400);
 });
 
 test("messages are claimed singly if the store refuses large transactions", async () => {
   const world = new MemoryWorld();
-  const { q, store } = join(world);
+  const { q, store } = addClient(world);
   const queue = q.queue("mail", { lanes: 1 });
-  await world.play(queue.sendAll(Array<string>(24).fill("a")));
+  await world.runUntil(queue.sendAll(Array<string>(24).fill("a")));
   const txn = store.txn.bind(store);
   store.txn = async (request, options) => {
     if (operationsIn(request) > 32) throw storeErrors.invalidArgument("too many operations");
     return await txn(request, options);
   };
-  assert.equal((await world.play(queue.consumer({ prefetch: 24 }).receive({ max: 24 }))).length, 24);
+  assert.equal((await world.runUntil(queue.consumer({ prefetch: 24 }).receive({ max: 24 }))).length, 24);
 });

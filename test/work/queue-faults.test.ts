@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import type { Queue } from "../../src/client/work/queue/queue.ts";
-import { join } from "./program.ts";
+import { addClient } from "./program.ts";
 
 const SESSION_MS = 120_000;
 /** Longer than a call waits, shorter than the session lives. */
@@ -19,20 +19,20 @@ test("an outage that the session outlives leaves no message or line behind", asy
     const queue = sender.queue("mail", { attempts: 50 });
     const big = "x".repeat(70_000);
     const seen = new Set<string>();
-    for (let n = 0; n < 4; n++) await world.play(queue.send(`line ${n}`, { key: "a" }));
-    for (let n = 0; n < 4; n++) await world.play(queue.send(`plain ${n}`));
-    for (let n = 0; n < 2; n++) await world.play(queue.send(`${n}${big}`));
-    await world.play(queue.send("delayed", { delayMs: 5 }));
-    await world.play(q.kv.get("anything"));
+    for (let n = 0; n < 4; n++) await world.runUntil(queue.send(`line ${n}`, { key: "a" }));
+    for (let n = 0; n < 4; n++) await world.runUntil(queue.send(`plain ${n}`));
+    for (let n = 0; n < 2; n++) await world.runUntil(queue.send(`${n}${big}`));
+    await world.runUntil(queue.send("delayed", { delayMs: 5 }));
+    await world.runUntil(q.kv.get("anything"));
     const worker = q.queue("mail", { attempts: 50 }).process(async ({ value }) => void seen.add(value.slice(0, 8)), {
       concurrency: 2,
     });
-    await world.pass(beginsAt / 2);
+    await world.advance(beginsAt / 2);
     store.faults.refuse(OUTAGE_MS);
     // Much sooner than the session would end.
-    await world.pass(OUTAGE_MS + 25_000);
+    await world.advance(OUTAGE_MS + 25_000);
     assert.equal(seen.size, 11, `outage after ${beginsAt / 2} ms: only ${[...seen].join()}`);
-    await world.play(worker.drain());
+    await world.runUntil(worker.drain());
   }
 });
 
@@ -43,38 +43,38 @@ test("answers that are lost while messages are claimed leave none behind", async
       const { store } = world.client();
       const q = new Quorate(store, { sessionTtlMs: SESSION_MS });
       const queue = new Quorate(world.client().store).queue("mail");
-      await world.play(queue.sendAll(["a", "b", "c"]));
-      await world.play(queue.sendAll(["d", "e"], { key: "k" }));
+      await world.runUntil(queue.sendAll(["a", "b", "c"]));
+      await world.runUntil(queue.sendAll(["d", "e"], { key: "k" }));
       const seen: string[] = [];
       const worker = q.queue("mail").process(async ({ value, attempt }) => void seen.push(`${value}${attempt}`), {
         concurrency: 2,
       });
-      await world.pass(skipped);
+      await world.advance(skipped);
       store.faults.nextWrites(outcome, outcome);
-      await world.pass(20_000);
+      await world.advance(20_000);
       assert.deepEqual(seen.sort(), ["a1", "b1", "c1", "d1", "e1"], `${JSON.stringify(outcome)} after ${skipped} ms`);
-      await world.play(worker.drain());
+      await world.runUntil(worker.drain());
     }
   }
 });
 
 test("a message that kills its consumers takes none of those with it that they held beside it", async () => {
   const world = new MemoryWorld();
-  await world.play(join(world).q.queue("mail").sendAll(["one", "poison", "two", "three"]));
+  await world.runUntil(addClient(world).q.queue("mail").sendAll(["one", "poison", "two", "three"]));
   const done = new Set<string>();
   for (let starts = 0; starts < 7; starts++) {
-    const { q, process, sleep } = join(world);
+    const { q, process, sleep } = addClient(world);
     const handle = async ({ value }: { readonly value: string }): Promise<void> => {
       if (value === "poison") process.kill();
       await sleep(20);
       done.add(value);
     };
     q.queue("mail").process(handle, { concurrency: 4 });
-    await world.pass(10_000);
+    await world.advance(10_000);
   }
   assert.deepEqual([...done].toSorted(), ["one", "three", "two"]);
-  const { deadLetters } = join(world).q.queue("mail");
-  const { value: letter } = await world.play(deadLetters.list().next());
+  const { deadLetters } = addClient(world).q.queue("mail");
+  const { value: letter } = await world.runUntil(deadLetters.list().next());
   assert.match(letter?.reason ?? "", /delivered 5 times/);
   assert.equal(letter?.value, "poison");
 });
@@ -83,113 +83,114 @@ test("what somebody else put among the messages becomes a dead letter, and other
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   const queue = q.queue("mail");
-  await world.play(queue.send("good"));
-  await world.play(queue.send("good", { key: "k" }));
-  const token = "0".repeat(22);
-  await world.play(q.kv.put(`queue/mail//m/00/5/${token}`, "no envelope"));
-  await world.play(q.kv.put(`queue/mail//d/000000000001/1${token.slice(1)}`, "{}\n"));
+  await world.runUntil(queue.send("good"));
+  await world.runUntil(queue.send("good", { key: "k" }));
+  const messageId = "0".repeat(22);
+  await world.runUntil(q.kv.put(`queue/mail//m/00/5/${messageId}`, "no envelope"));
+  await world.runUntil(q.kv.put(`queue/mail//d/000000000001/1${messageId.slice(1)}`, "{}\n"));
   const seen: string[] = [];
   const worker = queue.process(async ({ value }) => void seen.push(value));
-  await world.pass(5_000);
+  await world.advance(5_000);
   assert.deepEqual(seen, ["good", "good"]);
   const reasons: string[] = [];
-  await world.play(
+  await world.runUntil(
     (async () => {
       for await (const { reason } of queue.deadLetters.list()) reasons.push(reason);
     })(),
   );
   assert.equal(reasons.length, 2);
   for (const reason of reasons) assert.match(reason, /MALFORMED|is malformed/);
-  await world.play(worker.drain());
+  await world.runUntil(worker.drain());
 });
 
 test("a large message whose chunks are gone becomes a dead letter", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   const queue = q.queue("mail");
-  await world.play(queue.send("x".repeat(600_000)));
-  const chunks = await world.play(q.kv.count({ prefix: "queue/mail//b/" }));
+  await world.runUntil(queue.send("x".repeat(600_000)));
+  const chunks = await world.runUntil(q.kv.count({ prefix: "queue/mail//b/" }));
   assert.equal(chunks, 3);
-  await world.play(q.kv.delete({ prefix: "queue/mail//b/" }));
+  await world.runUntil(q.kv.delete({ prefix: "queue/mail//b/" }));
   const worker = queue.process(async () => assert.fail("it cannot be read"));
-  await world.pass(5_000);
-  assert.deepEqual(await world.play(queue.length()), { ready: 0, inLines: 0, delayed: 0, held: 0, dead: 1 });
-  await world.play(worker.drain());
+  await world.advance(5_000);
+  assert.deepEqual(await world.runUntil(queue.length()), { ready: 0, inLines: 0, delayed: 0, held: 0, dead: 1 });
+  await world.runUntil(worker.drain());
 });
 
 test("a line whose last place is by a clock that is far ahead takes what was delayed or replayed at once", async () => {
   const world = new MemoryWorld();
-  const [hasty, punctual] = [world.client(), world.client()];
-  hasty.rate.wallShiftMs = 60_000;
-  const [ahead, queue] = [hasty, punctual].map(({ store }) => new Quorate(store).queue("mail", { attempts: 1 })) as [
-    Queue<string>,
-    Queue<string>,
-  ];
+  const [skewedClient, normalClient] = [world.client(), world.client()];
+  skewedClient.rate.wallShiftMs = 60_000;
+  const [ahead, queue] = [skewedClient, normalClient].map(({ store }) =>
+    new Quorate(store).queue("mail", { attempts: 1 }),
+  ) as [Queue<string>, Queue<string>];
   const consumer = queue.consumer();
-  await world.play(queue.send("dead", { key: "a" }));
-  const [dead] = await world.play(consumer.receive());
-  await world.play(ahead.send("first", { key: "a" }));
-  await world.play(queue.send("delayed", { key: "a", delayMs: 50 }));
-  await world.play(dead?.reject("not now") as Promise<void>);
-  await world.pass(1_000);
+  await world.runUntil(queue.send("dead", { key: "a" }));
+  const [dead] = await world.runUntil(consumer.receive());
+  await world.runUntil(ahead.send("first", { key: "a" }));
+  await world.runUntil(queue.send("delayed", { key: "a", delayMs: 50 }));
+  await world.runUntil(dead?.reject("not now") as Promise<void>);
+  await world.advance(1_000);
   const before = world.server.keyspace.revision;
-  await world.pass(5_000);
+  await world.advance(5_000);
   assert.ok(world.server.keyspace.revision - before < 20, "it is tried again and again");
-  assert.deepEqual(await world.play(queue.deadLetters.replay(dead?.token ?? "")), true);
+  assert.deepEqual(await world.runUntil(queue.deadLetters.replay(dead?.token ?? "")), true);
   const seen: string[] = [];
   for (let left = 3; left > 0; left--) {
-    const [message] = await world.play(consumer.receive({ timeoutMs: 5_000 }));
+    const [message] = await world.runUntil(consumer.receive({ timeoutMs: 5_000 }));
     seen.push(message?.value ?? "");
-    await world.play(message?.ack() as Promise<void>);
+    await world.runUntil(message?.ack() as Promise<void>);
   }
   assert.deepEqual(seen, ["first", "delayed", "dead"]);
-  await world.play(consumer.close());
+  await world.runUntil(consumer.close());
 });
 
 test("a send, a publish or a submit that is given up ends in time, whatever the store does", async () => {
   const world = new MemoryWorld();
-  const { q, store } = join(world);
+  const { q, store } = addClient(world);
   const [queue, topic, type] = [q.queue("mail"), q.topic("news", { partitions: 1 }), q.tasks.type<null, null>("job")];
-  await world.play(Promise.all([queue.send("there"), topic.publish("there"), type.submit(null)]));
+  await world.runUntil(Promise.all([queue.send("there"), topic.publish("there"), type.submit(null)]));
   store.faults.refuse(60_000);
   const sends = (options: { readonly signal?: AbortSignal; readonly timeoutMs?: number }) =>
     Promise.allSettled([queue.send("a", options), topic.publish("a", options), type.submit(null, options)]);
-  const codes = async (ends: ReturnType<typeof sends>): Promise<readonly string[]> =>
-    (await world.play(ends)).map((end) => (end.status === "rejected" ? end.reason.code : end.status));
+  const codes = async (settled: ReturnType<typeof sends>): Promise<readonly string[]> =>
+    (await world.runUntil(settled)).map((result) =>
+      result.status === "rejected" ? result.reason.code : result.status,
+    );
   const first = sends({ timeoutMs: 2_000 });
-  await world.pass(10);
-  const given = new AbortController();
-  const second = sends({ signal: given.signal });
-  store.clock.after(1_000, () => given.abort());
+  await world.advance(10);
+  const controller = new AbortController();
+  const second = sends({ signal: controller.signal });
+  store.clock.after(1_000, () => controller.abort());
   // Those that wait for their turn are not written at all.
   assert.deepEqual(await codes(second), ["ABORTED", "ABORTED", "ABORTED"]);
   assert.deepEqual(await codes(first), ["OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN"]);
   assert.ok(store.clock.now() < 5_000);
-  await world.pass(70_000);
-  assert.equal((await world.play(queue.length())).ready, 2);
+  await world.advance(70_000);
+  assert.equal((await world.runUntil(queue.length())).ready, 2);
 });
 
 test("a large message that is given up leaves nothing behind, though its sender lives on", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const [queue, topic] = [q.queue("mail"), q.topic("news")];
-  await world.play(Promise.all([queue.send("small", { id: "1" }), topic.publish("small")]));
+  await world.runUntil(Promise.all([queue.send("small", { id: "1" }), topic.publish("small")]));
   const large = "x".repeat(3_000_000);
   for (const passed of [0, 1, 2, 5, 20]) {
     const stop = new AbortController();
     const { signal } = stop;
     const sends = Promise.allSettled([queue.send(large, { signal }), topic.publish(large, { signal })]);
-    await world.pass(passed);
+    await world.advance(passed);
     stop.abort();
-    await world.play(sends);
+    await world.runUntil(sends);
   }
-  assert.equal((await world.play(queue.send(large, { id: "1" }))).duplicate, true);
-  await world.pass(1_000);
+  assert.equal((await world.runUntil(queue.send(large, { id: "1" }))).duplicate, true);
+  await world.advance(1_000);
   const [ready, published] = [
-    (await world.play(queue.length())).ready,
-    (await world.play(topic.group("all").lag())).messages,
+    (await world.runUntil(queue.length())).ready,
+    (await world.runUntil(topic.group("all").lag())).messages,
   ];
-  const chunksOf = (kind: string): Promise<number> => world.play(q.kv.count({ prefix: `${kind}//b/` }));
+  const chunksOf = (kind: string): Promise<number> => world.runUntil(q.kv.count({ prefix: `${kind}//b/` }));
   assert.equal(await chunksOf("queue/mail"), 12 * (ready - 1));
   assert.equal(await chunksOf("topic/news"), 12 * (published - 1));
 });

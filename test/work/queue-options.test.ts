@@ -9,14 +9,14 @@ import { bytes, json } from "../../src/client/kv/codec.ts";
 import type { Delivery } from "../../src/client/work/queue/delivery.ts";
 import { SeededRandom } from "../../src/server/consensus/random.ts";
 import { VirtualRandom } from "../../src/simulator/virtual/random.ts";
-import { join } from "./program.ts";
+import { addClient } from "./program.ts";
 
-function alone(seed = 1): { readonly world: MemoryWorld; readonly q: Quorate } {
+function setUp(seed = 1): { readonly world: MemoryWorld; readonly q: Quorate } {
   const world = new MemoryWorld(seed);
   return { world, q: new Quorate(world.client().store) };
 }
 
-async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   const list: T[] = [];
   for await (const item of items) list.push(item);
   return list;
@@ -26,9 +26,9 @@ test("pauses between attempts grow, differ, and have a most", () => {
   fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 1, max: 40 }), (seed, attempt) => {
       const random = new VirtualRandom(new SeededRandom(seed));
-      const whole = Math.min(60_000, 100 * 2 ** (attempt - 1));
+      const fullDelayMs = Math.min(60_000, 100 * 2 ** (attempt - 1));
       const [one, other] = [1, 2].map(() => retryDelayMs({ baseMs: 100, maxMs: 60_000 }, attempt, random));
-      assert.ok(one !== undefined && one >= whole / 2 && one <= whole);
+      assert.ok(one !== undefined && one >= fullDelayMs / 2 && one <= fullDelayMs);
       assert.notEqual(one, other);
     }),
   );
@@ -37,21 +37,21 @@ test("pauses between attempts grow, differ, and have a most", () => {
 });
 
 test("a delayed message of a key takes its place when it is due", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("mail");
-  await world.play(queue.send("later", { key: "k", delayMs: 1_000 }));
-  await world.play(queue.send("first", { key: "k" }));
+  await world.runUntil(queue.send("later", { key: "k", delayMs: 1_000 }));
+  await world.runUntil(queue.send("first", { key: "k" }));
   const seen: string[] = [];
   const worker = queue.process(async ({ value }) => void seen.push(value), { concurrency: 4 });
-  await world.pass(500);
+  await world.advance(500);
   assert.deepEqual(seen, ["first"]);
-  await world.pass(1_000);
+  await world.advance(1_000);
   assert.deepEqual(seen, ["first", "later"]);
-  await world.play(worker.drain());
+  await world.runUntil(worker.drain());
 });
 
 test("a dead letter of a line lets the others pass, and comes back to its end", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("mail", { attempts: 2 });
   let isBroken = true;
   const seen: string[] = [];
@@ -62,27 +62,27 @@ test("a dead letter of a line lets the others pass, and comes back to its end", 
     },
     { retry: { baseMs: 50 } },
   );
-  for (const value of ["0", "1", "2"]) await world.play(queue.send(value, { key: "k" }));
-  await world.pass(2_000);
+  for (const value of ["0", "1", "2"]) await world.runUntil(queue.send(value, { key: "k" }));
+  await world.advance(2_000);
   assert.deepEqual(seen, ["0", "2"]);
   isBroken = false;
-  for (const { token, key } of await world.play(all(queue.deadLetters.list()))) {
+  for (const { token, key } of await world.runUntil(collect(queue.deadLetters.list()))) {
     assert.equal(key, "k");
-    assert.equal(await world.play(queue.deadLetters.replay(token)), true);
-    assert.equal(await world.play(queue.deadLetters.replay(token)), false);
+    assert.equal(await world.runUntil(queue.deadLetters.replay(token)), true);
+    assert.equal(await world.runUntil(queue.deadLetters.replay(token)), false);
   }
-  await world.pass(2_000);
+  await world.advance(2_000);
   assert.deepEqual(seen, ["0", "2", "1"]);
-  await world.play(worker.drain());
+  await world.runUntil(worker.drain());
 });
 
 test("each attempt in a line has a fence of its own, and what an old one guards is refused", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("mail");
-  await world.play(queue.send("slow", { key: "k" }));
+  await world.runUntil(queue.send("slow", { key: "k" }));
   const consumer = queue.consumer({ visibilityMs: 500 });
-  const [first] = await world.play(consumer.receive());
-  const [second] = await world.play(consumer.receive());
+  const [first] = await world.runUntil(consumer.receive());
+  const [second] = await world.runUntil(consumer.receive());
   assert.ok(first !== undefined && second !== undefined);
   assert.equal(second.attempt, 2);
   assert.ok(second.fence > first.fence);
@@ -93,19 +93,19 @@ test("each attempt in a line has a fence of its own, and what an old one guards 
     [second, true],
   ] as const) {
     const request = { compare: [delivery.condition], success, failure: [] };
-    assert.equal((await world.play(q.store.txn(request))).succeeded, expected);
+    assert.equal((await world.runUntil(q.store.txn(request))).succeeded, expected);
   }
   await assert.rejects(first.write(success), { code: "FENCED" });
-  await world.play(second.write(success));
-  await world.play(second.ack());
-  await world.play(consumer.close());
+  await world.runUntil(second.write(success));
+  await world.runUntil(second.ack());
+  await world.runUntil(consumer.close());
 });
 
 test("headers, ids and keys come with the message", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("mail");
-  const sent = await world.play(queue.send("a", { key: "k/ä", id: "i d", headers: { trace: "ü" } }));
-  const [message] = await world.play(queue.consumer().receive());
+  const sent = await world.runUntil(queue.send("a", { key: "k/ä", id: "i d", headers: { trace: "ü" } }));
+  const [message] = await world.runUntil(queue.consumer().receive());
   assert.deepEqual(
     [message?.token, message?.key, message?.id, message?.headers],
     [sent.token, "k/ä", "i d", { trace: "ü" }],
@@ -113,48 +113,48 @@ test("headers, ids and keys come with the message", async () => {
 });
 
 test("a program that takes a queue to have other lanes is told, whether it sends or receives", async () => {
-  const { world, q } = alone();
-  const other = join(world).q;
-  await world.play(q.queue("mail").sendAll(["a", "b", "c"]));
+  const { world, q } = setUp();
+  const other = addClient(world).q;
+  await world.runUntil(q.queue("mail").sendAll(["a", "b", "c"]));
   const few = other.queue("mail", { lanes: 2 });
   const error = { code: "MISMATCH", message: /has 16 partitions, not 2/ };
-  await assert.rejects(world.play(few.send("d")), error);
-  await assert.rejects(world.play(few.consumer().receive()), error);
-  await assert.rejects(world.play(few.process(async () => undefined).ended), error);
-  assert.equal((await world.play(other.queue("mail").consumer().receive({ max: 3 }))).length, 3);
+  await assert.rejects(world.runUntil(few.send("d")), error);
+  await assert.rejects(world.runUntil(few.consumer().receive()), error);
+  await assert.rejects(world.runUntil(few.process(async () => undefined).ended), error);
+  assert.equal((await world.runUntil(other.queue("mail").consumer().receive({ max: 3 }))).length, 3);
 });
 
 test("what the codec cannot write is refused as all else: the promise rejects", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("mail", { codec: json<unknown>() });
   await assert.rejects(queue.send(1n), { code: "INVALID_ARGUMENT", message: /BigInt/ });
   await assert.rejects(q.tasks.type<bigint, null>("job").submit(1n), { code: "INVALID_ARGUMENT" });
-  assert.equal((await world.play(queue.length())).ready, 0);
+  assert.equal((await world.runUntil(queue.length())).ready, 0);
 });
 
 test("no more than `prefetch` is held, and batches are no larger than asked for", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("mail");
-  await world.play(queue.sendAll(Array.from({ length: 50 }, (_, n) => `${n}`)));
+  await world.runUntil(queue.sendAll(Array.from({ length: 50 }, (_, n) => `${n}`)));
   const consumer = queue.consumer({ prefetch: 7 });
-  const first = await world.play(consumer.receive({ max: 5 }));
-  await world.pass(3_000);
+  const first = await world.runUntil(consumer.receive({ max: 5 }));
+  await world.advance(3_000);
   assert.ok(first.length <= 5);
-  assert.equal((await world.play(queue.length())).held, 7);
-  const rest = [...first, ...(await world.play(consumer.receive({ max: 50 })))];
+  assert.equal((await world.runUntil(queue.length())).held, 7);
+  const rest = [...first, ...(await world.runUntil(consumer.receive({ max: 50 })))];
   assert.equal(rest.length, 7);
-  await assert.rejects(world.play(consumer.receive({ timeoutMs: 2_000 })), { code: "TIMEOUT" });
-  await world.play(Promise.all(rest.map((message) => message.ack())));
-  assert.ok((await world.play(consumer.receive({ max: 50 }))).length > 0);
-  await world.play(consumer.close());
+  await assert.rejects(world.runUntil(consumer.receive({ timeoutMs: 2_000 })), { code: "TIMEOUT" });
+  await world.runUntil(Promise.all(rest.map((message) => message.ack())));
+  assert.ok((await world.runUntil(consumer.receive({ max: 50 }))).length > 0);
+  await world.runUntil(consumer.close());
 });
 
 test("a quick worker holds more ahead, and gives it back when one handler is slow", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const other = new Quorate(world.client().store);
   const queue = q.queue("mail");
   const values = Array.from({ length: 400 }, (_, n) => `${n}`);
-  await world.play(queue.sendAll(values));
+  await world.runUntil(queue.sendAll(values));
   const seen = new Map<string, number>();
   let count = 0;
   const slow = queue.process(async ({ value, attempt }) => {
@@ -162,34 +162,34 @@ test("a quick worker holds more ahead, and gives it back when one handler is slo
     count += 1;
     if (count === 100) await new Promise<void>((done) => q.store.clock.after(60_000, done));
   });
-  while (count < 100) await world.pass(5);
-  assert.ok((await world.play(queue.length())).held > 50);
+  while (count < 100) await world.advance(5);
+  assert.ok((await world.runUntil(queue.length())).held > 50);
   const quick = other.queue("mail").process(async ({ value, attempt }) => void seen.set(value, attempt));
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.ok(seen.size >= 399, `${400 - seen.size} wait for the slow handler, and not only the next one`);
-  await world.pass(60_000);
+  await world.advance(60_000);
   assert.equal(seen.size, 400);
   assert.ok([...seen.values()].every((attempt) => attempt === 1));
-  await world.play(Promise.all([slow.drain(), quick.drain()]));
+  await world.runUntil(Promise.all([slow.drain(), quick.drain()]));
 });
 
 test("a bounded queue is not overfilled by one program, however many it sends at once", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("mail", { maxLength: 40 });
-  const results = await world.play(
+  const results = await world.runUntil(
     Promise.allSettled(Array.from({ length: 100 }, (_, n) => queue.send(`${n}`, n % 2 === 0 ? {} : { delayMs: 1e6 }))),
   );
-  const taken = results.filter(({ status }) => status === "fulfilled").length;
-  const { ready, delayed } = await world.play(queue.length());
-  assert.equal(taken, 40);
+  const accepted = results.filter(({ status }) => status === "fulfilled").length;
+  const { ready, delayed } = await world.runUntil(queue.length());
+  assert.equal(accepted, 40);
   assert.equal(ready + delayed, 40);
 });
 
 test("back-pressure: a fast sender goes on as fast as a slow consumer, and nothing is refused", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const other = new Quorate(world.client().store);
   const options = { maxLength: 20 };
-  let longest = 0;
+  let maxReady = 0;
   let count = 0;
   const worker = other.queue("mail", options).process(
     async () => {
@@ -201,46 +201,46 @@ test("back-pressure: a fast sender goes on as fast as a slow consumer, and nothi
   const queue = q.queue("mail", options);
   const sending = Promise.all(Array.from({ length: 200 }, (_, n) => queue.send(`${n}`, { timeoutMs: 300_000 })));
   for (let at = 0; at < 40; at++) {
-    await world.pass(25);
-    longest = Math.max(longest, (await world.play(queue.length())).ready);
+    await world.advance(25);
+    maxReady = Math.max(maxReady, (await world.runUntil(queue.length())).ready);
   }
-  await world.play(sending);
-  await world.pass(5_000);
+  await world.runUntil(sending);
+  await world.advance(5_000);
   assert.equal(count, 200);
-  assert.ok(longest > 5 && longest <= 20, `up to ${longest} messages`);
-  await world.play(worker.drain());
+  assert.ok(maxReady > 5 && maxReady <= 20, `up to ${maxReady} messages`);
+  await world.runUntil(worker.drain());
 });
 
 test("payloads of up to 14 MiB survive retries, delays and the dead letters", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("files", { codec: bytes, attempts: 2 });
   for (const size of [64 * 1_024, 64 * 1_024 + 1, 256 * 1_024, 14 * 1_024 * 1_024]) {
     const file = Uint8Array.from({ length: size }, (_, at) => (at * 31) % 251);
-    await world.play(queue.send(file, { delayMs: 100 }));
+    await world.runUntil(queue.send(file, { delayMs: 100 }));
     const consumer = queue.consumer();
-    const [first] = await world.play(consumer.receive());
-    await world.play(first?.retry({ delayMs: 100 }) ?? Promise.resolve());
-    const [second] = await world.play(consumer.receive());
+    const [first] = await world.runUntil(consumer.receive());
+    await world.runUntil(first?.retry({ delayMs: 100 }) ?? Promise.resolve());
+    const [second] = await world.runUntil(consumer.receive());
     assert.deepEqual(second?.value, file);
-    await world.play(second?.reject("not now") ?? Promise.resolve());
-    const [letter] = await world.play(all(queue.deadLetters.list()));
+    await world.runUntil(second?.reject("not now") ?? Promise.resolve());
+    const [letter] = await world.runUntil(collect(queue.deadLetters.list()));
     assert.deepEqual(letter?.value, file);
-    await world.play(queue.deadLetters.replay(letter?.token ?? ""));
-    const [third] = await world.play(consumer.receive());
+    await world.runUntil(queue.deadLetters.replay(letter?.token ?? ""));
+    const [third] = await world.runUntil(consumer.receive());
     assert.deepEqual([third?.value, third?.attempt], [file, 1]);
-    await world.play(third?.ack() ?? Promise.resolve());
-    await world.play(consumer.close());
-    assert.equal(await world.play(q.kv.count({ prefix: "queue/files//b/" })), 0);
+    await world.runUntil(third?.ack() ?? Promise.resolve());
+    await world.runUntil(consumer.close());
+    assert.equal(await world.runUntil(q.kv.count({ prefix: "queue/files//b/" })), 0);
   }
   await assert.rejects(queue.send(new Uint8Array(14 * 1_024 * 1_024 + 1)), { code: "INVALID_ARGUMENT" });
 });
 
 test("what waits behind a slow handler goes to others when its time is over, and is not counted", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [addClient(world), addClient(world)];
   const queue = one.q.queue("mail", { attempts: 1 });
-  await world.play(queue.sendAll(["a", "b", "c"]));
-  await world.play(queue.sendAll(["d", "e"], { key: "line" }));
+  await world.runUntil(queue.sendAll(["a", "b", "c"]));
+  await world.runUntil(queue.sendAll(["d", "e"], { key: "line" }));
   const attempts: number[] = [];
   const handle = async (message: Delivery<string>): Promise<void> => {
     attempts.push(message.attempt);
@@ -250,23 +250,23 @@ test("what waits behind a slow handler goes to others when its time is over, and
     }
   };
   const worker = queue.process(handle, { visibilityMs: 30_000, prefetch: 5 });
-  await world.pass(70_000);
+  await world.advance(70_000);
   const others = two.q.queue("mail").process(async ({ attempt }) => void attempts.push(attempt));
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.deepEqual(attempts, [1, 1, 1, 1, 1]);
-  await world.pass(110_000);
-  assert.deepEqual(await world.play(queue.length()), { ready: 0, inLines: 0, delayed: 0, held: 0, dead: 0 });
-  await world.play(Promise.all([worker.drain(), others.drain()]));
+  await world.advance(110_000);
+  assert.deepEqual(await world.runUntil(queue.length()), { ready: 0, inLines: 0, delayed: 0, held: 0, dead: 0 });
+  await world.runUntil(Promise.all([worker.drain(), others.drain()]));
 });
 
 test("who holds one message at a time gets those without a key, too, however many lines there are", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("mail");
-  await world.play(Promise.all(Array.from({ length: 200 }, (_, at) => queue.send("in a line", { key: `${at}` }))));
-  await world.play(queue.send("alone"));
+  await world.runUntil(Promise.all(Array.from({ length: 200 }, (_, at) => queue.send("in a line", { key: `${at}` }))));
+  await world.runUntil(queue.send("alone"));
   const consumer = queue.consumer({ prefetch: 1 });
   let count = 0;
-  await world.play(
+  await world.runUntil(
     (async () => {
       for await (const message of consumer) {
         count += 1;
@@ -276,34 +276,34 @@ test("who holds one message at a time gets those without a key, too, however man
     })(),
   );
   assert.ok(count < 50, `${count} came before`);
-  await world.play(consumer.close());
+  await world.runUntil(consumer.close());
 });
 
 test("keys that wait for their next attempt hold up no others, and no more than `prefetch` is held when they go on", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("mail");
-  for (const key of ["a", "b", "c", "d"]) await world.play(queue.send(`${key} 1`, { key }));
-  for (const key of ["a", "b", "c", "d"]) await world.play(queue.send(`${key} 2`, { key }));
+  for (const key of ["a", "b", "c", "d"]) await world.runUntil(queue.send(`${key} 1`, { key }));
+  for (const key of ["a", "b", "c", "d"]) await world.runUntil(queue.send(`${key} 2`, { key }));
   const consumer = queue.consumer({ prefetch: 2 });
   for (let left = 4; left > 0; left--) {
-    const [message] = await world.play(consumer.receive({ timeoutMs: 5_000 }));
+    const [message] = await world.runUntil(consumer.receive({ timeoutMs: 5_000 }));
     assert.match(message?.value ?? "", / 1$/);
-    await world.play(message?.retry({ delayMs: 60_000 }) as Promise<void>);
+    await world.runUntil(message?.retry({ delayMs: 60_000 }) as Promise<void>);
   }
-  await world.play(queue.send("without a key"));
-  await world.play(queue.send("of another", { key: "e" }));
+  await world.runUntil(queue.send("without a key"));
+  await world.runUntil(queue.send("of another", { key: "e" }));
   for (let left = 2; left > 0; left--) {
-    const [message] = await world.play(consumer.receive({ timeoutMs: 5_000 }));
+    const [message] = await world.runUntil(consumer.receive({ timeoutMs: 5_000 }));
     assert.match(message?.value ?? "", /without a key|of another/);
-    await world.play(message?.ack() as Promise<void>);
+    await world.runUntil(message?.ack() as Promise<void>);
   }
-  await world.pass(90_000);
+  await world.advance(90_000);
   assert.ok(consumer.held <= 2, `${consumer.held} are held`);
   const seen: string[] = [];
   for (let left = 8; left > 0; left--) {
-    const [message] = await world.play(consumer.receive({ timeoutMs: 5_000 }));
+    const [message] = await world.runUntil(consumer.receive({ timeoutMs: 5_000 }));
     seen.push(message?.value ?? "");
-    await world.play(message?.ack() as Promise<void>);
+    await world.runUntil(message?.ack() as Promise<void>);
   }
   for (const key of ["a", "b", "c", "d"]) {
     assert.deepEqual(
@@ -311,62 +311,62 @@ test("keys that wait for their next attempt hold up no others, and no more than 
       [`${key} 1`, `${key} 2`],
     );
   }
-  await world.play(consumer.close());
+  await world.runUntil(consumer.close());
 });
 
 test("a send that waits for room survives an outage that its session does not", async () => {
   const world = new MemoryWorld();
-  const [here, there] = [join(world), join(world)];
-  const queue = here.q.queue("mail", { maxLength: 1 });
-  await world.play(queue.send("first"));
+  const [sender, receiver] = [addClient(world), addClient(world)];
+  const queue = sender.q.queue("mail", { maxLength: 1 });
+  await world.runUntil(queue.send("first"));
   const second = queue.send("second", { timeoutMs: 7_200_000 });
   second.catch(() => undefined);
-  await world.pass(1_000);
-  here.store.faults.refuse(3_600_000);
-  await world.pass(3_600_000);
-  const consumer = there.q.queue("mail").consumer();
+  await world.advance(1_000);
+  sender.store.faults.refuse(3_600_000);
+  await world.advance(3_600_000);
+  const consumer = receiver.q.queue("mail").consumer();
   for (const value of ["first", "second"]) {
-    const [message] = await world.play(consumer.receive({ timeoutMs: 60_000 }));
+    const [message] = await world.runUntil(consumer.receive({ timeoutMs: 60_000 }));
     assert.equal(message?.value, value);
-    await world.play(message?.ack());
+    await world.runUntil(message?.ack());
   }
-  assert.equal((await world.play(second)).duplicate, false);
-  await world.play(consumer.close());
+  assert.equal((await world.runUntil(second)).duplicate, false);
+  await world.runUntil(consumer.close());
 });
 
 test("of more lines than a look finds, none waits until others are empty", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("mail", { lanes: 1 });
   const keys = Array.from({ length: 80 }, (_, at) => `customer ${String(at).padStart(2, "0")}`);
   for (let round = 0; round < 66; round++) {
-    await world.play(Promise.all(keys.map((key) => queue.send("x", { key }))));
+    await world.runUntil(Promise.all(keys.map((key) => queue.send("x", { key }))));
   }
   const seen: string[] = [];
   const worker = queue.process(async ({ key }) => void seen.push(key ?? ""), { prefetch: 4 });
-  while (seen.length < 1_500) await world.pass(10);
-  await world.play(worker.drain());
+  while (seen.length < 1_500) await world.advance(10);
+  await world.runUntil(worker.drain());
   const late = new Set(seen.filter((key) => key >= "customer 60"));
   assert.ok(late.size >= 3, `of the last twenty ${late.size} had a turn`);
 });
 
 test("what is not settled when a consumer's scope ends comes again at once, also from a line", async () => {
-  const { world, q } = alone();
+  const { world, q } = setUp();
   const queue = q.queue("mail");
-  await world.play(queue.sendAll(["a", "b"]));
-  await world.play(queue.send("c", { key: "k" }));
+  await world.runUntil(queue.sendAll(["a", "b"]));
+  await world.runUntil(queue.send("c", { key: "k" }));
   const receiveAll = async (consumer = queue.consumer()) => {
     const got: Delivery<string>[] = [];
-    while (got.length < 3) got.push(...(await world.play(consumer.receive({ timeoutMs: 10_000 }))));
+    while (got.length < 3) got.push(...(await world.runUntil(consumer.receive({ timeoutMs: 10_000 }))));
     return { consumer, got };
   };
   const { consumer: first, got } = await receiveAll();
   const done = got.find(({ value }) => value === "b");
-  await world.play(first.close());
-  await world.play(done?.ack() ?? Promise.resolve());
-  await world.play(queue.send("d"));
-  await world.play(first[Symbol.asyncDispose]());
+  await world.runUntil(first.close());
+  await world.runUntil(done?.ack() ?? Promise.resolve());
+  await world.runUntil(queue.send("d"));
+  await world.runUntil(first[Symbol.asyncDispose]());
   assert.ok(got.every(({ held }) => !held));
-  const { consumer: second, got: again } = await receiveAll();
-  assert.deepEqual(again.map(({ value, attempt }) => `${value} ${attempt}`).sort(), ["a 2", "c 2", "d 1"]);
-  await world.play(second[Symbol.asyncDispose]());
+  const { consumer: second, got: redelivered } = await receiveAll();
+  assert.deepEqual(redelivered.map(({ value, attempt }) => `${value} ${attempt}`).sort(), ["a 2", "c 2", "d 1"]);
+  await world.runUntil(second[Symbol.asyncDispose]());
 });

@@ -4,16 +4,16 @@ import { Quorate } from "../../src/client/api/quorate.ts";
 import { type MemoryClient, MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { bytes, json } from "../../src/client/kv/codec.ts";
 
-interface Program extends MemoryClient {
+interface TestClient extends MemoryClient {
   readonly q: Quorate;
 }
 
-function join(world: MemoryWorld): Program {
+function addClient(world: MemoryWorld): TestClient {
   const client = world.client();
   return { ...client, q: new Quorate(client.store, { sessionTtlMs: 4_000 }) };
 }
 
-async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   const list: T[] = [];
   for await (const item of items) list.push(item);
   return list;
@@ -21,86 +21,86 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
 
 test("what is sent is received once, and gone when it is acknowledged", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [addClient(world), addClient(world)];
   const sent = Array.from({ length: 100 }, (_, at) => `message ${at}`);
-  await world.play(one.q.queue("mail").sendAll(sent));
+  await world.runUntil(one.q.queue("mail").sendAll(sent));
   const consumer = two.q.queue("mail").consumer();
   const got: string[] = [];
   while (got.length < sent.length) {
-    const batch = await world.play(consumer.receive({ max: 20, timeoutMs: 10_000 }));
+    const batch = await world.runUntil(consumer.receive({ max: 20, timeoutMs: 10_000 }));
     for (const message of batch) got.push(message.value);
-    await world.play(Promise.all(batch.map((message) => message.ack())));
+    await world.runUntil(Promise.all(batch.map((message) => message.ack())));
   }
   assert.deepEqual(got.sort(), sent.sort());
-  await assert.rejects(world.play(consumer.receive({ timeoutMs: 5_000 })), { code: "TIMEOUT" });
-  const length = await world.play(one.q.queue("mail").length());
+  await assert.rejects(world.runUntil(consumer.receive({ timeoutMs: 5_000 })), { code: "TIMEOUT" });
+  const length = await world.runUntil(one.q.queue("mail").length());
   assert.deepEqual(length, { ready: 0, inLines: 0, delayed: 0, held: 0, dead: 0 });
-  await world.play(consumer.close());
+  await world.runUntil(consumer.close());
 });
 
 test("revisions and round trips are few for a message", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const queue = q.queue("mail");
-  await world.play(queue.send("first"));
+  await world.runUntil(queue.send("first"));
   const before = world.server.keyspace.revision;
-  await world.play(queue.sendAll(Array.from({ length: 480 }, () => "x")));
+  await world.runUntil(queue.sendAll(Array.from({ length: 480 }, () => "x")));
   const afterSends = world.server.keyspace.revision;
   assert.ok(afterSends - before <= 11, `480 sends made ${afterSends - before} revisions`);
   let count = 0;
   const worker = queue.process(async () => void count++, { concurrency: 48 });
-  await world.play(
+  await world.runUntil(
     (async () => {
       while (count < 481) await new Promise<void>((done) => q.store.clock.after(5, done));
     })(),
   );
-  await world.play(worker.drain());
+  await world.runUntil(worker.drain());
   const used = world.server.keyspace.revision - afterSends;
   assert.ok(used < 481 / 4, `481 messages were worked off with ${used} revisions`);
 });
 
 test("consumers of one program write together", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const queue = q.queue("mail");
-  await world.play(queue.sendAll(Array.from({ length: 480 }, () => "x")));
+  await world.runUntil(queue.sendAll(Array.from({ length: 480 }, () => "x")));
   const before = world.server.keyspace.revision;
   let count = 0;
   const workers = Array.from({ length: 8 }, () => queue.process(async () => void count++, { concurrency: 6 }));
-  await world.play(
+  await world.runUntil(
     (async () => {
       while (count < 480) await new Promise<void>((done) => q.store.clock.after(5, done));
     })(),
   );
-  await world.play(Promise.all(workers.map((worker) => worker.drain())));
+  await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
   const used = world.server.keyspace.revision - before;
   assert.ok(used < 480 / 6, `480 messages were worked off with ${used} revisions`);
 });
 
 test("one that comes to an idle consumer is claimed without a look for it", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [addClient(world), addClient(world)];
   const queue = one.q.queue("mail");
-  await world.play(queue.send("first"));
+  await world.runUntil(queue.send("first"));
   const consumer = two.q.queue("mail").consumer();
   const ack = async (): Promise<void> => {
     const [message] = await consumer.receive();
     await message?.ack();
   };
-  await world.play(ack());
+  await world.runUntil(ack());
   const receiving = consumer.receive();
-  await world.pass(100);
+  await world.advance(100);
   const operations: string[] = [];
   const txn = two.store.txn.bind(two.store);
   two.store.txn = (request, options) => {
     operations.push(request.success[0]?.type ?? "");
     return txn(request, options);
   };
-  await world.play(queue.send("second"));
-  assert.equal((await world.play(receiving))[0]?.value, "second");
+  await world.runUntil(queue.send("second"));
+  assert.equal((await world.runUntil(receiving))[0]?.value, "second");
   // A look reads ranges, a claim is a step.
   assert.equal(operations[0], "txn");
-  await world.play(consumer.close());
+  await world.runUntil(consumer.close());
 });
 
 test("several consumers share the work, and none gets another's message", async () => {
@@ -109,8 +109,8 @@ test("several consumers share the work, and none gets another's message", async 
   const shares: number[] = [];
   // So many that each of four consumers has some of its own, whatever the chance.
   const lanes = 32;
-  const programs = [1, 2, 3, 4].map(() => join(world));
-  const workers = programs.map(({ q }, at) => {
+  const clients = [1, 2, 3, 4].map(() => addClient(world));
+  const workers = clients.map(({ q }, at) => {
     shares[at] = 0;
     return q.queue("mail", { lanes }).process(
       async ({ value }) => {
@@ -121,87 +121,87 @@ test("several consumers share the work, and none gets another's message", async 
       { concurrency: 4 },
     );
   });
-  const { q } = join(world);
-  await world.pass(2_000);
-  await world.play(q.queue("mail", { lanes }).sendAll(Array.from({ length: 400 }, (_, at) => `${at}`)));
-  await world.pass(20_000);
+  const { q } = addClient(world);
+  await world.advance(2_000);
+  await world.runUntil(q.queue("mail", { lanes }).sendAll(Array.from({ length: 400 }, (_, at) => `${at}`)));
+  await world.advance(20_000);
   assert.equal(seen.size, 400);
   assert.ok([...seen.values()].every((times) => times === 1));
   assert.ok(
     shares.every((share) => share > 30),
     `shares: ${shares.join()}`,
   );
-  await world.play(Promise.all(workers.map((worker) => worker.drain())));
+  await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
 test("a dead consumer's message comes again, and what it does then is fenced", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
-  await world.play(one.q.queue("mail").send("hello"));
-  const [lost] = await world.play(one.q.queue("mail").consumer().receive());
+  const [one, two] = [addClient(world), addClient(world)];
+  await world.runUntil(one.q.queue("mail").send("hello"));
+  const [lost] = await world.runUntil(one.q.queue("mail").consumer().receive());
   assert.equal(lost?.attempt, 1);
   one.process.pause();
-  const [again] = await world.play(two.q.queue("mail").consumer().receive({ timeoutMs: 20_000 }));
-  assert.deepEqual([again?.value, again?.attempt], ["hello", 2]);
+  const [redelivered] = await world.runUntil(two.q.queue("mail").consumer().receive({ timeoutMs: 20_000 }));
+  assert.deepEqual([redelivered?.value, redelivered?.attempt], ["hello", 2]);
   one.process.resume();
   assert.equal(lost?.held, false);
-  await assert.rejects(world.play(lost?.ack() ?? Promise.resolve()), { code: "SESSION_LOST" });
-  assert.ok((again?.fence ?? 0n) > (lost?.fence ?? 0n));
-  await world.play(again?.ack() ?? Promise.resolve());
+  await assert.rejects(world.runUntil(lost?.ack() ?? Promise.resolve()), { code: "SESSION_LOST" });
+  assert.ok((redelivered?.fence ?? 0n) > (lost?.fence ?? 0n));
+  await world.runUntil(redelivered?.ack() ?? Promise.resolve());
 });
 
 test("a message that is held too long is taken away", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const queue = q.queue("mail");
-  await world.play(queue.send("slow"));
+  await world.runUntil(queue.send("slow"));
   const consumer = queue.consumer({ visibilityMs: 500 });
-  const [first] = await world.play(consumer.receive());
-  const [second] = await world.play(consumer.receive());
+  const [first] = await world.runUntil(consumer.receive());
+  const [second] = await world.runUntil(consumer.receive());
   await assert.rejects(first?.ack() ?? Promise.resolve(), { code: "FENCED" });
   assert.equal(second?.attempt, 2);
-  await world.pass(400);
+  await world.advance(400);
   second?.extend();
-  await world.pass(400);
-  await world.play(second?.ack() ?? Promise.resolve());
+  await world.advance(400);
+  await world.runUntil(second?.ack() ?? Promise.resolve());
 });
 
 test("an acknowledgement whose answer is lost is made once, with what is beside it", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 300 }] as const) {
     const world = new MemoryWorld();
-    const { q, store } = join(world);
+    const { q, store } = addClient(world);
     const queue = q.queue("mail");
-    await world.play(queue.send("hello"));
-    const [message] = await world.play(queue.consumer().receive());
+    await world.runUntil(queue.send("hello"));
+    const [message] = await world.runUntil(queue.consumer().receive());
     store.faults.nextWrites(outcome);
-    await world.play(message?.ack() ?? Promise.resolve());
-    assert.deepEqual(await world.play(queue.length()), { ready: 0, inLines: 0, delayed: 0, held: 0, dead: 0 });
+    await world.runUntil(message?.ack() ?? Promise.resolve());
+    assert.deepEqual(await world.runUntil(queue.length()), { ready: 0, inLines: 0, delayed: 0, held: 0, dead: 0 });
   }
 });
 
 test("a send whose answer is lost is there once", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 300 }] as const) {
     const world = new MemoryWorld();
-    const { q, store } = join(world);
+    const { q, store } = addClient(world);
     const queue = q.queue("mail");
-    await world.play(queue.send("one"));
+    await world.runUntil(queue.send("one"));
     store.faults.nextWrites(outcome, outcome);
-    await world.play(
+    await world.runUntil(
       Promise.all([queue.send("two"), queue.send("three", { key: "k" }), queue.send("four", { id: "4" })]),
     );
-    await world.pass(1_000);
-    const { ready, inLines } = await world.play(queue.length());
+    await world.advance(1_000);
+    const { ready, inLines } = await world.runUntil(queue.length());
     assert.deepEqual([ready, inLines], [3, 1], JSON.stringify(outcome));
   }
 });
 
 test("messages of one key come one at a time and in order, with others beside", async () => {
   const world = new MemoryWorld(5);
-  const programs = [1, 2, 3].map(() => join(world));
+  const clients = [1, 2, 3].map(() => addClient(world));
   const got = new Map<string, number[]>();
   const busy = new Set<string>();
   let failures = 0;
-  const workers = programs.map(({ q }) =>
+  const workers = clients.map(({ q }) =>
     q.queue("mail", { codec: json<{ key: string; n: number }>() }).process(
       async ({ value, attempt }) => {
         assert.ok(!busy.has(value.key), "two of one key at once");
@@ -218,12 +218,12 @@ test("messages of one key come one at a time and in order, with others beside", 
     ),
   );
   const senders = ["a", "b", "c", "d", "e/f"].map(async (key, at) => {
-    const { q } = programs[at % 3] as Program;
+    const { q } = clients[at % 3] as TestClient;
     const queue = q.queue("mail", { codec: json<{ key: string; n: number }>() });
     for (let n = 0; n < 30; n++) await queue.send({ key, n }, { key });
   });
-  await world.play(Promise.all(senders));
-  await world.pass(30_000);
+  await world.runUntil(Promise.all(senders));
+  await world.advance(30_000);
   for (const [key, numbers] of got)
     assert.deepEqual(
       numbers,
@@ -232,39 +232,39 @@ test("messages of one key come one at a time and in order, with others beside", 
     );
   assert.equal(got.size, 5);
   assert.ok(failures > 10);
-  await world.play(Promise.all(workers.map((worker) => worker.drain())));
-  const marks = await world.play((programs[0] as Program).q.kv.count({ prefix: "queue/mail//s/" }));
-  assert.equal(marks, 0);
+  await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
+  const remainingKeys = await world.runUntil((clients[0] as TestClient).q.kv.count({ prefix: "queue/mail//s/" }));
+  assert.equal(remainingKeys, 0);
 });
 
 test("priority, delay and ids", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const queue = q.queue("mail");
-  await world.play(queue.send("last", { priority: 9 }));
-  await world.play(queue.send("middle"));
-  await world.play(queue.send("first", { priority: 0 }));
-  await world.play(queue.send("later", { delayMs: 3_000 }));
-  const sent = await world.play(queue.send("unique", { id: "42" }));
-  const again = await world.play(queue.send("unique", { id: "42" }));
+  await world.runUntil(queue.send("last", { priority: 9 }));
+  await world.runUntil(queue.send("middle"));
+  await world.runUntil(queue.send("first", { priority: 0 }));
+  await world.runUntil(queue.send("later", { delayMs: 3_000 }));
+  const sent = await world.runUntil(queue.send("unique", { id: "42" }));
+  const again = await world.runUntil(queue.send("unique", { id: "42" }));
   assert.deepEqual([again.duplicate, again.token], [true, sent.token]);
   const consumer = queue.consumer({ prefetch: 1 });
   const order: string[] = [];
   for (let at = 0; at < 4; at++) {
-    const [message] = await world.play(consumer.receive());
+    const [message] = await world.runUntil(consumer.receive());
     order.push(message?.value ?? "");
-    await world.play(message?.ack() ?? Promise.resolve());
+    await world.runUntil(message?.ack() ?? Promise.resolve());
   }
   assert.deepEqual(order, ["first", "middle", "unique", "last"]);
   const began = world.timeline.now;
-  const [later] = await world.play(consumer.receive());
+  const [later] = await world.runUntil(consumer.receive());
   assert.equal(later?.value, "later");
   assert.ok(world.timeline.now - began > 2_000 && world.timeline.now - began < 3_500);
 });
 
 test("what fails too often is a dead letter, and can be replayed", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const queue = q.queue("mail", { attempts: 3 });
   let isBroken = true;
   const done: number[] = [];
@@ -275,92 +275,93 @@ test("what fails too often is a dead letter, and can be replayed", async () => {
     },
     { retry: { baseMs: 100 } },
   );
-  await world.play(queue.send("poison"));
-  await world.pass(3_000);
-  const [letter] = await world.play(all(queue.deadLetters.list()));
+  await world.runUntil(queue.send("poison"));
+  await world.advance(3_000);
+  const [letter] = await world.runUntil(collect(queue.deadLetters.list()));
   assert.deepEqual([letter?.value, letter?.reason, letter?.attempts], ["poison", "Error: broken", 3]);
   isBroken = false;
-  assert.equal(await world.play(queue.deadLetters.replay(letter?.token ?? "")), true);
-  await world.pass(1_000);
+  assert.equal(await world.runUntil(queue.deadLetters.replay(letter?.token ?? "")), true);
+  await world.advance(1_000);
   assert.deepEqual(done, [1]);
-  await world.play(worker.drain());
+  await world.runUntil(worker.drain());
 });
 
 test("a message that kills its consumers is a dead letter in the end", async () => {
   const world = new MemoryWorld();
-  await world.play(join(world).q.queue("mail").send("poison"));
+  await world.runUntil(addClient(world).q.queue("mail").send("poison"));
   for (let at = 0; at < 5; at++) {
-    const victim = join(world);
-    const [message] = await world.play(victim.q.queue("mail").consumer().receive());
+    const victim = addClient(world);
+    const [message] = await world.runUntil(victim.q.queue("mail").consumer().receive());
     assert.equal(message?.attempt, at + 1);
     victim.process.kill();
-    await world.pass(6_000);
+    await world.advance(6_000);
   }
-  const { q } = join(world);
-  await assert.rejects(world.play(q.queue("mail").consumer().receive({ timeoutMs: 5_000 })), { code: "TIMEOUT" });
-  const [letter] = await world.play(all(q.queue("mail").deadLetters.list()));
+  const { q } = addClient(world);
+  await assert.rejects(world.runUntil(q.queue("mail").consumer().receive({ timeoutMs: 5_000 })), { code: "TIMEOUT" });
+  const [letter] = await world.runUntil(collect(q.queue("mail").deadLetters.list()));
   assert.match(letter?.reason ?? "", /delivered 5 times/);
 });
 
 test("a bounded queue refuses, or lets the sender wait", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const queue = q.queue("mail", { maxLength: 10 });
-  for (let at = 0; at < 10; at++) await world.play(queue.send(`${at}`));
-  await assert.rejects(world.play(queue.send("too much")), { code: "QUEUE_FULL" });
+  for (let at = 0; at < 10; at++) await world.runUntil(queue.send(`${at}`));
+  await assert.rejects(world.runUntil(queue.send("too much")), { code: "QUEUE_FULL" });
   const waiting = queue.send("patient", { timeoutMs: 60_000 });
-  await world.pass(1_000);
-  const [message] = await world.play(queue.consumer({ prefetch: 1 }).receive());
-  await world.play(message?.ack() ?? Promise.resolve());
-  await world.play(waiting);
+  await world.advance(1_000);
+  const [message] = await world.runUntil(queue.consumer({ prefetch: 1 }).receive());
+  await world.runUntil(message?.ack() ?? Promise.resolve());
+  await world.runUntil(waiting);
 });
 
 test("a value that cannot be written is refused alone", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const queue = q.queue("mail");
-  await assert.rejects(world.play(queue.sendAll(["a", 1 as never, "b"])), { code: "INVALID_ARGUMENT" });
-  await world.pass(1_000);
-  assert.equal((await world.play(queue.length())).ready, 2);
+  await assert.rejects(world.runUntil(queue.sendAll(["a", 1 as never, "b"])), { code: "INVALID_ARGUMENT" });
+  await world.advance(1_000);
+  assert.equal((await world.runUntil(queue.length())).ready, 2);
 });
 
 test("large payloads go in chunks, and leave nothing behind", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const queue = q.queue("files", { codec: bytes });
   const file = Uint8Array.from({ length: 1_000_000 }, (_, at) => at % 251);
-  await world.play(queue.send(file, { id: "f" }));
-  await world.play(queue.send(file, { id: "f" }));
-  const [message] = await world.play(queue.consumer().receive());
+  await world.runUntil(queue.send(file, { id: "f" }));
+  await world.runUntil(queue.send(file, { id: "f" }));
+  const [message] = await world.runUntil(queue.consumer().receive());
   assert.deepEqual(message?.value, file);
-  await world.play(message?.ack() ?? Promise.resolve());
-  assert.equal(await world.play(q.kv.count({ prefix: "queue/files//b/" })), 0);
+  await world.runUntil(message?.ack() ?? Promise.resolve());
+  assert.equal(await world.runUntil(q.kv.count({ prefix: "queue/files//b/" })), 0);
   await assert.rejects(queue.send(new Uint8Array(20_000_000)), { code: "INVALID_ARGUMENT" });
 });
 
 test("a consumer that is closed gives back what nobody has used", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
-  await world.play(one.q.queue("mail").sendAll(["a", "b", "c"]));
+  const [one, two] = [addClient(world), addClient(world)];
+  await world.runUntil(one.q.queue("mail").sendAll(["a", "b", "c"]));
   const closing = one.q.queue("mail").consumer();
-  const [used] = await world.play(closing.receive());
-  await world.play(closing.close());
+  const [used] = await world.runUntil(closing.receive());
+  await world.runUntil(closing.close());
   const consumer = two.q.queue("mail").consumer();
   const began = world.timeline.now;
-  const got = [...(await world.play(consumer.receive({ max: 2 })))];
-  while (got.length < 2) got.push(...(await world.play(consumer.receive({ max: 2 }))));
+  const got = [...(await world.runUntil(consumer.receive({ max: 2 })))];
+  while (got.length < 2) got.push(...(await world.runUntil(consumer.receive({ max: 2 }))));
   assert.ok(world.timeline.now - began < 2_000);
   assert.ok(got.every(({ attempt }) => attempt === 1));
-  await world.play(used?.ack() ?? Promise.resolve());
+  await world.runUntil(used?.ack() ?? Promise.resolve());
 });
 
 test("a line goes to others when its consumer is closed, whatever is under way", async () => {
   for (let at = 0; at < 40; at++) {
     const world = new MemoryWorld(at + 1);
-    const [one, two] = [join(world), join(world)];
+    const [one, two] = [addClient(world), addClient(world)];
     // Large ones are read after they are begun.
-    const rest = "x".repeat(70_000);
-    for (const name of ["a", "b", "c"]) await world.play(one.q.queue("mail").send(`${name}${rest}`, { key: "k" }));
+    const padding = "x".repeat(70_000);
+    for (const name of ["a", "b", "c"])
+      await world.runUntil(one.q.queue("mail").send(`${name}${padding}`, { key: "k" }));
     const closing = one.q.queue("mail").consumer();
     const seen: string[] = [];
     const receiving = (async () => {
@@ -369,15 +370,15 @@ test("a line goes to others when its consumer is closed, whatever is under way",
         await message.ack();
       }
     })();
-    await world.pass(at / 4);
-    await world.play(Promise.all([closing.close(), receiving]));
+    await world.advance(at / 4);
+    await world.runUntil(Promise.all([closing.close(), receiving]));
     const others = two.q.queue("mail").consumer();
     while (seen.length < 3) {
-      const [message] = await world.play(others.receive({ timeoutMs: 10_000 }));
+      const [message] = await world.runUntil(others.receive({ timeoutMs: 10_000 }));
       seen.push(`${message?.value[0]}${message?.attempt}`);
-      await world.play(message?.ack() as Promise<void>);
+      await world.runUntil(message?.ack() as Promise<void>);
     }
     assert.deepEqual(seen, ["a1", "b1", "c1"], `closed after ${at / 4} ms`);
-    await world.play(others.close());
+    await world.runUntil(others.close());
   }
 });

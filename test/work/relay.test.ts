@@ -10,7 +10,7 @@ import type { MessageCapabilities } from "../../src/client/work/interfaces.ts";
 import type { SendOptions } from "../../src/client/work/queue/sender.ts";
 import { type RelayTarget, relay } from "../../src/client/work/relay/relay.ts";
 import { invalidArgument } from "../../src/shared/arguments/check.ts";
-import { join } from "./program.ts";
+import { addClient } from "./program.ts";
 
 const EMPTY = { ready: 0, inLines: 0, delayed: 0, held: 0, dead: 0 };
 const untilEmpty = true;
@@ -33,22 +33,22 @@ function recorder(
 
 test("bytes, headers, keys and priorities arrive unchanged, whatever the codecs", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const from = q.queue("from", { codec: bytes });
   const bodies = [new Uint8Array(), Uint8Array.of(255, 0), new Uint8Array(70_000).fill(200)] as const;
-  await world.play(from.send(bodies[0], { priority: 1 }));
-  await world.play(from.send(bodies[1], { key: "ключ", headers: { a: "é" } }));
-  await world.play(from.send(bodies[2], { id: "7" }));
+  await world.runUntil(from.send(bodies[0], { priority: 1 }));
+  await world.runUntil(from.send(bodies[1], { key: "ключ", headers: { a: "é" } }));
+  await world.runUntil(from.send(bodies[2], { id: "7" }));
   const run = relay(q.queue("from", { codec: json() }), q.queue("to", { codec: json<number>() }), { untilEmpty });
-  await world.play(run.ended);
-  assert.deepEqual([run.moved, run.rejected, await world.play(from.length())], [3, 0, EMPTY]);
+  await world.runUntil(run.ended);
+  assert.deepEqual([run.moved, run.rejected, await world.runUntil(from.length())], [3, 0, EMPTY]);
   const seen: unknown[] = [];
   q.queue("to")
     .raw()
     .process(async ({ value, key, headers, priority }) => {
       seen[bodies.findIndex(({ length }) => length === value.length)] = [value, key, headers, priority];
     });
-  await world.pass(5_000);
+  await world.advance(5_000);
   assert.deepEqual(seen, [
     [bodies[0], null, {}, 1],
     [bodies[1], "ключ", { a: "é" }, 5],
@@ -58,10 +58,10 @@ test("bytes, headers, keys and priorities arrive unchanged, whatever the codecs"
 
 test("keys and priorities become headers on a target without them", async () => {
   const world = new MemoryWorld();
-  const from = join(world).q.queue("from");
-  await world.play(Promise.all([from.send("a", { key: "k" }), from.send("b", { priority: 0 })]));
+  const from = addClient(world).q.queue("from");
+  await world.runUntil(Promise.all([from.send("a", { key: "k" }), from.send("b", { priority: 0 })]));
   const { sent, target } = recorder(undefined, { keyOrder: false, priorities: false });
-  await world.play(relay(from, target, { untilEmpty }).ended);
+  await world.runUntil(relay(from, target, { untilEmpty }).ended);
   assert.deepEqual(
     Object.fromEntries(sent.map(({ value, headers, key, priority }) => [value, [headers, key ?? priority]])),
     {
@@ -73,10 +73,10 @@ test("keys and priorities become headers on a target without them", async () => 
 
 for (const kind of ["queue", "topic"] as const) {
   const open = (world: MemoryWorld) => {
-    const program = join(world);
+    const program = addClient(world);
     const [queue, topic] = [program.q.queue("from", { attempts: 1 }), program.q.topic("from")];
     const fill = (values: readonly string[], options?: { key: string }): Promise<unknown> =>
-      world.play<unknown>(kind === "queue" ? queue.sendAll(values, options) : topic.publishAll(values, options));
+      world.runUntil<unknown>(kind === "queue" ? queue.sendAll(values, options) : topic.publishAll(values, options));
     return { ...program, fill, from: kind === "queue" ? queue : topic.group("g", { attempts: 1 }) };
   };
 
@@ -97,15 +97,15 @@ for (const kind of ["queue", "topic"] as const) {
       for (let crashes = 0; crashes < 3; crashes++) {
         const doomed = open(world);
         relay(doomed.from, target).ended.catch(() => undefined);
-        await world.pass(40 * seed);
+        await world.advance(40 * seed);
         doomed.store.faults.nextWrites("applied", "lost");
-        await world.pass(100);
+        await world.advance(100);
         doomed.process.kill();
-        await world.pass(20_000);
+        await world.advance(20_000);
       }
       assert.ok(sent.length > 0);
       const last = relay(from, target, { untilEmpty });
-      await world.play(last.ended);
+      await world.runUntil(last.ended);
       assert.ok(last.moved > 0);
       const firstCopies = (key?: string) => new Set(sent.filter((one) => one.key === key).map(({ value }) => value));
       for (const key of "abc") assert.deepEqual([...firstCopies(key)], numbers(20));
@@ -124,12 +124,12 @@ for (const kind of ["queue", "topic"] as const) {
     });
     let retries = 0;
     const run = relay(from, target, { prefetch: 8, untilEmpty, onRetry: () => retries++ });
-    await world.pass(60_000);
-    await world.play(run.drain());
+    await world.advance(60_000);
+    await world.runUntil(run.drain());
     assert.deepEqual([tried.size, run.moved, retries > 50], [8, 0, true]);
     const attempts: number[] = [];
     from.process(async ({ attempt }) => attempts.push(attempt));
-    await world.pass(10_000);
+    await world.advance(10_000);
     assert.deepEqual(attempts, Array(30).fill(1));
   });
 
@@ -139,9 +139,9 @@ for (const kind of ["queue", "topic"] as const) {
     await fill(numbers(5), { key: "k" });
     const { sent, target } = recorder(() => sleep(1_000));
     const run = relay(from, target, { untilEmpty });
-    await world.pass(1_500);
+    await world.advance(1_500);
     store.faults.refuse(40_000);
-    await world.play(run.ended);
+    await world.runUntil(run.ended);
     assert.deepEqual([...new Set(sent.map(({ value }) => value))], numbers(5));
   });
 
@@ -151,14 +151,14 @@ for (const kind of ["queue", "topic"] as const) {
     await fill(["a", "large", "b"], { key: "k" });
     const strict = recorder((value) => value === "large" && Promise.reject(invalidArgument("too large")));
     const run = relay(from, strict.target, { untilEmpty });
-    await world.play(run.ended);
+    await world.runUntil(run.ended);
     assert.deepEqual([run.moved, run.rejected], [2, 1]);
-    const { value: letter } = await world.play((async () => await from.deadLetters.list().next())());
+    const { value: letter } = await world.runUntil((async () => await from.deadLetters.list().next())());
     assert.ok(letter);
     assert.match(letter.reason, /too large/);
-    await world.play(from.deadLetters.replay("token" in letter ? letter.token : letter.offset));
+    await world.runUntil(from.deadLetters.replay("token" in letter ? letter.token : letter.offset));
     const { sent, target } = recorder();
-    await world.play(relay(from, target, { untilEmpty }).ended);
+    await world.runUntil(relay(from, target, { untilEmpty }).ended);
     assert.deepEqual(
       sent.map(({ value }) => value),
       ["large"],
@@ -170,61 +170,61 @@ for (const kind of ["queue", "topic"] as const) {
     const { fill, from } = open(world);
     await fill(numbers(5));
     const denied = recorder(() => Promise.reject(permissionDenied("no access")));
-    await world.play(assert.rejects(relay(from, denied.target).ended, { code: "PERMISSION_DENIED" }));
+    await world.runUntil(assert.rejects(relay(from, denied.target).ended, { code: "PERMISSION_DENIED" }));
     const stop = new AbortController();
     const run = relay(from, recorder().target, { signal: stop.signal });
-    await world.pass(10_000);
+    await world.advance(10_000);
     await fill(["later"]);
-    await world.pass(10_000);
+    await world.advance(10_000);
     stop.abort();
-    await world.play(run.ended);
+    await world.runUntil(run.ended);
     assert.equal(run.moved, 6);
   });
 }
 
 test("delayed messages move at once with their remaining delay, and leave no chunks", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const from = q.queue("from");
   const values = [...numbers(100), "x".repeat(70_000)];
-  await world.play(from.sendAll(values, { delayMs: 3_600_000 }));
-  await world.pass(60_000);
+  await world.runUntil(from.sendAll(values, { delayMs: 3_600_000 }));
+  await world.advance(60_000);
   const { sent, target } = recorder();
-  await world.play(relay(from, target, { untilEmpty }).ended);
+  await world.runUntil(relay(from, target, { untilEmpty }).ended);
   assert.deepEqual(sent.map(({ value }) => value).sort(), values.sort());
   for (const { delayMs = 0 } of sent) assert.ok(delayMs > 3_539_000 && delayMs <= 3_540_000, `${delayMs}`);
-  assert.deepEqual(await world.play(from.length()), EMPTY);
-  assert.equal(await world.play(q.kv.count("queue/from//b/")), 0);
+  assert.deepEqual(await world.runUntil(from.length()), EMPTY);
+  assert.equal(await world.runUntil(q.kv.count("queue/from//b/")), 0);
 });
 
 test("a delay that the target lacks or refuses elapses in the source", async () => {
   for (const delays of [false, true]) {
     const world = new MemoryWorld();
-    const from = join(world).q.queue("from");
-    await world.play(from.send("a", { delayMs: 30_000 }));
+    const from = addClient(world).q.queue("from");
+    await world.runUntil(from.send("a", { delayMs: 30_000 }));
     const { target } = recorder((_, { delayMs }) => delayMs && Promise.reject(invalidArgument("too long")), { delays });
     const run = relay(from, target, { untilEmpty });
-    await world.pass(29_000);
+    await world.advance(29_000);
     assert.equal(run.moved, 0);
-    await world.play(run.ended);
+    await world.runUntil(run.ended);
     assert.deepEqual([run.moved, run.rejected], [1, 0]);
   }
 });
 
 test("each target of a topic gets every message, and a later run resumes", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   for (const total of [10, 20]) {
-    await world.play(q.topic("from").publishAll(numbers(10)));
+    await world.runUntil(q.topic("from").publishAll(numbers(10)));
     for (const name of ["a", "b"]) {
-      await world.play(relay(q.topic("from"), q.topic(name), { untilEmpty }).ended);
-      assert.equal((await world.play(q.topic(name).group("g").lag())).messages, total);
+      await world.runUntil(relay(q.topic("from"), q.topic(name), { untilEmpty }).ended);
+      assert.equal((await world.runUntil(q.topic(name).group("g").lag())).messages, total);
     }
   }
 });
 
 test("wrong arguments are rejected", () => {
-  const { q } = join(new MemoryWorld());
+  const { q } = addClient(new MemoryWorld());
   const refused = (call: () => unknown, message: RegExp): void =>
     assert.throws(call, { code: "INVALID_ARGUMENT", message });
   refused(() => relay(q.queue("a"), q.queue("a")), /both the source and the target/);

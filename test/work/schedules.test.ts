@@ -8,52 +8,52 @@ const YEAR_MS = 31_536_000_000;
 
 test("each time is fired once, whoever runs schedules, and whoever dies", async () => {
   const world = new MemoryWorld();
-  const programs = [1, 2, 3].map(() => world.client());
+  const clients = [1, 2, 3].map(() => world.client());
   const stop = new AbortController();
-  const runs = programs.map(({ store }) => new Quorate(store).schedules.run({ signal: stop.signal }));
+  const runs = clients.map(({ store }) => new Quorate(store).schedules.run({ signal: stop.signal }));
   const q = new Quorate(world.client().store);
   const ids: string[] = [];
   const worker = q.tasks.define("tick", (_: null, { id }) => void ids.push(id)).start({ capacity: 4 });
-  await world.play(q.schedules.put("often", { everyMs: 2_000, task: "tick" }));
-  await world.play(q.schedules.put("by cron", { cron: "*/5 * * * * *", timeZone: "Europe/Berlin", task: "tick" }));
-  await world.pass(10_000);
-  programs[0]?.process.kill();
-  await world.pass(20_500);
+  await world.runUntil(q.schedules.put("often", { everyMs: 2_000, task: "tick" }));
+  await world.runUntil(q.schedules.put("by cron", { cron: "*/5 * * * * *", timeZone: "Europe/Berlin", task: "tick" }));
+  await world.advance(10_000);
+  clients[0]?.process.kill();
+  await world.advance(20_500);
   const often = ids.filter((id) => id.startsWith("often@"));
   const cron = ids.filter((id) => id.startsWith("by cron@"));
   assert.equal(new Set(ids).size, ids.length);
   assert.ok(often.length >= 14 && often.length <= 16, ids.join());
   assert.ok(cron.length >= 5 && cron.length <= 7, ids.join());
-  assert.equal(await world.play(q.schedules.delete("often")), true);
+  assert.equal(await world.runUntil(q.schedules.delete("often")), true);
   const before = ids.length;
-  await world.pass(4_000);
+  await world.advance(4_000);
   assert.ok(ids.length - before <= 1);
   assert.deepEqual(
-    (await world.play(q.schedules.list())).map(({ name }) => name),
+    (await world.runUntil(q.schedules.list())).map(({ name }) => name),
     ["by cron"],
   );
   stop.abort();
-  await world.play(Promise.all(runs.slice(1)));
-  await world.play(worker.drain());
+  await world.runUntil(Promise.all(runs.slice(1)));
+  await world.runUntil(worker.drain());
 });
 
 test("times that were missed are skipped, made up for once, or each", async () => {
-  for (const [missed, least, most] of [
+  for (const [missed, min, max] of [
     ["skip", 0, 1],
     ["once", 1, 2],
     ["all", 3, 4],
   ] as const) {
     const world = new MemoryWorld();
     const q = new Quorate(world.client().store);
-    await world.play(q.schedules.put("s", { everyMs: 70_000, task: "tick", missed }));
-    await world.pass(274_000);
+    await world.runUntil(q.schedules.put("s", { everyMs: 70_000, task: "tick", missed }));
+    await world.advance(274_000);
     const stop = new AbortController();
     const run = q.schedules.run({ signal: stop.signal });
-    await world.pass(1_000);
+    await world.advance(1_000);
     stop.abort();
-    await world.play(run);
-    const { waiting } = await world.play(q.tasks.type("tick").length());
-    assert.ok(waiting >= least && waiting <= most, `${missed}: ${waiting}`);
+    await world.runUntil(run);
+    const { waiting } = await world.runUntil(q.tasks.type("tick").length());
+    assert.ok(waiting >= min && waiting <= max, `${missed}: ${waiting}`);
   }
 });
 
@@ -61,15 +61,15 @@ test("no more than a thousand missed times are made up for", async () => {
   const world = new MemoryWorld();
   const client = world.client();
   const q = new Quorate(client.store);
-  await world.play(q.schedules.put("s", { everyMs: 1_000, task: "tick", missed: "all" }));
+  await world.runUntil(q.schedules.put("s", { everyMs: 1_000, task: "tick", missed: "all" }));
   // As if nobody ran for a year; or as if this program's clock were a year ahead.
   client.rate.wallShiftMs = YEAR_MS;
   const stop = new AbortController();
   const run = q.schedules.run({ signal: stop.signal });
-  await world.pass(240_000);
+  await world.advance(240_000);
   stop.abort();
-  await world.play(run);
-  const { waiting } = await world.play(q.tasks.type("tick").length());
+  await world.runUntil(run);
+  const { waiting } = await world.runUntil(q.tasks.type("tick").length());
   assert.ok(waiting >= 1_000 && waiting <= 1_240, `${waiting}`);
 });
 
@@ -79,86 +79,88 @@ test("a program whose clock is a year ahead fires early, but nothing twice, and 
   const [q, ahead] = [new Quorate(good.store), new Quorate(bad.store)];
   const ids: string[] = [];
   const worker = q.tasks.define("tick", (_: null, { id }) => void ids.push(id)).start({ capacity: 4 });
-  await world.play(q.schedules.put("s", { everyMs: 300_000, task: "tick" }));
+  await world.runUntil(q.schedules.put("s", { everyMs: 300_000, task: "tick" }));
   const stop = new AbortController();
   const runs = [q, ahead].map(({ schedules }) => schedules.run({ signal: stop.signal }));
-  await world.pass(10_000);
+  await world.advance(10_000);
   bad.rate.wallShiftMs = YEAR_MS;
-  await world.pass(100_000);
+  await world.advance(100_000);
   bad.process.kill();
-  await world.pass(200_000);
-  const [schedule] = await world.play(q.schedules.list());
+  await world.advance(200_000);
+  const [schedule] = await world.runUntil(q.schedules.list());
   assert.ok((schedule?.next ?? 0) < good.store.clock.wallClock() + YEAR_MS / 2, "it was moved back");
-  await world.pass(1_300_000);
+  await world.advance(1_300_000);
   assert.equal(new Set(ids).size, ids.length);
   assert.ok(ids.length >= 5 && ids.length <= 8, ids.join());
   stop.abort();
-  await world.play(runs[0] ?? Promise.resolve());
-  await world.play(worker.drain());
+  await world.runUntil(runs[0] ?? Promise.resolve());
+  await world.runUntil(worker.drain());
 });
 
 test("a program that puts its schedules whenever it starts loses no time that was missed", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   const hourly = { everyMs: 3_600_000, task: "tick" } as const;
-  const next = (await world.play(q.schedules.put("s", hourly))) as number;
-  await world.pass(next - q.store.clock.wallClock() + 600_000);
-  assert.equal(await world.play(q.schedules.put("s", { ...hourly, input: "new" })), next);
+  const next = (await world.runUntil(q.schedules.put("s", hourly))) as number;
+  await world.advance(next - q.store.clock.wallClock() + 600_000);
+  assert.equal(await world.runUntil(q.schedules.put("s", { ...hourly, input: "new" })), next);
   const stop = new AbortController();
   const run = q.schedules.run({ signal: stop.signal });
-  await world.pass(5_000);
-  assert.equal((await world.play(q.tasks.type("tick").length())).waiting, 1);
+  await world.advance(5_000);
+  assert.equal((await world.runUntil(q.tasks.type("tick").length())).waiting, 1);
   // Other times begin anew.
-  const other = await world.play(q.schedules.put("s", { everyMs: 60_000, task: "tick" }));
+  const other = await world.runUntil(q.schedules.put("s", { everyMs: 60_000, task: "tick" }));
   assert.ok((other ?? 0) > q.store.clock.wallClock());
   stop.abort();
-  await world.play(run);
+  await world.runUntil(run);
 });
 
 test("a schedule that one program cannot read, as in a new time zone, holds up no others", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
-  await world.play(q.schedules.put("often", { everyMs: 1_000, task: "tick" }));
+  await world.runUntil(q.schedules.put("often", { everyMs: 1_000, task: "tick" }));
   const next = q.store.clock.wallClock() + 1_000;
   const newer = { cron: "* * * * *", timeZone: "Europe/Atlantis", task: "tick", missed: "once", next };
-  await world.play(q.kv.put("schedule//s/newer", JSON.stringify(newer)));
+  await world.runUntil(q.kv.put("schedule//s/newer", JSON.stringify(newer)));
   const stop = new AbortController();
   const run = q.schedules.run({ signal: stop.signal });
-  await world.pass(5_500);
-  assert.ok((await world.play(q.tasks.type("tick").length())).waiting >= 4);
+  await world.advance(5_500);
+  assert.ok((await world.runUntil(q.tasks.type("tick").length())).waiting >= 4);
   stop.abort();
-  await world.play(run);
+  await world.runUntil(run);
 });
 
 test("a schedule is triggered beside its times; one that somebody spoiled, or that the store refuses, does not hold up others", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
-  const tick = q.tasks.define("tick", (what: string, { id }) => `${what} ${id.split("-")[0]}`);
+  const tick = q.tasks.define("tick", (input: string, { id }) => `${input} ${id.split("-")[0]}`);
   const worker = tick.start();
-  const next = await world.play(q.schedules.put("a b", { cron: "0 9 * * *", task: "tick", input: "by hand" }));
-  const task = await world.play(q.schedules.trigger("a b"));
-  assert.equal(await world.play(task?.result() ?? Promise.resolve(null)), "by hand a b@now");
-  assert.equal((await world.play(q.schedules.list()))[0]?.next, next);
-  assert.equal(await world.play(q.schedules.trigger("nobody")), null);
+  const next = await world.runUntil(q.schedules.put("a b", { cron: "0 9 * * *", task: "tick", input: "by hand" }));
+  const task = await world.runUntil(q.schedules.trigger("a b"));
+  assert.equal(await world.runUntil(task?.result() ?? Promise.resolve(null)), "by hand a b@now");
+  assert.equal((await world.runUntil(q.schedules.list()))[0]?.next, next);
+  assert.equal(await world.runUntil(q.schedules.trigger("nobody")), null);
   for (const bad of [{ task: "a//b" }, { task: "tick", input: 1n }, { task: "tick", input: "x".repeat(1_400_000) }]) {
-    await assert.rejects(world.play(q.schedules.put("bad", { everyMs: 1_000, ...bad })), { code: "INVALID_ARGUMENT" });
+    await assert.rejects(world.runUntil(q.schedules.put("bad", { everyMs: 1_000, ...bad })), {
+      code: "INVALID_ARGUMENT",
+    });
   }
-  await world.play(q.kv.put("schedule//s/spoiled", "no json"));
+  await world.runUntil(q.kv.put("schedule//s/spoiled", "no json"));
   // Longer than the ids of its tasks may be.
   const refused = { everyMs: 1_000, task: "tick", next: 1_000 };
-  await world.play(q.kv.put(`schedule//s/${"n".repeat(512)}`, JSON.stringify(refused)));
-  await world.play(q.schedules.put("often", { everyMs: 1_000, task: "tick", input: "often" }));
+  await world.runUntil(q.kv.put(`schedule//s/${"n".repeat(512)}`, JSON.stringify(refused)));
+  await world.runUntil(q.schedules.put("often", { everyMs: 1_000, task: "tick", input: "often" }));
   assert.deepEqual(
-    (await world.play(q.schedules.list())).map(({ name }) => name.slice(0, 5)),
+    (await world.runUntil(q.schedules.list())).map(({ name }) => name.slice(0, 5)),
     ["a b", "nnnnn", "often"],
   );
   const stop = new AbortController();
   const run = q.schedules.run({ signal: stop.signal });
-  await world.pass(3_500);
+  await world.advance(3_500);
   assert.ok(worker.counts.done >= 3, `${worker.counts.done}`);
   stop.abort();
-  await world.play(run);
-  await world.play(worker.drain());
+  await world.runUntil(run);
+  await world.runUntil(worker.drain());
 });
 
 test("a name is as long as the ids of its tasks allow, and a longer one is refused when it is put", async () => {
@@ -169,10 +171,10 @@ test("a name is as long as the ids of its tasks allow, and a longer one is refus
   const often = { everyMs: 1_000, task: "tick" };
   await assert.rejects(q.schedules.put("n".repeat(481), often), { code: "INVALID_ARGUMENT", message: /480/ });
   const name = "n".repeat(480);
-  await world.play(q.schedules.put(name, often));
-  const task = await world.play(q.schedules.trigger(name));
-  assert.equal(await world.play(task?.result() ?? Promise.resolve(null)), "tock");
-  await world.play(worker.drain());
+  await world.runUntil(q.schedules.put(name, often));
+  const task = await world.runUntil(q.schedules.trigger(name));
+  assert.equal(await world.runUntil(task?.result() ?? Promise.resolve(null)), "tock");
+  await world.runUntil(worker.drain());
 });
 
 test("cron knows time zones, and what it cannot read it says", () => {

@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
-import { join } from "./program.ts";
+import { addClient } from "./program.ts";
 
 const YEAR_MS = 31_536_000_000;
 
 test("results are kept whole up to 1.3 MB; beyond that the task is done, and its result is null", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   let runs = 0;
   const type = q.tasks.define("make", (size: number) => {
     runs += 1;
@@ -17,47 +17,47 @@ test("results are kept whole up to 1.3 MB; beyond that the task is done, and its
   });
   const worker = type.start({ capacity: 2 });
   for (const size of [10, 1_022, 1_023, 5_000, 1_299_000]) {
-    const task = await world.play(type.submit(size));
-    assert.equal((await world.play(task.result())).length, size);
-    const status = await world.play(task.status());
+    const task = await world.runUntil(type.submit(size));
+    assert.equal((await world.runUntil(task.result())).length, size);
+    const status = await world.runUntil(task.status());
     assert.equal(status.state === "done" && status.result.length, size);
   }
   runs = 0;
-  const large = await world.play(type.submit(1_600_000));
-  assert.equal(await world.play(large.result()), null);
+  const large = await world.runUntil(type.submit(1_600_000));
+  assert.equal(await world.runUntil(large.result()), null);
   assert.equal(runs, 1, "it is not made again");
-  assert.deepEqual(await world.play(type.length()), { blocked: 0, waiting: 0, running: 0 });
-  await world.play(worker.drain());
+  assert.deepEqual(await world.runUntil(type.length()), { blocked: 0, waiting: 0, running: 0 });
+  await world.runUntil(worker.drain());
 });
 
 test("effects that cannot commit fail the task and not its worker", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
-  const type = q.tasks.define("odd", (how: "effects" | "bytes", context) => {
-    if (how === "effects") for (let at = 0; at < 49; at++) context.effect(`odd/${at}`, "");
-    if (how === "bytes") context.effect("odd/large", "x".repeat(1_400_000));
+  const { q } = addClient(world);
+  const type = q.tasks.define("odd", (mode: "effects" | "bytes", context) => {
+    if (mode === "effects") for (let at = 0; at < 49; at++) context.effect(`odd/${at}`, "");
+    if (mode === "bytes") context.effect("odd/large", "x".repeat(1_400_000));
   });
   const worker = type.start();
-  for (const [how, message] of [
+  for (const [mode, message] of [
     ["effects", /more than 48 effects/],
     ["bytes", /effects has 1400009 bytes, limit is 1300000/],
   ] as const) {
-    const task = await world.play(type.submit(how));
-    await assert.rejects(world.play(task.result()), { code: "TASK_FAILED", message }, how);
+    const task = await world.runUntil(type.submit(mode));
+    await assert.rejects(world.runUntil(task.result()), { code: "TASK_FAILED", message }, mode);
   }
-  assert.equal(await world.play(q.kv.count({ prefix: "odd/" })), 0);
-  await world.play(worker.drain());
+  assert.equal(await world.runUntil(q.kv.count({ prefix: "odd/" })), 0);
+  await world.runUntil(worker.drain());
 });
 
 test("however many results a program waits for, it opens one watch for a type", async () => {
   const world = new MemoryWorld();
-  const [one, desk] = [join(world), join(world)];
-  let [open, most] = [0, 0];
-  const { store } = desk;
+  const [one, submitter] = [addClient(world), addClient(world)];
+  let [open, maxOpen] = [0, 0];
+  const { store } = submitter;
   const watch = store.watch.bind(store);
   store.watch = (request, options) => {
     open += 1;
-    most = Math.max(most, open);
+    maxOpen = Math.max(maxOpen, open);
     options?.signal?.addEventListener("abort", () => (open -= 1), { once: true });
     return watch(request, options);
   };
@@ -66,35 +66,37 @@ test("however many results a program waits for, it opens one watch for a type", 
     return n;
   });
   const worker = type.start({ capacity: 50 });
-  const tasks = await world.play(
-    Promise.all(Array.from({ length: 250 }, (_, n) => desk.q.tasks.type<number, number>("wait").submit(n))),
+  const tasks = await world.runUntil(
+    Promise.all(Array.from({ length: 250 }, (_, n) => submitter.q.tasks.type<number, number>("wait").submit(n))),
   );
   const waiting = Promise.all(tasks.map((task) => task.result()));
-  await world.pass(20);
+  await world.advance(20);
   // Others come while it is in place; some know the end by then.
   const later = Promise.all(tasks.map((task) => task.result()));
-  const results = await world.play(Promise.all([waiting, later]));
+  const results = await world.runUntil(Promise.all([waiting, later]));
   assert.deepEqual(results[0], results[1]);
   assert.deepEqual(
     results[0],
     tasks.map((_, n) => n),
   );
-  assert.equal(most, 1);
-  await world.pass(2_000);
+  assert.equal(maxOpen, 1);
+  await world.advance(2_000);
   assert.equal(open, 0, "nobody waits, nothing is watched");
-  const again = await world.play(type.submit(7));
-  assert.equal(await world.play(desk.q.tasks.type<number, number>("wait").handle(again.id).result()), 7);
-  await assert.rejects(world.play(desk.q.tasks.type("wait").handle("nobody").result()), { code: "TASK_UNKNOWN" });
-  await assert.rejects(world.play(desk.q.tasks.type("other").handle("x").result({ timeoutMs: 500 })), {
+  const again = await world.runUntil(type.submit(7));
+  assert.equal(await world.runUntil(submitter.q.tasks.type<number, number>("wait").handle(again.id).result()), 7);
+  await assert.rejects(world.runUntil(submitter.q.tasks.type("wait").handle("nobody").result()), {
     code: "TASK_UNKNOWN",
   });
-  await world.play(worker.drain());
+  await assert.rejects(world.runUntil(submitter.q.tasks.type("other").handle("x").result({ timeoutMs: 500 })), {
+    code: "TASK_UNKNOWN",
+  });
+  await world.runUntil(worker.drain());
 });
 
 test("a clock that is years off ends no task too early, and no time of a running one", async () => {
   for (const shift of [YEAR_MS, -YEAR_MS]) {
     const world = new MemoryWorld();
-    const [one, desk] = [join(world), join(world)];
+    const [one, submitter] = [addClient(world), addClient(world)];
     const type = one.q.tasks.define(
       "steady",
       async (ms: number, context) => {
@@ -106,22 +108,22 @@ test("a clock that is years off ends no task too early, and no time of a running
       },
       { attempts: 1, runMs: 20_000, heartbeatMs: 2_000 },
     );
-    const asking = desk.q.tasks.type<number, number>("steady");
-    const waiting = await world.play(asking.submit(100, { queueMs: 60_000 }));
+    const submitterType = submitter.q.tasks.type<number, number>("steady");
+    const waiting = await world.runUntil(submitterType.submit(100, { queueMs: 60_000 }));
     one.rate.wallShiftMs = shift;
     const worker = type.start({ capacity: 2 });
-    assert.equal(await world.play(waiting.result()), 1);
-    const running = await world.play(asking.submit(5_000));
-    await world.pass(1_000);
+    assert.equal(await world.runUntil(waiting.result()), 1);
+    const running = await world.runUntil(submitterType.submit(5_000));
+    await world.advance(1_000);
     one.rate.wallShiftMs = -shift;
-    assert.equal(await world.play(running.result()), 1);
-    await world.play(worker.drain());
+    assert.equal(await world.runUntil(running.result()), 1);
+    await world.runUntil(worker.drain());
   }
 });
 
 test("a worker that cannot hear of cancellations any more ends, and says why", async () => {
   const world = new MemoryWorld();
-  const { q, store } = join(world);
+  const { q, store } = addClient(world);
   const watch = store.watch.bind(store);
   const broken = new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, "this user may not watch");
   store.watch = (request, options) => {
@@ -129,12 +131,12 @@ test("a worker that cannot hear of cancellations any more ends, and says why", a
     return watch(request, options);
   };
   const worker = q.tasks.define("deaf", () => null).start();
-  await assert.rejects(world.play(worker.ended), { code: "PERMISSION_DENIED" });
+  await assert.rejects(world.runUntil(worker.ended), { code: "PERMISSION_DENIED" });
 });
 
 test("options that could only fail after the work is done are refused before; a spoiled checkpoint fails its task", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const refused = { code: "INVALID_ARGUMENT" };
   for (const [option, options] of Object.entries({
     keepMs: { keepMs: Number.POSITIVE_INFINITY },
@@ -149,7 +151,7 @@ test("options that could only fail after the work is done are refused before; a 
   }
   assert.throws(() => q.queue("mail").process(async () => undefined, { retry: { factor: 0 } }), refused);
   const queue = q.queue("mail");
-  await assert.rejects(world.play(queue.send("late", { delayMs: Number.POSITIVE_INFINITY })), refused);
+  await assert.rejects(world.runUntil(queue.send("late", { delayMs: Number.POSITIVE_INFINITY })), refused);
 
   let runs = 0;
   const fail = (): never => {
@@ -158,17 +160,17 @@ test("options that could only fail after the work is done are refused before; a 
   };
   const type = q.tasks.define<null, null>("job", fail, { retry: { baseMs: 5_000 } });
   const worker = type.start();
-  const task = await world.play(type.submit(null, { id: "a" }));
-  await world.pass(1_000);
-  await world.play(q.kv.put("task/job//h/a", "{"));
-  await assert.rejects(world.play(task.result()), { code: "TASK_FAILED", message: /task\/job\/\/h\/a/ });
+  const task = await world.runUntil(type.submit(null, { id: "a" }));
+  await world.advance(1_000);
+  await world.runUntil(q.kv.put("task/job//h/a", "{"));
+  await assert.rejects(world.runUntil(task.result()), { code: "TASK_FAILED", message: /task\/job\/\/h\/a/ });
   assert.equal(runs, 1);
-  await world.play(worker.drain());
+  await world.runUntil(worker.drain());
 });
 
 test("what a handler tells without waiting, and after its end, hurts nobody; methods may be taken out of the context", async () => {
   const world = new MemoryWorld();
-  const { q, sleep } = join(world);
+  const { q, sleep } = addClient(world);
   const type = q.tasks.define("job", async (_: null, { progress, checkpoint, heartbeat, effect }) => {
     heartbeat();
     effect("made", "yes");
@@ -182,25 +184,25 @@ test("what a handler tells without waiting, and after its end, hurts nobody; met
     return "done";
   });
   const worker = type.start();
-  const task = await world.play(type.submit(null));
-  assert.equal(await world.play(task.result()), "done");
-  await world.pass(2_000);
-  assert.equal((await world.play(q.kv.get("made")))?.value, "yes");
-  await world.play(worker.drain());
+  const task = await world.runUntil(type.submit(null));
+  assert.equal(await world.runUntil(task.result()), "done");
+  await world.advance(2_000);
+  assert.equal((await world.runUntil(q.kv.get("made")))?.value, "yes");
+  await world.runUntil(worker.drain());
 });
 
 test("a task whose submit was refused before has all its time in the queue", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const type = q.tasks.define("greet", () => "hello", { maxLength: 1 });
-  const first = await world.play(type.submit(null));
+  const first = await world.runUntil(type.submit(null));
   const options = { id: "second", queueMs: 10_000 };
-  await assert.rejects(world.play(type.submit(null, options)), { code: "QUEUE_FULL" });
-  await world.pass(11_000);
-  await world.play(first.cancel());
-  const task = await world.play(type.submit(null, options));
-  await world.pass(5_000);
+  await assert.rejects(world.runUntil(type.submit(null, options)), { code: "QUEUE_FULL" });
+  await world.advance(11_000);
+  await world.runUntil(first.cancel());
+  const task = await world.runUntil(type.submit(null, options));
+  await world.advance(5_000);
   const worker = type.start();
-  assert.equal(await world.play(task.result()), "hello");
-  await world.play(worker.drain());
+  assert.equal(await world.runUntil(task.result()), "hello");
+  await world.runUntil(worker.drain());
 });

@@ -2,26 +2,28 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { join } from "./program.ts";
+import { addClient } from "./program.ts";
 
 test("never more of a key at work than its limit, whoever works and dies; other keys are not held up", async () => {
   const world = new MemoryWorld();
-  const programs = [join(world), join(world), join(world)];
-  const desk = join(world);
-  const atWork = new Map<string, number>();
-  let most = 0;
+  const clients = [addClient(world), addClient(world), addClient(world)];
+  const submitter = addClient(world);
+  const runningByKey = new Map<string, number>();
+  let maxRunning = 0;
   const done: string[] = [];
-  const workers = programs.map(({ q, sleep }, at) =>
+  const workers = clients.map(({ q, sleep }, at) =>
     q.tasks
       .define(
         "send",
         async (key: string, { signal }) => {
-          atWork.set(key, (atWork.get(key) ?? 0) + 1);
-          most = Math.max(most, atWork.get(key) ?? 0);
-          signal.addEventListener("abort", () => atWork.set(key, (atWork.get(key) ?? 0) - 1), { once: true });
+          runningByKey.set(key, (runningByKey.get(key) ?? 0) + 1);
+          maxRunning = Math.max(maxRunning, runningByKey.get(key) ?? 0);
+          signal.addEventListener("abort", () => runningByKey.set(key, (runningByKey.get(key) ?? 0) - 1), {
+            once: true,
+          });
           await sleep(100);
           if (signal.aborted) return at;
-          atWork.set(key, (atWork.get(key) ?? 0) - 1);
+          runningByKey.set(key, (runningByKey.get(key) ?? 0) - 1);
           done.push(key);
           return at;
         },
@@ -29,83 +31,85 @@ test("never more of a key at work than its limit, whoever works and dies; other 
       )
       .start({ capacity: 8 }),
   );
-  const type = desk.q.tasks.type<string, number>("send");
-  const slow = await world.play(Promise.all(Array.from({ length: 24 }, () => type.submit("a", { key: "a" }))));
-  const alone = await world.play(type.submit("b", { key: "b" }));
-  await world.play(alone.result());
+  const type = submitter.q.tasks.type<string, number>("send");
+  const slow = await world.runUntil(Promise.all(Array.from({ length: 24 }, () => type.submit("a", { key: "a" }))));
+  const alone = await world.runUntil(type.submit("b", { key: "b" }));
+  await world.runUntil(alone.result());
   assert.ok(done.filter((key) => key === "a").length < 12, "b had to wait for a");
-  assert.equal((await world.play(type.length())).blocked > 0, true);
-  assert.equal((await world.play(slow.at(-1)?.status() ?? Promise.reject(new Error()))).state, "blocked");
-  assert.equal(await world.play(slow.at(-1)?.cancel() ?? Promise.resolve(false)), true);
-  await world.play(Promise.all(slow.slice(0, -1).map((task) => task.result())));
-  assert.ok(most === 2, `${most} at once`);
-  await world.pass(1_000);
-  assert.equal(await world.play(desk.q.kv.count({ prefix: "task/send//g/" })), 0);
-  assert.deepEqual(await world.play(type.length()), { blocked: 0, waiting: 0, running: 0 });
-  await world.play(Promise.all(workers.map((worker) => worker.drain())));
+  assert.equal((await world.runUntil(type.length())).blocked > 0, true);
+  assert.equal((await world.runUntil(slow.at(-1)?.status() ?? Promise.reject(new Error()))).state, "blocked");
+  assert.equal(await world.runUntil(slow.at(-1)?.cancel() ?? Promise.resolve(false)), true);
+  await world.runUntil(Promise.all(slow.slice(0, -1).map((task) => task.result())));
+  assert.ok(maxRunning === 2, `${maxRunning} at once`);
+  await world.advance(1_000);
+  assert.equal(await world.runUntil(submitter.q.kv.count({ prefix: "task/send//g/" })), 0);
+  assert.deepEqual(await world.runUntil(type.length()), { blocked: 0, waiting: 0, running: 0 });
+  await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
 test("a slot outlives a worker, and is free when its task has ended", async () => {
   const world = new MemoryWorld();
-  const [one, two, desk] = [join(world), join(world), join(world)];
-  const began: string[] = [];
-  const work = ({ q, sleep }: typeof one) =>
+  const [one, two, submitter] = [addClient(world), addClient(world), addClient(world)];
+  const started: string[] = [];
+  const defineTask = ({ q, sleep }: typeof one) =>
     q.tasks.define(
       "one by one",
       async (name: string) => {
-        began.push(name);
+        started.push(name);
         await sleep(2_000);
       },
       { perKey: { concurrency: 1 } },
     );
-  work(one).start({ capacity: 2 });
-  const type = desk.q.tasks.type<string, null>("one by one");
-  const first = await world.play(type.submit("first", { key: "k/1" }));
-  await world.pass(500);
-  const second = await world.play(type.submit("second", { key: "k/1" }));
+  defineTask(one).start({ capacity: 2 });
+  const type = submitter.q.tasks.type<string, null>("one by one");
+  const first = await world.runUntil(type.submit("first", { key: "k/1" }));
+  await world.advance(500);
+  const second = await world.runUntil(type.submit("second", { key: "k/1" }));
   one.process.kill();
-  const worker = work(two).start({ capacity: 2 });
-  await world.pass(1_500);
+  const worker = defineTask(two).start({ capacity: 2 });
+  await world.advance(1_500);
   // The dead one's session is not over yet, and nobody may begin.
-  assert.deepEqual(began, ["first"]);
-  await world.play(Promise.all([first.result(), second.result()]));
-  assert.deepEqual(began, ["first", "first", "second"]);
-  await world.play(worker.drain());
+  assert.deepEqual(started, ["first"]);
+  await world.runUntil(Promise.all([first.result(), second.result()]));
+  assert.deepEqual(started, ["first", "first", "second"]);
+  await world.runUntil(worker.drain());
 });
 
 test("no more of a key are begun in a window than its rate, by the store's time", async () => {
   const world = new MemoryWorld();
-  const programs = [join(world), join(world)];
-  const began: number[] = [];
-  const workers = programs.map(({ q, rate }, at) => {
+  const clients = [addClient(world), addClient(world)];
+  const startTimes: number[] = [];
+  const workers = clients.map(({ q, rate }, at) => {
     // No program's clock counts.
     rate.wallShiftMs = at * 3_600_000;
     return q.tasks
-      .define("call", () => void began.push(world.timeline.now), { perKey: { rate: { limit: 5, windowMs: 2_000 } } })
+      .define("call", () => void startTimes.push(world.timeline.now), {
+        perKey: { rate: { limit: 5, windowMs: 2_000 } },
+      })
       .start({ capacity: 10 });
   });
-  const type = join(world).q.tasks.type<null, null>("call");
-  const tasks = await world.play(Promise.all(Array.from({ length: 20 }, () => type.submit(null, { key: "api" }))));
-  await world.play(Promise.all(tasks.map((task) => task.result())));
-  assert.equal(began.length, 20);
-  for (const [at, time] of began.entries()) {
+  const type = addClient(world).q.tasks.type<null, null>("call");
+  const tasks = await world.runUntil(Promise.all(Array.from({ length: 20 }, () => type.submit(null, { key: "api" }))));
+  await world.runUntil(Promise.all(tasks.map((task) => task.result())));
+  assert.equal(startTimes.length, 20);
+  for (const [at, time] of startTimes.entries()) {
     // The eleventh behind one cannot be in the window of that one, nor in the next.
-    const later = began[at + 10];
+    const later = startTimes[at + 10];
     assert.ok(later === undefined || later - time >= 1_900, `${at}: ${time} and ${later}`);
   }
-  assert.ok((began.at(-1) ?? 0) - (began[0] ?? 0) >= 6_000);
-  await world.play(Promise.all(workers.map((worker) => worker.drain())));
+  assert.ok((startTimes.at(-1) ?? 0) - (startTimes[0] ?? 0) >= 6_000);
+  await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
 test("limits and dependencies together; bad limits are refused", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const order: string[] = [];
   const type = q.tasks.define("both", (name: string) => void order.push(name), { perKey: { concurrency: 1 } });
   const worker = type.start({ capacity: 3 });
-  const first = await world.play(type.submit("first", { key: "k" }));
-  const second = await world.play(type.submit("second", { key: "k", after: [first] }));
-  await world.play(second.result());
+  const first = await world.runUntil(type.submit("first", { key: "k" }));
+  const second = await world.runUntil(type.submit("second", { key: "k", after: [first] }));
+  await world.runUntil(second.result());
   assert.deepEqual(order, ["first", "second"]);
   for (const perKey of [
     { concurrency: 0 },
@@ -115,17 +119,17 @@ test("limits and dependencies together; bad limits are refused", async () => {
     assert.throws(() => q.tasks.type("bad", { perKey }), { code: "INVALID_ARGUMENT" });
   }
   await assert.rejects(type.submit("x", { key: "k", delayMs: 1 }), { code: "INVALID_ARGUMENT", message: /delayMs/ });
-  await world.play(worker.drain());
+  await world.runUntil(worker.drain());
 });
 
 test("a bounded type counts those that wait for others, or for the limits of their key", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const type = q.tasks.type<null, null>("few", { maxLength: 3, perKey: { concurrency: 1 } });
-  const first = await world.play(type.submit(null));
-  await world.play(type.submit(null, { after: [first] }));
-  await world.play(type.submit(null, { key: "k" }));
+  const first = await world.runUntil(type.submit(null));
+  await world.runUntil(type.submit(null, { after: [first] }));
+  await world.runUntil(type.submit(null, { key: "k" }));
   for (const options of [{}, { after: [first] }, { key: "k" }]) {
-    await assert.rejects(world.play(type.submit(null, options)), { code: "QUEUE_FULL" });
+    await assert.rejects(world.runUntil(type.submit(null, options)), { code: "QUEUE_FULL" });
   }
 });

@@ -5,15 +5,15 @@ import { z } from "zod";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { toTaskError } from "../../src/client/work/tasks/task-error.ts";
 import { NonRetryableError, Quorate, type TaskPage, type TaskPageOptions } from "../../src/core.ts";
-import { join, type Program } from "./program.ts";
+import { addClient, type TestClient } from "./program.ts";
 
 const DETAILS = { details: true } as const;
 const FAILED = { code: "TASK_FAILED" };
 
-function scenario(name: string, body: (program: Program) => Promise<void>): void {
+function scenario(name: string, body: (program: TestClient) => Promise<void>): void {
   test(name, async () => {
     const world = new MemoryWorld();
-    await world.play(body(join(world)));
+    await world.runUntil(body(addClient(world)));
   });
 }
 
@@ -171,7 +171,7 @@ scenario("list never shows a task that finished during the iteration as waiting"
 
 scenario("counts and pages agree with list, and find rare states behind many finished tasks", async ({ q, sleep }) => {
   const release = Promise.withResolvers<void>();
-  const type = q.tasks.define("t", (how: string): unknown => (how === "fail" ? fail() : how && release.promise), {
+  const type = q.tasks.define("t", (mode: string): unknown => (mode === "fail" ? fail() : mode && release.promise), {
     perKey: { concurrency: 1 },
   });
   const first = type.start({ capacity: 32 });
@@ -228,7 +228,7 @@ test("task calls obey defaultTimeoutMs during an outage", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const type = new Quorate(store, { defaultTimeoutMs: 500 }).tasks.type("t");
-  const task = await world.play(type.submit(0, { queueMs: 60_000 }));
+  const task = await world.runUntil(type.submit(0, { queueMs: 60_000 }));
   store.faults.refuse(600_000);
   const calls: (() => Promise<unknown>)[] = [
     () => type.submit(0),
@@ -240,7 +240,7 @@ test("task calls obey defaultTimeoutMs during an outage", async () => {
   ];
   for (const call of calls) {
     const from = store.clock.now();
-    await assert.rejects(world.play(call()), { name: "QuorateError" });
+    await assert.rejects(world.runUntil(call()), { name: "QuorateError" });
     assert.ok(store.clock.now() - from < 600, String(call));
   }
 });

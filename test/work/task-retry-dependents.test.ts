@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import type { TaskDefinition } from "../../src/core.ts";
-import { join, type Program } from "./program.ts";
+import { addClient, type TestClient } from "./program.ts";
 
 const FAILED = { code: "TASK_FAILED" };
 const LIMIT = { timeoutMs: 30_000 };
 
-interface Graph extends Pick<Program, "sleep"> {
+interface Graph extends Pick<TestClient, "sleep"> {
   /** Fails until `repair()`. Then it runs for its input in ms, and returns the states of its dependencies. */
   readonly type: TaskDefinition<number, string[]>;
   readonly repair: () => void;
@@ -17,7 +17,7 @@ interface Graph extends Pick<Program, "sleep"> {
 function scenario(name: string, body: (graph: Graph) => Promise<void>): void {
   test(name, async () => {
     const world = new MemoryWorld();
-    const { q, sleep } = join(world);
+    const { q, sleep } = addClient(world);
     let isBroken = true;
     const type = q.tasks.define(
       "t",
@@ -32,7 +32,7 @@ function scenario(name: string, body: (graph: Graph) => Promise<void>): void {
       isBroken = false;
     };
     type.start();
-    await world.play(body({ type, sleep, repair }));
+    await world.runUntil(body({ type, sleep, repair }));
   });
 }
 

@@ -1,19 +1,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { join, type Program } from "./program.ts";
+import { addClient, type TestClient } from "./program.ts";
 
 test("a task is done by another program, and its result comes back", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [addClient(world), addClient(world)];
   const double = two.q.tasks.define("double", (n: number) => n * 2);
   const worker = double.start({ capacity: 4 });
   const submitting = one.q.tasks.type<number, number>("double");
-  const tasks = await world.play(Promise.all([1, 2, 3].map((n) => submitting.submit(n))));
-  const results = await world.play(Promise.all(tasks.map((task) => task.result())));
+  const tasks = await world.runUntil(Promise.all([1, 2, 3].map((n) => submitting.submit(n))));
+  const results = await world.runUntil(Promise.all(tasks.map((task) => task.result())));
   assert.deepEqual(results, [2, 4, 6]);
   assert.equal(
-    await world.play(
+    await world.runUntil(
       two.q.tasks
         .type<number, number>("double")
         .handle(tasks[1]?.id ?? "")
@@ -21,35 +21,35 @@ test("a task is done by another program, and its result comes back", async () =>
     ),
     4,
   );
-  assert.deepEqual(await world.play(submitting.length()), { blocked: 0, waiting: 0, running: 0 });
-  await world.play(worker.drain());
+  assert.deepEqual(await world.runUntil(submitting.length()), { blocked: 0, waiting: 0, running: 0 });
+  await world.runUntil(worker.drain());
 });
 
 test("there is one task of an id, however often it is submitted, and also when it is done", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   let runs = 0;
   const type = q.tasks.define("count", () => ++runs);
   const worker = type.start();
-  const [first, second] = await world.play(
+  const [first, second] = await world.runUntil(
     Promise.all([type.submit(null, { id: "a/1" }), type.submit(null, { id: "a/1" })]),
   );
   assert.deepEqual(
     [first?.duplicate, second?.duplicate].toSorted((a, b) => Number(a) - Number(b)),
     [false, true],
   );
-  assert.equal(await world.play(first?.result() ?? Promise.resolve(0)), 1);
-  const third = await world.play(type.submit(null, { id: "a/1" }));
-  assert.deepEqual([third.duplicate, await world.play(third.result())], [true, 1]);
-  await world.play(worker.drain());
+  assert.equal(await world.runUntil(first?.result() ?? Promise.resolve(0)), 1);
+  const third = await world.runUntil(type.submit(null, { id: "a/1" }));
+  assert.deepEqual([third.duplicate, await world.runUntil(third.result())], [true, 1]);
+  await world.runUntil(worker.drain());
 });
 
 test("another worker goes on from the last checkpoint, and the dead one's writes are fenced", async () => {
   const world = new MemoryWorld();
-  const programs = [join(world), join(world)];
+  const clients = [addClient(world), addClient(world)];
   const steps: string[] = [];
-  const late: (string | undefined)[] = [];
-  const workers = programs.map(({ q, sleep }, at) =>
+  const lateErrorCodes: (string | undefined)[] = [];
+  const workers = clients.map(({ q, sleep }, at) =>
     q.tasks
       .define<string, number, { done: number }>("walk", async (_, context) => {
         let { done } = context.state ?? { done: 0 };
@@ -60,84 +60,84 @@ test("another worker goes on from the last checkpoint, and the dead one's writes
             await context.guard.put("walked", `${at}:${done}`);
             await context.checkpoint({ done });
           } catch (error) {
-            late.push((error as { code?: string }).code);
+            lateErrorCodes.push((error as { code?: string }).code);
             throw error;
           }
           steps.push(`${at}:${done}`);
           await context.progress(done / 6);
-          if (done === 3 && context.attempt === 1) (programs[at] as Program).process.pause();
+          if (done === 3 && context.attempt === 1) (clients[at] as TestClient).process.pause();
         }
         context.effect("effect", `${at}`);
         return done;
       })
       .start(),
   );
-  const watcher = join(world);
-  const task = await world.play(watcher.q.tasks.type<string, number>("walk").submit("north"));
-  const told: unknown[] = [];
-  const telling = (async () => {
-    for await (const value of task.progress()) told.push(value);
+  const watcher = addClient(world);
+  const task = await world.runUntil(watcher.q.tasks.type<string, number>("walk").submit("north"));
+  const reported: unknown[] = [];
+  const watchingProgress = (async () => {
+    for await (const value of task.progress()) reported.push(value);
   })();
-  assert.equal(await world.play(task.result()), 6);
-  await world.play(telling);
-  for (const { process } of programs) process.resume();
-  await world.pass(10_000);
+  assert.equal(await world.runUntil(task.result()), 6);
+  await world.runUntil(watchingProgress);
+  for (const { process } of clients) process.resume();
+  await world.advance(10_000);
   const owners = steps.map((step) => step[0]);
   assert.equal(steps.length, 6, steps.join());
   assert.notEqual(owners[0], owners[5]);
-  assert.equal(await world.play(watcher.q.kv.get("effect")).then((entry) => entry?.value), owners[5]);
-  assert.ok(told.length >= 3);
+  assert.equal(await world.runUntil(watcher.q.kv.get("effect")).then((entry) => entry?.value), owners[5]);
+  assert.ok(reported.length >= 3);
   assert.ok(
-    late.every((code) => code === "SESSION_LOST" || code === "FENCED"),
-    late.join(),
+    lateErrorCodes.every((code) => code === "SESSION_LOST" || code === "FENCED"),
+    lateErrorCodes.join(),
   );
-  const status = await world.play(task.status());
+  const status = await world.runUntil(task.status());
   assert.deepEqual([status.state, status.state === "done" && status.attempts], ["done", 2]);
-  assert.equal(await world.play(watcher.q.kv.count({ prefix: "task/walk//h/" })), 0);
-  await world.play(Promise.all(workers.map((worker) => worker.drain())));
+  assert.equal(await world.runUntil(watcher.q.kv.count({ prefix: "task/walk//h/" })), 0);
+  await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
 test("a task that waits is cancelled at once, one at work by its signal", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const type = q.tasks.define("sleep", async (_: null, { signal }) => {
     await new Promise<void>((done) => signal.addEventListener("abort", () => done()));
   });
-  const waiting = await world.play(type.submit(null));
-  assert.equal((await world.play(waiting.status())).state, "waiting");
-  assert.equal(await world.play(waiting.cancel()), true);
-  await assert.rejects(world.play(waiting.result()), { code: "TASK_CANCELLED" });
-  assert.equal(await world.play(waiting.cancel()), false);
+  const waiting = await world.runUntil(type.submit(null));
+  assert.equal((await world.runUntil(waiting.status())).state, "waiting");
+  assert.equal(await world.runUntil(waiting.cancel()), true);
+  await assert.rejects(world.runUntil(waiting.result()), { code: "TASK_CANCELLED" });
+  assert.equal(await world.runUntil(waiting.cancel()), false);
   const worker = type.start({ capacity: 2 });
-  const running = await world.play(type.submit(null));
-  await world.pass(200);
-  assert.equal((await world.play(running.status())).state, "running");
-  assert.equal(await world.play(running.cancel()), true);
-  await assert.rejects(world.play(running.result()), { code: "TASK_CANCELLED" });
-  const delayed = await world.play(type.submit(null, { delayMs: 2_000 }));
-  await world.play(delayed.cancel());
-  await assert.rejects(world.play(delayed.result()), { code: "TASK_CANCELLED" });
-  assert.equal(await world.play(q.kv.count({ prefix: "task/sleep//g/" })), 0);
-  await world.play(worker.drain());
+  const running = await world.runUntil(type.submit(null));
+  await world.advance(200);
+  assert.equal((await world.runUntil(running.status())).state, "running");
+  assert.equal(await world.runUntil(running.cancel()), true);
+  await assert.rejects(world.runUntil(running.result()), { code: "TASK_CANCELLED" });
+  const delayed = await world.runUntil(type.submit(null, { delayMs: 2_000 }));
+  await world.runUntil(delayed.cancel());
+  await assert.rejects(world.runUntil(delayed.result()), { code: "TASK_CANCELLED" });
+  assert.equal(await world.runUntil(q.kv.count({ prefix: "task/sleep//g/" })), 0);
+  await world.runUntil(worker.drain());
 });
 
 test("a task that ends while somebody asks where it stands does not seem to wait", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
-  const task = await world.play(one.q.tasks.type<number, number>("double").submit(2));
+  const [one, two] = [addClient(world), addClient(world)];
+  const task = await world.runUntil(one.q.tasks.type<number, number>("double").submit(2));
   const worker = two.q.tasks.define("double", (n: number) => n * 2).start();
   const txn = one.store.txn.bind(one.store);
   one.store.txn = async (request, options) => {
     if (request.success.length > 1) await task.result();
     return await txn(request, options);
   };
-  assert.deepEqual(await world.play(task.status()), { state: "done", attempts: 1, result: 4 });
-  await world.play(worker.drain());
+  assert.deepEqual(await world.runUntil(task.status()), { state: "done", attempts: 1, result: 4 });
+  await world.runUntil(worker.drain());
 });
 
 test("an attempt that fails is made again; after the last one the task fails", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const type = q.tasks.define(
     "flaky",
     (failures: number, { attempt }) => {
@@ -147,88 +147,90 @@ test("an attempt that fails is made again; after the last one the task fails", a
     { attempts: 3, retry: { baseMs: 50 } },
   );
   const worker = type.start();
-  const good = await world.play(type.submit(2));
-  assert.equal(await world.play(good.result()), 3);
-  const bad = await world.play(type.submit(3));
-  await assert.rejects(world.play(bad.result()), { code: "TASK_FAILED", message: /attempt 3/ });
-  await world.play(worker.drain());
+  const good = await world.runUntil(type.submit(2));
+  assert.equal(await world.runUntil(good.result()), 3);
+  const bad = await world.runUntil(type.submit(3));
+  await assert.rejects(world.runUntil(bad.result()), { code: "TASK_FAILED", message: /attempt 3/ });
+  await world.runUntil(worker.drain());
 });
 
 test("a task that waits for its next attempt says why the last one failed", async () => {
   const world = new MemoryWorld();
-  const { q } = join(world);
+  const { q } = addClient(world);
   const fail = (): never => {
     throw new Error("no paper");
   };
   const worker = q.tasks.define("print", fail, { retry: { baseMs: 60_000 } }).start();
-  const task = await world.play(q.tasks.type("print").submit(null, { id: "a" }));
-  await world.pass(1_000);
+  const task = await world.runUntil(q.tasks.type("print").submit(null, { id: "a" }));
+  await world.advance(1_000);
   const waits = { state: "waiting", reason: "Error: no paper" } as const;
-  assert.deepEqual(await world.play(task.status()), { ...waits, attempts: 1, progress: null });
-  const { value } = await world.play(q.tasks.type("print").list().next());
+  assert.deepEqual(await world.runUntil(task.status()), { ...waits, attempts: 1, progress: null });
+  const { value } = await world.runUntil(q.tasks.type("print").list().next());
   assert.deepEqual(value, { ...waits, type: "print", id: "a" });
-  await world.play(worker.drain());
+  await world.runUntil(worker.drain());
 });
 
 test("a handler does not begin what was lost behind one that let nothing else run", async () => {
   const world = new MemoryWorld();
-  const { q, rate } = join(world);
-  const begun: number[] = [];
+  const { q, rate } = addClient(world);
+  const started: number[] = [];
   const type = q.tasks.define("job", (n: number) => {
-    begun.push(n);
+    started.push(n);
     // As one that computes for a minute.
-    if (begun.length === 1) rate.jump(60_000);
+    if (started.length === 1) rate.jump(60_000);
     return n;
   });
-  const tasks = await world.play(Promise.all([1, 2].map((n) => type.submit(n))));
+  const tasks = await world.runUntil(Promise.all([1, 2].map((n) => type.submit(n))));
   const worker = type.start({ capacity: 2 });
-  assert.deepEqual(await world.play(Promise.all(tasks.map((task) => task.result()))), [1, 2]);
-  assert.equal(begun.length, 3, begun.join());
-  await world.play(worker.drain());
+  assert.deepEqual(await world.runUntil(Promise.all(tasks.map((task) => task.result()))), [1, 2]);
+  assert.equal(started.length, 3, started.join());
+  await world.runUntil(worker.drain());
 });
 
 test("a task that kills its workers ends, and takes none of those with it that they had beside it", async () => {
   const world = new MemoryWorld();
-  const type = join(world).q.tasks.type<number, number>("job");
-  const tasks = await world.play(Promise.all([1, 2, 0, 3].map((n) => type.submit(n))));
+  const type = addClient(world).q.tasks.type<number, number>("job");
+  const tasks = await world.runUntil(Promise.all([1, 2, 0, 3].map((n) => type.submit(n))));
   const results = Promise.allSettled(tasks.map((task) => task.result()));
   for (let starts = 0; starts < 7; starts++) {
-    const { q, process, sleep } = join(world);
+    const { q, process, sleep } = addClient(world);
     const work = async (n: number): Promise<number> => {
       if (n === 0) process.kill();
       await sleep(20);
       return n;
     };
     q.tasks.define("job", work).start({ capacity: 4 });
-    await world.pass(10_000);
+    await world.advance(10_000);
   }
-  const values = (await world.play(results)).map((one) => (one.status === "fulfilled" ? one.value : one.reason.code));
+  const values = (await world.runUntil(results)).map((one) =>
+    one.status === "fulfilled" ? one.value : one.reason.code,
+  );
   assert.deepEqual(values, [1, 2, "TASK_FAILED", 3]);
 });
 
 test("timeouts: of the queue, of a run, of signs of life", async () => {
   const world = new MemoryWorld();
-  const { q, sleep } = join(world);
+  const { q, sleep } = addClient(world);
   const type = q.tasks.define(
     "slow",
-    async (how: "hangs" | "beats" | "checks", context) => {
+    async (mode: "hangs" | "beats" | "checks", context) => {
       for (let at = 0; at < 40; at++) {
-        await sleep(how === "hangs" ? 100_000 : 100);
-        if (how === "checks") await context.checkpoint(at);
+        await sleep(mode === "hangs" ? 100_000 : 100);
+        if (mode === "checks") await context.checkpoint(at);
       }
-      return how;
+      return mode;
     },
     { attempts: 1, heartbeatMs: 1_000, runMs: 5_000 },
   );
-  const late = await world.play(type.submit("checks", { queueMs: 500 }));
-  const inTime = await world.play(type.submit("checks", { queueMs: 60_000 }));
-  await world.pass(4_000);
+  const late = await world.runUntil(type.submit("checks", { queueMs: 500 }));
+  const inTime = await world.runUntil(type.submit("checks", { queueMs: 60_000 }));
+  await world.advance(4_000);
   const worker = type.start({ capacity: 3 });
-  await assert.rejects(world.play(late.result()), { code: "TASK_FAILED", message: /queue timeout/ });
-  assert.equal(await world.play(inTime.result()), "checks");
-  const [hangs, checks] = await world.play(Promise.all([type.submit("hangs"), type.submit("checks")]));
-  await assert.rejects(world.play(hangs?.result() ?? Promise.resolve("")), { message: /heartbeat timeout/ });
-  assert.equal(await world.play(checks?.result() ?? Promise.resolve("")), "checks");
+  await assert.rejects(world.runUntil(late.result()), { code: "TASK_FAILED", message: /queue timeout/ });
+  assert.equal(await world.runUntil(inTime.result()), "checks");
+  const [hangs, checks] = await world.runUntil(Promise.all([type.submit("hangs"), type.submit("checks")]));
+  await assert.rejects(world.runUntil(hangs?.result() ?? Promise.resolve("")), { message: /heartbeat timeout/ });
+  assert.equal(await world.runUntil(checks?.result() ?? Promise.resolve("")), "checks");
   const starting = q.tasks.define(
     "starting",
     async (waitMs: number, context) => {
@@ -240,42 +242,42 @@ test("timeouts: of the queue, of a run, of signs of life", async () => {
     { attempts: 1, startMs: 1_000, heartbeatMs: 5_000 },
   );
   const third = starting.start({ capacity: 2 });
-  const [quick, never] = await world.play(Promise.all([starting.submit(500), starting.submit(2_000)]));
-  assert.equal(await world.play(quick?.result() ?? Promise.reject(new Error())), null);
-  await assert.rejects(world.play(never?.result() ?? Promise.resolve()), { message: /start timeout/ });
+  const [quick, never] = await world.runUntil(Promise.all([starting.submit(500), starting.submit(2_000)]));
+  assert.equal(await world.runUntil(quick?.result() ?? Promise.reject(new Error())), null);
+  await assert.rejects(world.runUntil(never?.result() ?? Promise.resolve()), { message: /start timeout/ });
   const long = q.tasks.define("long", () => sleep(10_000), { attempts: 1, runMs: 500 });
   const other = long.start();
-  const task = await world.play(long.submit(null));
-  await assert.rejects(world.play(task.result()), { message: /run timeout/ });
-  await world.play(Promise.all([worker.drain(), third.drain(), other.drain()]));
+  const task = await world.runUntil(long.submit(null));
+  await assert.rejects(world.runUntil(task.result()), { message: /run timeout/ });
+  await world.runUntil(Promise.all([worker.drain(), third.drain(), other.drain()]));
 });
 
 test("a worker that drains ends its tasks, and leaves the others; in time it gives up", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [addClient(world), addClient(world)];
   const type = one.q.tasks.define("job", async (ms: number) => {
     await one.sleep(ms);
     return "one";
   });
   const worker = type.start({ capacity: 1 });
-  const first = await world.play(type.submit(800));
-  await world.pass(100);
-  const second = await world.play(type.submit(60_000));
-  await world.play(worker.drain());
-  assert.equal(await world.play(first.result()), "one");
-  assert.equal((await world.play(second.status())).state, "waiting");
+  const first = await world.runUntil(type.submit(800));
+  await world.advance(100);
+  const second = await world.runUntil(type.submit(60_000));
+  await world.runUntil(worker.drain());
+  assert.equal(await world.runUntil(first.result()), "one");
+  assert.equal((await world.runUntil(second.status())).state, "waiting");
   const impatient = type.start();
-  await world.pass(1_500);
-  await assert.rejects(world.play(impatient.drain({ timeoutMs: 500 })), { code: "TIMEOUT" });
+  await world.advance(1_500);
+  await assert.rejects(world.runUntil(impatient.drain({ timeoutMs: 500 })), { code: "TIMEOUT" });
   const other = two.q.tasks.define("job", (_: number, { attempt }) => `two, ${attempt}`).start();
-  assert.equal(await world.play(second.result()), "two, 1");
-  await world.play(other.drain());
+  assert.equal(await world.runUntil(second.result()), "two, 1");
+  await world.runUntil(other.drain());
 });
 
 test("what a task had kept when its worker gave up draining is there for the next one", async () => {
   for (const attempts of [1, 2]) {
     const world = new MemoryWorld();
-    const [one, two] = [join(world), join(world)];
+    const [one, two] = [addClient(world), addClient(world)];
     const options = { attempts };
     const slow = one.q.tasks.define<null, string, string>(
       "job",
@@ -287,20 +289,20 @@ test("what a task had kept when its worker gave up draining is there for the nex
       options,
     );
     const worker = slow.start();
-    const task = await world.play(slow.submit(null));
-    await world.pass(1_500);
-    await assert.rejects(world.play(worker.drain({ timeoutMs: 500 })), { code: "TIMEOUT" });
+    const task = await world.runUntil(slow.submit(null));
+    await world.advance(1_500);
+    await assert.rejects(world.runUntil(worker.drain({ timeoutMs: 500 })), { code: "TIMEOUT" });
     const other = two.q.tasks.define<null, string, string>("job", (_, { state }) => `from ${state}`, options).start();
-    assert.equal(await world.play(task.result()), "from half of it");
-    await world.play(other.drain());
+    assert.equal(await world.runUntil(task.result()), "from half of it");
+    await world.runUntil(other.drain());
   }
 });
 
 test("no handler starts after drain(), even if its task was claimed and is loading its checkpoint", async () => {
   const world = new MemoryWorld();
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [addClient(world), addClient(world)];
   const type = one.q.tasks.define("job", () => "one", { attempts: 1 });
-  const task = await world.play(type.submit(null));
+  const task = await world.runUntil(type.submit(null));
   const loading = Promise.withResolvers<void>();
   const loaded = Promise.withResolvers<void>();
   const { store } = one.q;
@@ -313,20 +315,20 @@ test("no handler starts after drain(), even if its task was claimed and is loadi
     return await range(request, options);
   };
   const worker = type.start();
-  await world.play(loading.promise);
+  await world.runUntil(loading.promise);
   const drained = worker.drain();
   loaded.resolve();
-  await world.play(drained);
+  await world.runUntil(drained);
   const other = two.q.tasks.define("job", (_, { attempt }) => `two, ${attempt}`, { attempts: 1 }).start();
-  assert.equal(await world.play(task.result()), "two, 1");
-  await world.play(other.drain());
+  assert.equal(await world.runUntil(task.result()), "two, 1");
+  await world.runUntil(other.drain());
 });
 
 test("tasks are spread over workers that have room", async () => {
   const world = new MemoryWorld();
-  const programs = [1, 2, 3].map(() => join(world));
+  const clients = [1, 2, 3].map(() => addClient(world));
   const counts = [0, 0, 0];
-  const workers = programs.map(({ q, sleep }, at) =>
+  const workers = clients.map(({ q, sleep }, at) =>
     q.tasks
       .define("job", async () => {
         // One is slow: it must not hold back what others could do.
@@ -335,22 +337,22 @@ test("tasks are spread over workers that have room", async () => {
       })
       .start({ capacity: 2 }),
   );
-  await world.pass(1_500);
-  const type = join(world).q.tasks.type<null, void>("job");
-  const tasks = await world.play(Promise.all(Array.from({ length: 90 }, () => type.submit(null))));
+  await world.advance(1_500);
+  const type = addClient(world).q.tasks.type<null, void>("job");
+  const tasks = await world.runUntil(Promise.all(Array.from({ length: 90 }, () => type.submit(null))));
   const began = world.timeline.now;
-  await world.play(Promise.all(tasks.map((task) => task.result())));
+  await world.runUntil(Promise.all(tasks.map((task) => task.result())));
   assert.ok(world.timeline.now - began < 5_000, `${world.timeline.now - began} ms`);
   assert.ok((counts[1] ?? 0) > 20 && (counts[2] ?? 0) > 20, counts.join());
-  await world.play(Promise.all(workers.map((worker) => worker.drain())));
+  await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
 test("workers register their capacities, and get tasks in proportion; an idle one takes what others have no room for", async () => {
   const world = new MemoryWorld();
   const capacities = [1, 4, 16];
-  const programs = capacities.map(() => join(world));
+  const clients = capacities.map(() => addClient(world));
   const counts = [0, 0, 0];
-  const workers = programs.map(({ q, sleep }, at) =>
+  const workers = clients.map(({ q, sleep }, at) =>
     q.tasks
       .define("weighed", async () => {
         counts[at] = (counts[at] ?? 0) + 1;
@@ -358,24 +360,24 @@ test("workers register their capacities, and get tasks in proportion; an idle on
       })
       .start({ capacity: capacities[at] ?? 1 }),
   );
-  await world.pass(1_500);
-  const { q } = join(world);
+  await world.advance(1_500);
+  const { q } = addClient(world);
   const registered: number[] = [];
-  const look = async (): Promise<void> => {
+  const scan = async (): Promise<void> => {
     for await (const { value } of q.kv.range({ prefix: "task/weighed//u/" })) registered.push(Number(value));
   };
-  await world.play(look());
+  await world.runUntil(scan());
   assert.deepEqual(
     registered.toSorted((a, b) => a - b),
     capacities,
   );
   const type = q.tasks.type<null, void>("weighed");
   const began = world.timeline.now;
-  const tasks = await world.play(Promise.all(Array.from({ length: 420 }, () => type.submit(null))));
-  await world.play(Promise.all(tasks.map((task) => task.result())));
+  const tasks = await world.runUntil(Promise.all(Array.from({ length: 420 }, () => type.submit(null))));
+  await world.runUntil(Promise.all(tasks.map((task) => task.result())));
   // 21 at once are 20 turns of 100 ms.
   assert.ok(world.timeline.now - began < 4_000, `${world.timeline.now - began} ms`);
   const [small = 0, middle = 0, large = 0] = counts;
   assert.ok(small >= 5 && middle > 2 * small && large > 2 * middle, counts.join());
-  await world.play(Promise.all(workers.map((worker) => worker.drain())));
+  await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });

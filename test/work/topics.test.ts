@@ -8,16 +8,16 @@ import type { TopicConsumer } from "../../src/client/work/topics/topic-consumer.
 import type { TopicMessage } from "../../src/client/work/topics/topic-message.ts";
 import { SeededRandom } from "../../src/server/consensus/random.ts";
 
-interface Program extends MemoryClient {
+interface TestClient extends MemoryClient {
   readonly q: Quorate;
 }
 
-function join(world: MemoryWorld, sessionTtlMs = 4_000): Program {
+function addClient(world: MemoryWorld, sessionTtlMs = 4_000): TestClient {
   const client = world.client();
   return { ...client, q: new Quorate(client.store, { sessionTtlMs }) };
 }
 
-async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   const list: T[] = [];
   for await (const item of items) list.push(item);
   return list;
@@ -36,23 +36,23 @@ async function take<T>(consumer: TopicConsumer<T>, count: number): Promise<Topic
 
 test("every group sees every message, and its members share them", async () => {
   const world = new MemoryWorld(2);
-  const programs = [1, 2, 3].map(() => join(world));
+  const clients = [1, 2, 3].map(() => addClient(world));
   const seen = { billing: new Map<string, number>(), search: new Map<string, number>() };
   const shares = [0, 0];
-  const member = (at: number, name: "billing" | "search") =>
-    (programs[at] as Program).q
+  const startMember = (at: number, name: "billing" | "search") =>
+    (clients[at] as TestClient).q
       .topic("orders")
       .group(name)
       .process(async ({ value }) => {
         seen[name].set(value, (seen[name].get(value) ?? 0) + 1);
         if (name === "billing") shares[at] = (shares[at] ?? 0) + 1;
       });
-  const workers = [member(0, "billing"), member(1, "billing"), member(2, "search")];
-  await world.pass(3_000);
-  const topic = (programs[2] as Program).q.topic("orders");
+  const workers = [startMember(0, "billing"), startMember(1, "billing"), startMember(2, "search")];
+  await world.advance(3_000);
+  const topic = (clients[2] as TestClient).q.topic("orders");
   const values = Array.from({ length: 300 }, (_, n) => `${n}`);
-  await world.play(Promise.all(values.map((value) => topic.publish(value, { key: value }))));
-  await world.pass(10_000);
+  await world.runUntil(Promise.all(values.map((value) => topic.publish(value, { key: value }))));
+  await world.advance(10_000);
   for (const group of [seen.billing, seen.search]) {
     assert.deepEqual([...group.keys()].sort(), values.toSorted());
     assert.ok([...group.values()].every((times) => times === 1));
@@ -61,8 +61,8 @@ test("every group sees every message, and its members share them", async () => {
     shares.every((share) => share > 30),
     `shares: ${shares.join()}`,
   );
-  await world.play(Promise.all(workers.map((worker) => worker.drain())));
-  assert.deepEqual(await world.play(topic.group("billing").lag()), {
+  await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
+  assert.deepEqual(await world.runUntil(topic.group("billing").lag()), {
     messages: 0,
     partitions: Array.from({ length: 8 }, () => 0),
     dead: 0,
@@ -74,18 +74,18 @@ test("messages of a key come one at a time and in order, while members come, go 
     const world = new MemoryWorld(seed);
     const codec = json<{ key: string; n: number }>();
     const got = new Map<string, number[]>();
-    const busy = new Map<string, Program>();
-    const begin = () => {
-      const program = join(world);
-      const worker = program.q
+    const busy = new Map<string, TestClient>();
+    const startMember = () => {
+      const client = addClient(world);
+      const worker = client.q
         .topic("orders", { codec, partitions: 4 })
         .group("g", { attempts: 100 })
         .process(
           async ({ value, attempt }) => {
             const other = busy.get(value.key);
             assert.ok(other === undefined || !other.process.alive, `two of ${value.key} at once`);
-            busy.set(value.key, program);
-            await new Promise<void>((done) => program.q.store.clock.after(3, done));
+            busy.set(value.key, client);
+            await new Promise<void>((done) => client.q.store.clock.after(3, done));
             busy.delete(value.key);
             if (value.n % 9 === 4 && attempt === 1) throw new Error("once");
             const numbers = got.get(value.key) ?? [];
@@ -94,24 +94,24 @@ test("messages of a key come one at a time and in order, while members come, go 
           },
           { concurrency: 4, retry: { baseMs: 20 } },
         );
-      return { ...program, worker };
+      return { ...client, worker };
     };
-    const members = [begin(), begin()];
-    const publishers = [join(world), join(world)].map(({ q }) => q.topic("orders", { codec, partitions: 4 }));
+    const members = [startMember(), startMember()];
+    const publishers = [addClient(world), addClient(world)].map(({ q }) => q.topic("orders", { codec, partitions: 4 }));
     const publishing = Promise.all(
       ["a", "b", "c", "d", "e/f", "g"].map(async (key, at) => {
         for (let n = 0; n < 40; n++) await publishers[at % 2]?.publish({ key, n }, { key });
       }),
     );
-    await world.pass(40);
+    await world.advance(40);
     members[0]?.process.kill();
-    members.push(begin());
-    await world.pass(2_000);
-    members.push(begin());
-    await world.pass(3_000);
-    await world.play(members[1]?.worker.drain() ?? Promise.resolve());
-    await world.play(publishing);
-    await world.pass(40_000);
+    members.push(startMember());
+    await world.advance(2_000);
+    members.push(startMember());
+    await world.advance(3_000);
+    await world.runUntil(members[1]?.worker.drain() ?? Promise.resolve());
+    await world.runUntil(publishing);
+    await world.advance(40_000);
     for (const [key, numbers] of got) {
       assert.deepEqual(
         numbers,
@@ -120,18 +120,18 @@ test("messages of a key come one at a time and in order, while members come, go 
       );
     }
     assert.equal(got.size, 6);
-    await world.play(Promise.all(members.slice(2).map(({ worker }) => worker.drain())));
+    await world.runUntil(Promise.all(members.slice(2).map(({ worker }) => worker.drain())));
   }
 });
 
 test("publishers at once: places grow as acknowledgements come, and nothing is lost or doubled", async () => {
   const world = new MemoryWorld(7);
-  const programs = [1, 2, 3, 4].map(() => join(world));
-  programs[1]?.rate.jump(60_000);
+  const clients = [1, 2, 3, 4].map(() => addClient(world));
+  clients[1]?.rate.jump(60_000);
   const offsets: string[] = [];
-  await world.play(
+  await world.runUntil(
     Promise.all(
-      programs.map(async ({ q, store }, at) => {
+      clients.map(async ({ q, store }, at) => {
         const topic = q.topic("log", { partitions: 1 });
         for (let n = 0; n < 30; n++) {
           if (n % 10 === 3) store.faults.nextWrites(n % 20 === 3 ? "applied" : "lost");
@@ -141,8 +141,8 @@ test("publishers at once: places grow as acknowledgements come, and nothing is l
       }),
     ),
   );
-  const [{ q }] = programs as [Program];
-  const got = await world.play(take(q.topic("log", { partitions: 1 }).group("g").consumer(), 120));
+  const [{ q }] = clients as [TestClient];
+  const got = await world.runUntil(take(q.topic("log", { partitions: 1 }).group("g").consumer(), 120));
   assert.equal(new Set(got.map(({ value }) => value)).size, 120);
   assert.deepEqual(got.map(({ offset }) => offset).sort(), [...offsets].sort());
   for (let at = 0; at < 4; at++) {
@@ -158,16 +158,16 @@ test("publishers at once: places grow as acknowledgements come, and nothing is l
 
 test("what a member acknowledged is not seen again, also behind what it had not done; a dead one's acks are fenced", async () => {
   const world = new MemoryWorld(3);
-  const [one, two, sender] = [join(world), join(world), join(world)];
-  const of = ({ q }: Program) => q.topic("orders", { partitions: 1 });
-  await world.play(of(sender).publishAll(["a", "b", "c", "d"]));
-  const first = of(one).group("g").consumer();
+  const [one, two, sender] = [addClient(world), addClient(world), addClient(world)];
+  const topicOf = ({ q }: TestClient) => q.topic("orders", { partitions: 1 });
+  await world.runUntil(topicOf(sender).publishAll(["a", "b", "c", "d"]));
+  const first = topicOf(one).group("g").consumer();
   const got: TopicMessage<string>[] = [];
-  while (got.length < 4) got.push(...(await world.play(first.receive({ max: 4 }))));
-  await world.play(Promise.all([got[1]?.ack(), got[3]?.ack([{ type: "put", request: put("effect", "d") }])]));
+  while (got.length < 4) got.push(...(await world.runUntil(first.receive({ max: 4 }))));
+  await world.runUntil(Promise.all([got[1]?.ack(), got[3]?.ack([{ type: "put", request: put("effect", "d") }])]));
   one.process.pause();
-  const second = of(two).group("g").consumer();
-  const rest = await world.play(take(second, 2));
+  const second = topicOf(two).group("g").consumer();
+  const rest = await world.runUntil(take(second, 2));
   assert.deepEqual(
     rest.map(({ value, attempt }) => [value, attempt]),
     [
@@ -177,92 +177,92 @@ test("what a member acknowledged is not seen again, also behind what it had not 
   );
   assert.ok((rest[0]?.fence ?? 0n) > (got[0]?.fence ?? 0n));
   one.process.resume();
-  await assert.rejects(world.play(got[0]?.ack() ?? Promise.resolve()), { code: "SESSION_LOST" });
-  await assert.rejects(world.play(second.receive({ timeoutMs: 3_000 })), { code: "TIMEOUT" });
-  assert.equal((await world.play(two.q.kv.get("effect")))?.value, "d");
-  await world.play(second.close());
+  await assert.rejects(world.runUntil(got[0]?.ack() ?? Promise.resolve()), { code: "SESSION_LOST" });
+  await assert.rejects(world.runUntil(second.receive({ timeoutMs: 3_000 })), { code: "TIMEOUT" });
+  assert.equal((await world.runUntil(two.q.kv.get("effect")))?.value, "d");
+  await world.runUntil(second.close());
 });
 
 test("what a member acknowledged is not seen again when it leaves, though something before it is not done", async () => {
   const world = new MemoryWorld(17);
-  const { q } = join(world);
+  const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 1 });
-  await world.play(topic.publishAll(["0", "1", "2", "3"]));
+  await world.runUntil(topic.publishAll(["0", "1", "2", "3"]));
   const first = topic.group("g").consumer();
-  const got = [...(await world.play(first.receive({ max: 4 })))];
-  while (got.length < 4) got.push(...(await world.play(first.receive())));
-  for (const message of got.slice(1)) await world.play(message.ack());
-  await world.play(got[0]?.retry({ delayMs: 60_000 }) as Promise<void>);
-  await world.play(first.close());
+  const got = [...(await world.runUntil(first.receive({ max: 4 })))];
+  while (got.length < 4) got.push(...(await world.runUntil(first.receive())));
+  for (const message of got.slice(1)) await world.runUntil(message.ack());
+  await world.runUntil(got[0]?.retry({ delayMs: 60_000 }) as Promise<void>);
+  await world.runUntil(first.close());
   const second = topic.group("g").consumer();
-  const [message] = await world.play(second.receive({ timeoutMs: 10_000 }));
+  const [message] = await world.runUntil(second.receive({ timeoutMs: 10_000 }));
   assert.equal(message?.value, "0");
-  await assert.rejects(world.play(second.receive({ timeoutMs: 10_000 })), { code: "TIMEOUT" });
-  await world.play(message?.ack());
-  await world.play(second.close());
+  await assert.rejects(world.runUntil(second.receive({ timeoutMs: 10_000 })), { code: "TIMEOUT" });
+  await world.runUntil(message?.ack());
+  await world.runUntil(second.close());
 });
 
 test("a partition goes to others when a member's scope ends, whatever it has not settled", async () => {
   const world = new MemoryWorld(20);
-  const { q } = join(world);
+  const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 1 });
-  await world.play(topic.publishAll(["a", "b", "c"]));
+  await world.runUntil(topic.publishAll(["a", "b", "c"]));
   const first = topic.group("g").consumer();
-  const [message] = await world.play(first.receive({ timeoutMs: 10_000 }));
-  await world.play(first[Symbol.asyncDispose]());
+  const [message] = await world.runUntil(first.receive({ timeoutMs: 10_000 }));
+  await world.runUntil(first[Symbol.asyncDispose]());
   assert.equal(message?.held, false);
   const second = topic.group("g").consumer();
-  const got = await world.play(take(second, 3));
+  const got = await world.runUntil(take(second, 3));
   assert.deepEqual(got.map(({ value, attempt }) => `${value} ${attempt}`).sort(), ["a 2", "b 1", "c 1"]);
-  await world.play(second[Symbol.asyncDispose]());
+  await world.runUntil(second[Symbol.asyncDispose]());
 });
 
 test("a group begins where it is told, and is sent back and forth", async () => {
   const world = new MemoryWorld(4);
-  const { q } = join(world);
+  const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 2 });
-  await world.play(topic.publishAll(["0", "1", "2"]));
-  await world.pass(1_000);
+  await world.runUntil(topic.publishAll(["0", "1", "2"]));
+  await world.advance(1_000);
   const late = topic.group("late", { from: "latest" });
-  await world.play(late.create());
+  await world.runUntil(late.create());
   const time = q.store.clock.wallClock();
-  const { offset } = await world.play(topic.publish("3", { key: "k" }));
-  await world.play(topic.publish("4", { key: "k" }));
+  const { offset } = await world.runUntil(topic.publish("3", { key: "k" }));
+  await world.runUntil(topic.publish("4", { key: "k" }));
   const values = (messages: readonly TopicMessage<string>[]) => messages.map(({ value }) => value).sort();
   const early = topic.group("early");
-  assert.deepEqual(values(await world.play(take(early.consumer(), 5))), ["0", "1", "2", "3", "4"]);
+  assert.deepEqual(values(await world.runUntil(take(early.consumer(), 5))), ["0", "1", "2", "3", "4"]);
   const consumer = late.consumer();
-  assert.deepEqual(values(await world.play(take(consumer, 2))), ["3", "4"]);
-  await world.play(late.seek("earliest"));
-  assert.deepEqual(values(await world.play(take(consumer, 5))), ["0", "1", "2", "3", "4"]);
-  await world.play(late.seek({ time }));
-  assert.deepEqual(values(await world.play(take(consumer, 2))), ["3", "4"]);
-  await world.play(late.seek({ offset }));
-  assert.deepEqual(values(await world.play(take(consumer, 2))), ["3", "4"]);
-  await world.play(late.seek("earliest"));
-  await world.play(late.seek("latest"));
-  await assert.rejects(world.play(consumer.receive({ timeoutMs: 3_000 })), { code: "TIMEOUT" });
-  assert.equal((await world.play(late.lag())).messages, 0);
+  assert.deepEqual(values(await world.runUntil(take(consumer, 2))), ["3", "4"]);
+  await world.runUntil(late.seek("earliest"));
+  assert.deepEqual(values(await world.runUntil(take(consumer, 5))), ["0", "1", "2", "3", "4"]);
+  await world.runUntil(late.seek({ time }));
+  assert.deepEqual(values(await world.runUntil(take(consumer, 2))), ["3", "4"]);
+  await world.runUntil(late.seek({ offset }));
+  assert.deepEqual(values(await world.runUntil(take(consumer, 2))), ["3", "4"]);
+  await world.runUntil(late.seek("earliest"));
+  await world.runUntil(late.seek("latest"));
+  await assert.rejects(world.runUntil(consumer.receive({ timeoutMs: 3_000 })), { code: "TIMEOUT" });
+  assert.equal((await world.runUntil(late.lag())).messages, 0);
   await assert.rejects(late.seek({ offset: "ff-00" }), { code: "INVALID_ARGUMENT" });
-  await assert.rejects(world.play(q.topic("orders", { partitions: 3 }).publish("x")), { code: "MISMATCH" });
-  await world.play(consumer.close());
+  await assert.rejects(world.runUntil(q.topic("orders", { partitions: 3 }).publish("x")), { code: "MISMATCH" });
+  await world.runUntil(consumer.close());
 });
 
 test("what is held when the group is sent back cannot be acknowledged", async () => {
   const world = new MemoryWorld(5);
-  const { q } = join(world);
+  const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 1 });
-  await world.play(topic.publish("a"));
+  await world.runUntil(topic.publish("a"));
   const group = topic.group("g");
-  const [held] = await world.play(group.consumer().receive());
-  await world.play(group.seek("earliest"));
-  await assert.rejects(world.play(held?.ack() ?? Promise.resolve()), { code: "FENCED" });
-  assert.equal((await world.play(group.lag())).messages, 1);
+  const [held] = await world.runUntil(group.consumer().receive());
+  await world.runUntil(group.seek("earliest"));
+  await assert.rejects(world.runUntil(held?.ack() ?? Promise.resolve()), { code: "FENCED" });
+  assert.equal((await world.runUntil(group.lag())).messages, 1);
 });
 
 test("what fails too often is a dead letter of its group alone, and is tried again there", async () => {
   const world = new MemoryWorld(6);
-  const { q } = join(world);
+  const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 2 });
   let isBroken = true;
   const seen: string[] = [];
@@ -274,64 +274,64 @@ test("what fails too often is a dead letter of its group alone, and is tried aga
     },
     { retry: { baseMs: 50 } },
   );
-  await world.play(topic.publish("poison", { key: "k" }));
-  await world.play(topic.publish("next", { key: "k" }));
-  await world.pass(3_000);
+  await world.runUntil(topic.publish("poison", { key: "k" }));
+  await world.runUntil(topic.publish("next", { key: "k" }));
+  await world.advance(3_000);
   assert.deepEqual(seen, ["next1"]);
-  const [letter] = await world.play(all(group.deadLetters.list()));
+  const [letter] = await world.runUntil(collect(group.deadLetters.list()));
   assert.deepEqual([letter?.value, letter?.reason, letter?.attempts, letter?.key], ["poison", "Error: broken", 2, "k"]);
-  assert.equal((await world.play(group.lag())).dead, 1);
+  assert.equal((await world.runUntil(group.lag())).dead, 1);
   isBroken = false;
-  assert.equal(await world.play(group.deadLetters.replay(letter?.offset ?? "")), true);
-  assert.equal(await world.play(group.deadLetters.replay(letter?.offset ?? "")), false);
-  await world.pass(3_000);
+  assert.equal(await world.runUntil(group.deadLetters.replay(letter?.offset ?? "")), true);
+  assert.equal(await world.runUntil(group.deadLetters.replay(letter?.offset ?? "")), false);
+  await world.advance(3_000);
   assert.deepEqual(seen, ["next1", "poison1"]);
-  assert.equal((await world.play(group.lag())).dead, 0);
-  await world.play(worker.drain());
+  assert.equal((await world.runUntil(group.lag())).dead, 0);
+  await world.runUntil(worker.drain());
   for (const kind of ["a", "c", "e", "f", "j", "u", "x"]) {
-    assert.equal(await world.play(q.kv.count({ prefix: `topic/orders//g/g/${kind}/` })), 0, kind);
+    assert.equal(await world.runUntil(q.kv.count({ prefix: `topic/orders//g/g/${kind}/` })), 0, kind);
   }
 });
 
 test("one that waits for its next attempt holds up no others of its partition, and is not lost when members change", async () => {
   const world = new MemoryWorld(16);
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [addClient(world), addClient(world)];
   const seen: string[] = [];
-  let isWell = false;
-  const work = ({ q }: Program) =>
+  let isRepaired = false;
+  const startWorker = ({ q }: TestClient) =>
     q
       .topic("orders", { partitions: 1 })
       .group("g")
       .process(
         async ({ value }) => {
-          if (value === "0" && !isWell) throw new Error("not now");
+          if (value === "0" && !isRepaired) throw new Error("not now");
           seen.push(value);
         },
         { retry: { baseMs: 600_000, mostMs: 600_000 }, concurrency: 8 },
       );
-  const first = work(one);
+  const first = startWorker(one);
   const topic = two.q.topic("orders", { partitions: 1 });
-  await world.play(topic.publishAll(Array.from({ length: 500 }, (_, n) => `${n}`)));
-  await world.pass(30_000);
+  await world.runUntil(topic.publishAll(Array.from({ length: 500 }, (_, n) => `${n}`)));
+  await world.advance(30_000);
   assert.equal(new Set(seen).size, 499);
-  assert.equal((await world.play(topic.group("g").lag())).messages, 1);
-  await world.play(first.drain());
-  isWell = true;
-  const second = work(two);
-  await world.pass(30_000);
+  assert.equal((await world.runUntil(topic.group("g").lag())).messages, 1);
+  await world.runUntil(first.drain());
+  isRepaired = true;
+  const second = startWorker(two);
+  await world.advance(30_000);
   assert.equal(seen.length, 500, "each once");
-  assert.equal((await world.play(topic.group("g").lag())).messages, 0);
-  assert.equal(await world.play(two.q.kv.count({ prefix: "topic/orders//g/g/f/" })), 0);
-  await world.play(second.drain());
+  assert.equal((await world.runUntil(topic.group("g").lag())).messages, 0);
+  assert.equal(await world.runUntil(two.q.kv.count({ prefix: "topic/orders//g/g/f/" })), 0);
+  await world.runUntil(second.drain());
 });
 
 test("a message that kills its members is a dead letter in the end, and its neighbours are not", async () => {
   const world = new MemoryWorld(8);
-  const sender = join(world).q.topic("orders", { partitions: 1 });
-  await world.play(sender.publishAll(["0", "1", "poison", "3", "4"]));
+  const sender = addClient(world).q.topic("orders", { partitions: 1 });
+  await world.runUntil(sender.publishAll(["0", "1", "poison", "3", "4"]));
   const done: string[] = [];
   for (let at = 0; at < 12; at++) {
-    const victim = join(world);
+    const victim = addClient(world);
     const group = victim.q.topic("orders", { partitions: 1 }).group("g", { attempts: 3 });
     let isDead = false;
     group.process(
@@ -344,11 +344,11 @@ test("a message that kills its members is a dead letter in the end, and its neig
       },
       { concurrency: 8 },
     );
-    await world.pass(8_000);
+    await world.advance(8_000);
     if (!isDead) break;
   }
   assert.deepEqual([...new Set(done)].sort(), ["0", "1", "3", "4"]);
-  const letters = await world.play(all(sender.group("g").deadLetters.list()));
+  const letters = await world.runUntil(collect(sender.group("g").deadLetters.list()));
   assert.deepEqual(
     letters.map(({ value }) => value),
     ["poison"],
@@ -358,86 +358,86 @@ test("a message that kills its members is a dead letter in the end, and its neig
 
 test("large messages go in chunks, and retention takes these with them", async () => {
   const world = new MemoryWorld(9);
-  const { q } = join(world);
+  const { q } = addClient(world);
   const topic = q.topic("files", { codec: bytes, partitions: 2, retainMs: 5_000, trimMs: 3_600_000 });
   const file = Uint8Array.from({ length: 1_000_000 }, (_, at) => at % 251);
-  await world.play(topic.publishAll([file, file.subarray(0, 10)]));
+  await world.runUntil(topic.publishAll([file, file.subarray(0, 10)]));
   const consumer = topic.group("g").consumer();
-  const got = await world.play(take(consumer, 2));
+  const got = await world.runUntil(take(consumer, 2));
   assert.deepEqual(
     got.map(({ value }) => value.length).toSorted((a, b) => a - b),
     [10, 1_000_000],
   );
   assert.deepEqual(got.find(({ value }) => value.length > 10)?.value, file);
-  assert.equal(await world.play(topic.trim()), 0);
-  await world.pass(6_000);
-  assert.equal(await world.play(topic.trim()), 2);
+  assert.equal(await world.runUntil(topic.trim()), 0);
+  await world.advance(6_000);
+  assert.equal(await world.runUntil(topic.trim()), 2);
   for (const prefix of ["b/", "y/", "l/"]) {
-    assert.equal(await world.play(q.kv.count({ prefix: `topic/files//${prefix}` })), 0, prefix);
+    assert.equal(await world.runUntil(q.kv.count({ prefix: `topic/files//${prefix}` })), 0, prefix);
   }
-  await world.play(consumer.close());
+  await world.runUntil(consumer.close());
 });
 
 test("retention by time and size keeps what a group has not done", async () => {
   const world = new MemoryWorld(10);
-  const { q } = join(world);
+  const { q } = addClient(world);
   const options = { partitions: 1, trimMs: 3_600_000 };
   const topic = q.topic("orders", { ...options, retainMs: 1_000 });
   const group = topic.group("slow");
-  await world.play(group.create());
-  await world.play(topic.publishAll(Array.from({ length: 100 }, (_, n) => `${n}`)));
-  await world.pass(5_000);
-  assert.equal(await world.play(topic.trim()), 0);
+  await world.runUntil(group.create());
+  await world.runUntil(topic.publishAll(Array.from({ length: 100 }, (_, n) => `${n}`)));
+  await world.advance(5_000);
+  assert.equal(await world.runUntil(topic.trim()), 0);
   const consumer = group.consumer({ prefetch: 40 });
-  await world.play(take(consumer, 40));
-  await world.play(consumer.close());
-  const { messages } = await world.play(group.lag());
-  assert.equal(await world.play(topic.trim()), 100 - messages);
-  assert.equal((await world.play(group.lag())).messages, messages);
+  await world.runUntil(take(consumer, 40));
+  await world.runUntil(consumer.close());
+  const { messages } = await world.runUntil(group.lag());
+  assert.equal(await world.runUntil(topic.trim()), 100 - messages);
+  assert.equal((await world.runUntil(group.lag())).messages, messages);
   const bySize = q.topic("orders", { ...options, retainBytes: 100, retainUndone: false });
-  const kept = await world.play(q.kv.count({ prefix: "topic/orders//l/" }));
-  assert.equal(kept, messages);
-  assert.equal(await world.play(bySize.trim()), 0, "one block is the least that is kept");
-  await world.play(bySize.publishAll(Array.from({ length: 50 }, (_, n) => `new ${n}`)));
-  assert.equal(await world.play(bySize.trim()), messages);
-  assert.equal(await world.play(q.kv.count({ prefix: "topic/orders//l/" })), 50);
+  const retained = await world.runUntil(q.kv.count({ prefix: "topic/orders//l/" }));
+  assert.equal(retained, messages);
+  assert.equal(await world.runUntil(bySize.trim()), 0, "one block is the least that is kept");
+  await world.runUntil(bySize.publishAll(Array.from({ length: 50 }, (_, n) => `new ${n}`)));
+  assert.equal(await world.runUntil(bySize.trim()), messages);
+  assert.equal(await world.runUntil(q.kv.count({ prefix: "topic/orders//l/" })), 50);
 });
 
 test("retention takes all that is too old at once, however many large messages there are", async () => {
   const world = new MemoryWorld(14);
-  const { q } = join(world);
+  const { q } = addClient(world);
   const topic = q.topic("files", { partitions: 1, retainMs: 1_000, trimMs: 3_600_000 });
-  await world.play(topic.publishAll(Array.from({ length: 50 }, () => "x".repeat(70_000))));
-  await world.pass(5_000);
-  assert.equal(await world.play(topic.trim()), 50);
-  assert.equal(await world.play(q.kv.count({ prefix: "topic/files//b/" })), 0);
+  await world.runUntil(topic.publishAll(Array.from({ length: 50 }, () => "x".repeat(70_000))));
+  await world.advance(5_000);
+  assert.equal(await world.runUntil(topic.trim()), 50);
+  assert.equal(await world.runUntil(q.kv.count({ prefix: "topic/files//b/" })), 0);
 });
 
 test("what was too much while a group was slow goes when that has done it", async () => {
   const world = new MemoryWorld(15);
-  const { q } = join(world);
+  const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 1, retainBytes: 100, trimMs: 3_600_000 });
   const group = topic.group("slow");
-  await world.play(group.create());
+  await world.runUntil(group.create());
   for (const batch of ["old", "new"]) {
-    await world.play(topic.publishAll(Array.from({ length: 50 }, (_, n) => `${batch} ${n}`)));
-    assert.equal(await world.play(topic.trim()), 0);
+    await world.runUntil(topic.publishAll(Array.from({ length: 50 }, (_, n) => `${batch} ${n}`)));
+    assert.equal(await world.runUntil(topic.trim()), 0);
   }
   const consumer = group.consumer();
-  await world.play(take(consumer, 100));
-  assert.equal(await world.play(topic.trim()), 50);
-  await world.play(consumer.close());
+  await world.runUntil(take(consumer, 100));
+  assert.equal(await world.runUntil(topic.trim()), 50);
+  await world.runUntil(consumer.close());
 });
 
 test("retention goes on however many groups there are, and takes nothing from one that has just come", async () => {
   const world = new MemoryWorld(19);
-  const { q, store } = join(world);
+  const { q, store } = addClient(world);
   const topic = q.topic("orders", { partitions: 1, retainMs: 1_000, trimMs: 3_600_000 });
-  await world.play(topic.publishAll(["a", "b", "c"]));
-  await world.play(
+  await world.runUntil(topic.publishAll(["a", "b", "c"]));
+  await world.runUntil(
     Promise.all(Array.from({ length: 200 }, (_, n) => topic.group(`${n}`, { from: "latest" }).create())),
   );
-  await world.pass(5_000);
+  await world.advance(5_000);
   const txn = store.txn.bind(store);
   let isFirst = true;
   // It comes between the look at the groups and what is decided by that.
@@ -449,116 +449,116 @@ test("retention goes on however many groups there are, and takes nothing from on
     }
     return reply;
   };
-  assert.equal(await world.play(topic.trim()), 0);
-  await world.play(topic.group("new").drop());
-  assert.equal(await world.play(topic.trim()), 3);
+  assert.equal(await world.runUntil(topic.trim()), 0);
+  await world.runUntil(topic.group("new").drop());
+  assert.equal(await world.runUntil(topic.trim()), 3);
 });
 
 test("a message of a clock that is behind is seen, also where retention has taken all before it", async () => {
   const world = new MemoryWorld(18);
-  const [one, two] = [join(world), join(world)];
+  const [one, two] = [addClient(world), addClient(world)];
   two.rate.wallShiftMs = -60_000;
   const options = { partitions: 1, retainMs: 1_000, trimMs: 3_600_000 };
   const [topic, behind] = [one, two].map(({ q }) => q.topic("orders", options)) as [Topic<string>, Topic<string>];
   const seen: string[] = [];
   const worker = topic.group("g").process(async ({ value }) => void seen.push(value));
   for (const round of [1, 2]) {
-    await world.play(topic.publish(`${round} by one`));
-    await world.pass(10_000);
-    assert.equal(await world.play(topic.trim()), 1);
-    await world.play(behind.publish(`${round} by two`));
-    await world.pass(10_000);
-    assert.equal(await world.play(topic.trim()), 1);
+    await world.runUntil(topic.publish(`${round} by one`));
+    await world.advance(10_000);
+    assert.equal(await world.runUntil(topic.trim()), 1);
+    await world.runUntil(behind.publish(`${round} by two`));
+    await world.advance(10_000);
+    assert.equal(await world.runUntil(topic.trim()), 1);
   }
   assert.deepEqual(seen, ["1 by one", "1 by two", "2 by one", "2 by two"]);
-  await world.play(worker.drain());
+  await world.runUntil(worker.drain());
 });
 
 test("what retention takes before it was done is told", async () => {
-  for (const isHeard of [true, false]) {
+  for (const hasOnLost of [true, false]) {
     const world = new MemoryWorld(11);
-    const { q } = join(world);
+    const { q } = addClient(world);
     const options = { partitions: 1, trimMs: 3_600_000, retainMs: 1_000, retainUndone: false };
     const topic = q.topic("orders", options);
     const group = topic.group("slow");
-    await world.play(group.create());
-    const published = await world.play(topic.publishAll(Array.from({ length: 30 }, (_, n) => `${n}`)));
-    await world.pass(2_000);
-    assert.equal(await world.play(topic.trim()), 30);
-    await world.play(topic.publish("new"));
+    await world.runUntil(group.create());
+    const published = await world.runUntil(topic.publishAll(Array.from({ length: 30 }, (_, n) => `${n}`)));
+    await world.advance(2_000);
+    assert.equal(await world.runUntil(topic.trim()), 30);
+    await world.runUntil(topic.publish("new"));
     const losses: unknown[] = [];
-    const consumer = group.consumer(isHeard ? { onLost: (loss) => losses.push(loss) } : {});
-    if (!isHeard) {
-      await assert.rejects(world.play(consumer.receive({ timeoutMs: 10_000 })), {
+    const consumer = group.consumer(hasOnLost ? { onLost: (loss) => losses.push(loss) } : {});
+    if (!hasOnLost) {
+      await assert.rejects(world.runUntil(consumer.receive({ timeoutMs: 10_000 })), {
         code: "MESSAGES_LOST",
         message: /up to 30 messages of partition 0/,
       });
     }
-    const [message] = await world.play(take(consumer, 1));
+    const [message] = await world.runUntil(take(consumer, 1));
     assert.equal(message?.value, "new");
-    if (isHeard) assert.deepEqual(losses, [{ partition: 0, count: 30, offset: published.at(-1)?.offset }]);
-    await world.pass(2_000);
-    assert.equal(await world.play(q.kv.count({ prefix: "topic/orders//g/slow/v/" })), 0);
-    assert.equal((await world.play(group.lag())).messages, 0);
-    await world.play(consumer.close());
+    if (hasOnLost) assert.deepEqual(losses, [{ partition: 0, count: 30, offset: published.at(-1)?.offset }]);
+    await world.advance(2_000);
+    assert.equal(await world.runUntil(q.kv.count({ prefix: "topic/orders//g/slow/v/" })), 0);
+    assert.equal((await world.runUntil(group.lag())).messages, 0);
+    await world.runUntil(consumer.close());
   }
 });
 
 test("a loss is told once, however late a member sees that the record of it is gone", async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const world = new MemoryWorld(seed);
-    const { q, store } = join(world);
+    const { q, store } = addClient(world);
     const random = new SeededRandom(seed);
     store.faults.latencyMs = () => random.below(60);
     const options = { partitions: 1, trimMs: 3_600_000, retainMs: 1_000, retainUndone: false };
     const topic = q.topic("orders", options);
     const group = topic.group("slow");
-    await world.play(group.create());
-    await world.play(topic.publishAll(["1", "2", "3"]));
-    await world.pass(2_000);
-    assert.equal(await world.play(topic.trim()), 3);
+    await world.runUntil(group.create());
+    await world.runUntil(topic.publishAll(["1", "2", "3"]));
+    await world.advance(2_000);
+    assert.equal(await world.runUntil(topic.trim()), 3);
     const consumer = group.consumer();
-    await assert.rejects(world.play(consumer.receive({ timeoutMs: 10_000 })), { code: "MESSAGES_LOST" });
-    await world.play(topic.publish("new"));
-    const [message] = await world.play(take(consumer, 1));
+    await assert.rejects(world.runUntil(consumer.receive({ timeoutMs: 10_000 })), { code: "MESSAGES_LOST" });
+    await world.runUntil(topic.publish("new"));
+    const [message] = await world.runUntil(take(consumer, 1));
     assert.equal(message?.value, "new");
-    await world.play(consumer.close());
+    await world.runUntil(consumer.close());
   }
 });
 
 test("publishers and members trim by themselves", async () => {
   const world = new MemoryWorld(12);
-  const { q } = join(world);
+  const { q } = addClient(world);
   const topic = q.topic("orders", { retainMs: 1_000, trimMs: 1_000 });
   const worker = topic.group("g").process(async () => undefined);
-  await world.play(topic.publishAll(["a", "b", "c"]));
-  await world.pass(10_000);
-  assert.equal(await world.play(q.kv.count({ prefix: "topic/orders//l/" })), 0);
-  await world.play(worker.drain());
+  await world.runUntil(topic.publishAll(["a", "b", "c"]));
+  await world.advance(10_000);
+  assert.equal(await world.runUntil(q.kv.count({ prefix: "topic/orders//l/" })), 0);
+  await world.runUntil(worker.drain());
 });
 
 test("an outage that the session outlives leaves no partition behind", async () => {
   for (let beginsAt = 0; beginsAt < 16; beginsAt++) {
     const world = new MemoryWorld(beginsAt + 1);
-    const { q, store } = join(world, 120_000);
-    const topic = join(world).q.topic("orders", { partitions: 3 });
-    await world.play(Promise.all(["a", "b", "c", "d"].map((value) => topic.publish(value, { key: value }))));
-    await world.play(topic.publish("x".repeat(70_000)));
+    const { q, store } = addClient(world, 120_000);
+    const topic = addClient(world).q.topic("orders", { partitions: 3 });
+    await world.runUntil(Promise.all(["a", "b", "c", "d"].map((value) => topic.publish(value, { key: value }))));
+    await world.runUntil(topic.publish("x".repeat(70_000)));
     const seen = new Set<string>();
     const worker = q
       .topic("orders", { partitions: 3 })
       .group("g", { attempts: 50 })
       .process(async ({ value }) => void seen.add(value.slice(0, 1)), { concurrency: 2 });
-    await world.pass(beginsAt / 2);
+    await world.advance(beginsAt / 2);
     store.faults.refuse(7_000);
-    await world.pass(30_000);
+    await world.advance(30_000);
     assert.deepEqual([...seen].sort(), ["a", "b", "c", "d", "x"], `outage after ${beginsAt / 2} ms`);
-    await world.play(worker.drain());
+    await world.runUntil(worker.drain());
   }
 });
 
 test("arguments that cannot be used are refused by name", () => {
-  const { q } = join(new MemoryWorld());
+  const { q } = addClient(new MemoryWorld());
   const refused = { code: "INVALID_ARGUMENT" };
   assert.throws(() => q.topic("orders", { partitions: 0 }), refused);
   assert.throws(() => q.topic("orders", { retainMs: -1 }), refused);

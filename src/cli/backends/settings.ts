@@ -1,7 +1,7 @@
 /** Maps the client options to a backend's, or rejects them by name. */
 import type { Command } from "commander";
 import { QuorateError } from "../../errors.ts";
-import { backendOf, givenValue, isOn, timeoutOf, tlsOf, userOf, valueOf } from "../client-settings.ts";
+import { backendOf, givenValue, isSwitchEnabled, timeoutOf, tlsOf, userOf, valueOf } from "../client-settings.ts";
 import { usageError } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
 import type { BackendEntry, BackendSettings } from "./table.ts";
@@ -16,7 +16,7 @@ export function backendSettingsOf(
       throw usageError(`${source} is not supported on ${title}: ${remedy}`);
   };
   for (const key of ["cacert", "cert", "key"] as const) reject(givenValue(command, terminal, key)?.source, rejects.tls);
-  if (rejects.tls !== undefined && isOn(command, terminal, "insecureSkipTlsVerify"))
+  if (rejects.tls !== undefined && isSwitchEnabled(command, terminal, "insecureSkipTlsVerify"))
     reject("--insecure-skip-tls-verify", rejects.tls);
   const name = givenValue(command, terminal, "user");
   const password = givenValue(command, terminal, "password");

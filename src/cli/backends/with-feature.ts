@@ -8,7 +8,7 @@ import type {
 import type { ServiceDiscovery } from "../../client/discovery/registry/discovery.ts";
 import type { QueueProvider } from "../../client/work/interfaces.ts";
 import { searchPeersIn } from "../../shared/node/peer-dependency.ts";
-import { asUsageError, type Connector, surroundingsOf, withQuorate } from "../client-options.ts";
+import { asUsageError, type Connector, createCommandContext, withQuorate } from "../client-options.ts";
 import { backendOf, timeoutOf, unsupportedOn, valueOf } from "../client-settings.ts";
 import { backendSettingsOf, rethrowWithFlags } from "./settings.ts";
 import { FEATURES, type Feature } from "./table.ts";
@@ -30,7 +30,7 @@ export function withFeature<F extends Feature>(feature: F): Connector<ClientWith
     const backend = backendOf(command, terminal);
     if (backend === null) return await withQuorate(terminal, command, options, run);
     if (!backend.features.includes(feature)) throw unsupportedOn(backend, FEATURES[feature]);
-    const surroundings = surroundingsOf(terminal, command);
+    const surroundings = createCommandContext(terminal, command);
     const call = { timeoutMs: timeoutOf(valueOf(command, terminal, "commandTimeout")) };
     searchPeersIn(process.cwd());
     let q: ClientWith<F> | undefined;

@@ -53,7 +53,7 @@ export interface BackupMetadata extends ClusterState, Provenance {
 }
 
 /** "1 key", "2 keys". */
-export function counted(count: number, noun = "key"): string {
+export function formatCount(count: number, noun = "key"): string {
   return count === 1 ? `1 ${noun}` : `${count} ${noun}s`;
 }
 
@@ -114,18 +114,18 @@ export async function* readBackup(
   lines: AsyncIterable<string>,
   name: string,
 ): AsyncGenerator<SavedKey, BackupMetadata, undefined> {
-  const broken = (why: string): Error => usageError(`${name} ${why}`);
+  const invalidFile = (problem: string): Error => usageError(`${name} ${problem}`);
   const hash = createHash("sha256");
   const tables: Tables = { leases: new Map(), users: [], roles: [] };
   let header: Header | null = null;
-  let at = 0;
+  let lineNumber = 0;
   let keys = 0;
-  let isOver = false;
+  let sawChecksum = false;
   for await (const padded of lines) {
-    at++;
+    lineNumber++;
     const line = padded.trim();
     if (line === "") continue;
-    if (isOver) throw broken(`is damaged: unexpected data after the checksum, at line ${at}`);
+    if (sawChecksum) throw invalidFile(`is damaged: unexpected data after the checksum, at line ${lineNumber}`);
     const content = parse(line);
     const key = keyOf(content);
     if (header === null) {
@@ -133,22 +133,22 @@ export async function* readBackup(
     } else if (key !== null) {
       keys++;
       yield key;
-    } else if (!addTo(tables, content)) {
-      isOver = content["keys"] === keys && content["sha256"] === hash.copy().digest("hex");
-      if (!isOver)
-        throw broken(
-          `is damaged: checksum mismatch at or before line ${at}; the checksum also covers formatting, so use the unedited file`,
+    } else if (!addToTables(tables, content)) {
+      sawChecksum = content["keys"] === keys && content["sha256"] === hash.copy().digest("hex");
+      if (!sawChecksum)
+        throw invalidFile(
+          `is damaged: checksum mismatch at or before line ${lineNumber}; the checksum also covers formatting, so use the unedited file`,
         );
     }
     hash.update(`${line}\n`);
   }
-  if (header === null) throw broken("is empty");
-  if (!isOver) throw broken("is truncated: its last line is missing");
+  if (header === null) throw invalidFile("is empty");
+  if (!sawChecksum) throw invalidFile("is truncated: its last line is missing");
   return { ...header, ...tables };
 }
 
 /** Whether a backup has users or roles. Reads only up to its first key, and verifies nothing. */
-export async function savesUsers(lines: AsyncIterable<string>): Promise<boolean> {
+export async function containsUsers(lines: AsyncIterable<string>): Promise<boolean> {
   for await (const line of lines) {
     const content = parse(line.trim());
     if (line.trim() !== "" && content["quorate"] !== "backup") return "role" in content || "user" in content;
@@ -194,7 +194,7 @@ function keyOf({ key, value, version = 1, createRevision = 0, lease = "0" }: Fie
 }
 
 /** False if the line is not a lease, user or role. */
-function addTo(tables: Tables, { lease, ttl, user, passwordHash, roles, role, permissions }: Fields): boolean {
+function addToTables(tables: Tables, { lease, ttl, user, passwordHash, roles, role, permissions }: Fields): boolean {
   if (isLeaseId(lease) && isCount(ttl)) {
     tables.leases.set(BigInt(lease), ttl);
   } else if (typeof user === "string" && Array.isArray(roles)) {

@@ -22,9 +22,9 @@ export async function saveUnlessIncomplete<Saved extends { readonly keys: number
   let unused = path;
   for (let n = 1; existsSync(unused); n++) unused = `${path}.partial${n === 1 ? "" : `-${n}`}`;
   const { keys } = await save(unused);
-  const kept = unused === path ? "" : `, and ${path} is unchanged`;
+  const unchangedNote = unused === path ? "" : `, and ${path} is unchanged`;
   throw callError(
-    `${shortfall.problem}. The incomplete data (keys: ${keys}) is in ${unused}${kept}. ${shortfall.remedy}`,
+    `${shortfall.problem}. The incomplete data (keys: ${keys}) is in ${unused}${unchangedNote}. ${shortfall.remedy}`,
   );
 }
 

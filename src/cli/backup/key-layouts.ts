@@ -5,9 +5,9 @@ import { parseServiceKey } from "../../client/discovery/registry/keys.ts";
 import {
   BRANCHES,
   type BranchRecord,
-  branchOf,
+  type BufferedWrite,
+  decodeBranch,
   encodeBranch,
-  type Intended,
 } from "../../client/transactions/store/layout.ts";
 import type { ByteString, LeaseId } from "../../shared/wire/kv.ts";
 import type { SavedKey } from "./format.ts";
@@ -45,7 +45,7 @@ export function leasesOf(saved: SavedKey): LeaseId[] {
 export function valueWithLeases(saved: SavedKey, newIdOf: (id: LeaseId) => LeaseId | null): ByteString {
   const branch = preparedBranch(saved);
   if (branch === null) return saved.value;
-  const writes = [...branch.writes].map(([key, write]): [ByteString, Intended] => {
+  const writes = [...branch.writes].map(([key, write]): [ByteString, BufferedWrite] => {
     const lease = newIdOf(write?.lease ?? 0n);
     return [key, write === null || lease === null ? null : { ...write, lease }];
   });
@@ -55,7 +55,7 @@ export function valueWithLeases(saved: SavedKey, newIdOf: (id: LeaseId) => Lease
 function preparedBranch(saved: SavedKey): BranchRecord | null {
   if (!saved.key.startsWith(BRANCHES)) return null;
   try {
-    return branchOf({ ...saved, modRevision: 0 });
+    return decodeBranch({ ...saved, modRevision: 0 });
   } catch (error) {
     // Another application's key with the same prefix.
     if (hasCode(error, "MALFORMED")) return null;

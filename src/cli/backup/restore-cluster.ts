@@ -8,7 +8,7 @@ import { memberList } from "../../shared/wire/methods.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import { hexId } from "../format/table.ts";
 import { type Admin, nullOn } from "./admin.ts";
-import { type BackupMetadata, counted, type SavedKey } from "./format.ts";
+import { type BackupMetadata, formatCount, type SavedKey } from "./format.ts";
 import { restore } from "./restore.ts";
 import { defaultRevision, LONG_REVISION, microseconds, olderRestoreWarning, raiseRevision } from "./revision.ts";
 import { restoreUsers } from "./users.ts";
@@ -38,9 +38,9 @@ export async function restoreCluster(
   if (!merge) await requireNewCluster(target);
   if (revision !== 0) await raiseRevision(target, revision, !merge || flags.revision !== undefined);
 
-  const { keys, skipped, hasBlockIds } = await restore(store, saved, { over: merge, leases: backup.leases });
+  const { keys, skipped, hasBlockIds } = await restore(store, saved, { overwrite: merge, leases: backup.leases });
   if (skipped > 0)
-    warn(`skipped ${counted(skipped, "leased key")}: expired, already present, or registering a service instance`);
+    warn(`skipped ${formatCount(skipped, "leased key")}: expired, already present, or registering a service instance`);
   if (hasBlockIds)
     warn(
       "blockIds() will repeat the IDs issued after the backup: skip N IDs with q.blockIds(name, { blockSize: N }).next()",
@@ -100,5 +100,5 @@ async function requireNewCluster({ client, store }: Target): Promise<void> {
     await sleep(RETRY_MS);
   }
   const keys = await Kv.on(store).count({ prefix: "" });
-  if (keys > 0) throw usageError(`the cluster has ${counted(keys)}: restore into an empty cluster, or use --merge`);
+  if (keys > 0) throw usageError(`the cluster has ${formatCount(keys)}: restore into an empty cluster, or use --merge`);
 }

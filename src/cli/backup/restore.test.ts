@@ -18,15 +18,18 @@ test("a value that was written while a backup is restored stays, unless it is to
   const { store } = world.client();
   const kv = Kv.on(store);
   const names = Array.from({ length: 150 }, (_, at) => `k${at + 100}`);
-  await world.play(kv.put("k240", "newer"));
-  await assert.rejects(world.play(restore(store, saved(...names), { leases: new Map(), over: false })), {
+  await world.runUntil(kv.put("k240", "newer"));
+  await assert.rejects(world.runUntil(restore(store, saved(...names), { leases: new Map(), overwrite: false })), {
     code: "CALL",
     message: /wrote the key "k240" during the restore, and it was not overwritten; 100 keys restored before that/,
   });
-  assert.equal((await world.play(kv.get("k240")))?.value, "newer");
-  assert.equal(await world.play(kv.count({ prefix: "" })), 101, "of its transaction nothing is written");
-  assert.equal((await world.play(restore(store, saved(...names), { leases: new Map(), over: true }))).keys, 150);
-  assert.equal((await world.play(kv.get("k240")))?.value, "old");
+  assert.equal((await world.runUntil(kv.get("k240")))?.value, "newer");
+  assert.equal(await world.runUntil(kv.count({ prefix: "" })), 101, "of its transaction nothing is written");
+  assert.equal(
+    (await world.runUntil(restore(store, saved(...names), { leases: new Map(), overwrite: true }))).keys,
+    150,
+  );
+  assert.equal((await world.runUntil(kv.get("k240")))?.value, "old");
 });
 
 async function* keysOf(...keys: (Partial<SavedKey> & { key: string })[]): AsyncGenerator<SavedKey> {
@@ -41,20 +44,20 @@ test("restored waiters keep their order and expire, and their old sessions canno
     { key: "lock/job//a1.1", value: "waiter", lease: 0xa1n, createRevision: 9 },
     { key: "lock/job//b2.1", value: "holder", lease: 0xb2n, createRevision: 5 },
   );
-  await world.play(
+  await world.runUntil(
     restore(store, waiters, {
-      over: false,
+      overwrite: false,
       leases: new Map([
         [0xa1n, 10],
         [0xb2n, 10],
       ]),
     }),
   );
-  assert.equal((await world.play(lock.status())).holder?.label, "holder");
-  assert.equal((await world.play(store.keepLeaseAlive(0xb2n))).ttlSeconds, 0);
-  assert.equal(await world.play(lock.tryAcquire()), null);
-  await world.pass(12_000);
-  assert.notEqual(await world.play(lock.tryAcquire()), null);
+  assert.equal((await world.runUntil(lock.status())).holder?.label, "holder");
+  assert.equal((await world.runUntil(store.keepLeaseAlive(0xb2n))).ttlSeconds, 0);
+  assert.equal(await world.runUntil(lock.tryAcquire()), null);
+  await world.advance(12_000);
+  assert.notEqual(await world.runUntil(lock.tryAcquire()), null);
 });
 
 test("keys whose lease expires during the backup or the restore are skipped", async () => {
@@ -65,8 +68,10 @@ test("keys whose lease expires during the backup or the restore are skipped", as
     await new Promise<void>((resolve) => store.clock.after(10_000, resolve));
     yield* keysOf({ key: "x", lease: 8n }, { key: "y" });
   };
-  const { keys, skipped } = await world.play(restore(store, slow(), { over: false, leases: new Map([[0xabcn, 5]]) }));
-  assert.deepEqual([keys, skipped, await world.play(Kv.on(store).count({ prefix: "" }))], [101, 2, 1]);
+  const { keys, skipped } = await world.runUntil(
+    restore(store, slow(), { overwrite: false, leases: new Map([[0xabcn, 5]]) }),
+  );
+  assert.deepEqual([keys, skipped, await world.runUntil(Kv.on(store).count({ prefix: "" }))], [101, 2, 1]);
 });
 
 test("a prepared transaction commits its leased write after a restore", async () => {
@@ -74,11 +79,11 @@ test("a prepared transaction commits its leased write after a restore", async ()
   const { store } = world.client();
   const name = "prepared" as TransactionName;
   const value = encodeBranch({ writes: new Map([["k", { value: "v", lease: 77n }]]), reads: [], hasRanges: false });
-  await world.play(
-    restore(store, keysOf({ key: branchKey(name), value }), { over: false, leases: new Map([[77n, 60]]) }),
+  await world.runUntil(
+    restore(store, keysOf({ key: branchKey(name), value }), { overwrite: false, leases: new Map([[77n, 60]]) }),
   );
-  await world.play(new StoreParticipant("store", store).commit(name, {}));
-  assert.equal((await world.play(Kv.on(store).get("k")))?.value, "v");
-  await world.pass(62_000);
-  assert.equal(await world.play(Kv.on(store).get("k")), null);
+  await world.runUntil(new StoreParticipant("store", store).commit(name, {}));
+  assert.equal((await world.runUntil(Kv.on(store).get("k")))?.value, "v");
+  await world.advance(62_000);
+  assert.equal(await world.runUntil(Kv.on(store).get("k")), null);
 });

@@ -6,7 +6,7 @@ import { deleteOp, isAbsent, putOp, putRequest, rangeRequest } from "../../clien
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { LeaseId, RequestOp } from "../../shared/wire/kv.ts";
 import { callError, oneLine } from "../failure.ts";
-import { counted, type SavedKey } from "./format.ts";
+import { formatCount, type SavedKey } from "./format.ts";
 import {
   countsByVersion,
   isBlockIdCounter,
@@ -17,17 +17,17 @@ import {
 } from "./key-layouts.ts";
 
 /** Below what members take by default: 128 operations, 1.5 MiB. */
-const MOST_KEYS = 100;
-const MOST_BYTES = 1 << 20;
+const MAX_TXN_KEYS = 100;
+const MAX_TXN_BYTES = 1 << 20;
 
 export interface RestoreOptions {
   /** Overwrites existing keys. Otherwise the first one ends the restore: a running client has newer values. */
-  readonly over: boolean;
+  readonly overwrite: boolean;
   /** Remaining seconds, by saved lease ID. */
   readonly leases: ReadonlyMap<LeaseId, number>;
 }
 
-export interface Restored {
+export interface RestoreResult {
   readonly keys: number;
   /** Leased keys that expired, exist already, or register a service instance. */
   readonly skipped: number;
@@ -38,18 +38,18 @@ export async function restore(
   store: Store,
   saved: AsyncIterable<SavedKey>,
   options: RestoreOptions,
-): Promise<Restored> {
+): Promise<RestoreResult> {
   const writer = new KeyWriter(store, options);
   const waiters: SavedKey[] = [];
   let total = 0;
   let hasBlockIds = false;
   const unordered = async function* (): AsyncGenerator<SavedKey, void, undefined> {
-    for await (const one of saved) {
+    for await (const savedKey of saved) {
       total++;
-      hasBlockIds ||= isBlockIdCounter(one);
-      if (isRegistration(one)) continue;
-      if (waitQueueOf(one) === null) yield one;
-      else waiters.push(one);
+      hasBlockIds ||= isBlockIdCounter(savedKey);
+      if (isRegistration(savedKey)) continue;
+      if (waitQueueOf(savedKey) === null) yield savedKey;
+      else waiters.push(savedKey);
     }
   };
   try {
@@ -58,7 +58,7 @@ export async function restore(
   } catch (error) {
     if (hasCode(error, "CALL")) throw error;
     throw callError(
-      `${oneLine(error)}; ${counted(writer.keys)} restored before that: run it again with --merge --users`,
+      `${oneLine(error)}; ${formatCount(writer.keys)} restored before that: run it again with --merge --users`,
     );
   }
   return { keys: writer.keys, skipped: total - writer.keys, hasBlockIds };
@@ -83,10 +83,10 @@ class KeyWriter {
     const leases = [...new Set(batch.flatMap(leasesOf))];
     await Promise.all(leases.map((id) => this.#grant(id)));
     const counters = batch.filter(countsByVersion);
-    if (this.#options.over && counters.length > 0) await this.#apply(counters.map(({ key }) => deleteOp(key)));
+    if (this.#options.overwrite && counters.length > 0) await this.#apply(counters.map(({ key }) => deleteOp(key)));
     for (;;) {
       try {
-        await this.#put(batch.flatMap((one) => this.#withNewLeases(one)));
+        await this.#put(batch.flatMap((savedKey) => this.#withNewLeases(savedKey)));
         return await this.#raiseVersions(counters);
       } catch (error) {
         if (!hasCode(error, "LEASE_NOT_FOUND")) throw error;
@@ -116,28 +116,28 @@ class KeyWriter {
   }
 
   async #put(batch: readonly SavedKey[]): Promise<void> {
-    const { over } = this.#options;
+    const { overwrite } = this.#options;
     const success = batch.map(({ key, value, lease }): RequestOp => {
       const put = putOp(key, value, lease);
-      if (!over || lease === 0n) return put;
+      if (!overwrite || lease === 0n) return put;
       // An existing key may be a lock that is held: moving it to another lease would let it expire under its holder.
       return { type: "txn", request: { compare: [isAbsent(key)], success: [put], failure: [] } };
     });
-    const compare = over ? [] : batch.map(({ key }) => isAbsent(key));
+    const compare = overwrite ? [] : batch.map(({ key }) => isAbsent(key));
     try {
       const { succeeded, responses } = await this.#store.txn({ compare, success, failure: [] });
       if (!succeeded) throw await this.#conflict(batch);
-      this.keys += responses.filter((one) => one.type !== "txn" || one.result.succeeded).length;
+      this.keys += responses.filter((response) => response.type !== "txn" || response.result.succeeded).length;
     } catch (error) {
       if (!hasCode(error, "REQUEST_TOO_LARGE")) throw error;
-      for (const one of batch) await this.#putAlone(one);
+      for (const savedKey of batch) await this.#putAlone(savedKey);
     }
   }
 
   /** A value at the request size limit fits into a put but not into a transaction. */
   async #putAlone(saved: SavedKey): Promise<void> {
     if (await this.#exists(saved)) {
-      if (!this.#options.over) throw await this.#conflict([saved]);
+      if (!this.#options.overwrite) throw await this.#conflict([saved]);
       if (saved.lease !== 0n) return;
     }
     await this.#store.put(putRequest(saved.key, saved.value, saved.lease));
@@ -154,7 +154,7 @@ class KeyWriter {
     const inFlight: Promise<unknown>[] = [];
     for (let next = 2; next <= highest; next++) {
       inFlight.push(this.#apply(counters.filter(({ version }) => version >= next).map(touch)));
-      if (inFlight.length === MOST_KEYS || next === highest) await Promise.all(inFlight.splice(0));
+      if (inFlight.length === MAX_TXN_KEYS || next === highest) await Promise.all(inFlight.splice(0));
     }
   }
 
@@ -167,11 +167,11 @@ class KeyWriter {
   }
 
   async #conflict(batch: readonly SavedKey[]): Promise<Error> {
-    const exists = await Promise.all(batch.map((one) => this.#exists(one)));
+    const exists = await Promise.all(batch.map((savedKey) => this.#exists(savedKey)));
     const found = batch[exists.indexOf(true)];
     const name = found === undefined ? "one of the backup's keys" : `the key ${JSON.stringify(textOf(found.key))}`;
     return callError(
-      `another client wrote ${name} during the restore, and it was not overwritten; ${counted(this.keys)} restored before that: stop all clients and empty the cluster, or overwrite with --merge --users`,
+      `another client wrote ${name} during the restore, and it was not overwritten; ${formatCount(this.keys)} restored before that: stop all clients and empty the cluster, or overwrite with --merge --users`,
     );
   }
 }
@@ -196,15 +196,15 @@ async function* batches(
 ): AsyncGenerator<SavedKey[], void, undefined> {
   let batch: SavedKey[] = [];
   let size = 0;
-  for await (const one of keys) {
+  for await (const savedKey of keys) {
     // The key is in a comparison too.
-    const length = 2 * one.key.length + one.value.length;
-    if (batch.length === MOST_KEYS || (batch.length > 0 && size + length > MOST_BYTES)) {
+    const length = 2 * savedKey.key.length + savedKey.value.length;
+    if (batch.length === MAX_TXN_KEYS || (batch.length > 0 && size + length > MAX_TXN_BYTES)) {
       yield batch;
       batch = [];
       size = 0;
     }
-    batch.push(one);
+    batch.push(savedKey);
     size += length;
   }
   if (batch.length > 0) yield batch;

@@ -67,8 +67,8 @@ export async function restoreUsers(admin: Admin, { authEnabled, users, roles }: 
     if (!existing.has(saved.user) && !(await addUser(admin, saved))) withoutPassword.push(saved.user);
     for (const role of saved.roles) await client.call(auth.userGrantRole, { user: saved.user, role });
   }
-  const kept = users.map(({ user }) => user).filter((user) => existing.has(user));
-  if (kept.length > 0) warn(`existing users keep their current passwords: ${JSON.stringify(kept)}`);
+  const existingUsers = users.map(({ user }) => user).filter((user) => existing.has(user));
+  if (existingUsers.length > 0) warn(`existing users keep their current passwords: ${JSON.stringify(existingUsers)}`);
   if (withoutPassword.length > 0)
     warn(`passwords could not be restored for ${JSON.stringify(withoutPassword)}: set each with quorate user passwd`);
   if (authEnabled) await enableAuth(admin, users.find(({ user }) => user === ROOT)?.passwordHash ?? null);

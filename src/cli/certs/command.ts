@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Command } from "commander";
 import { escapeControls } from "../../shared/node/control-characters.ts";
 import { warnIgnored } from "../argument-checks.ts";
-import { example } from "../commands/help.ts";
+import { setHelp } from "../commands/help.ts";
 import { oneLine, usageError } from "../failure.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { type Terminal, warn } from "../terminal.ts";
@@ -26,7 +26,7 @@ const MAX_DAYS = 36_500;
 export function addCerts(program: Command, terminal: Terminal): void {
   const command = program.command("certs");
   const append = (value: string, earlier: readonly string[] = []): string[] => [...earlier, value];
-  example(
+  setHelp(
     command,
     "Create a CA and certificates for members and users. A CA that is already in the directory is reused. Without --member and --user, the certificates are for the member localhost and the user root.",
     [

@@ -29,21 +29,21 @@ const read = method("Read", true);
 const write = method("Write", false);
 const echo = method("Echo", true);
 
-type Answer = (text: string) => string | { readonly code: status; readonly details: string } | null;
+type Handler = (text: string) => string | { readonly code: status; readonly details: string } | null;
 
 /** A server that answers as `answer` says (null: never) and keeps what it was asked. */
-async function serve(answer: Answer): Promise<{ endpoint: Endpoint; asked: string[]; stop: () => void }> {
-  const asked: string[] = [];
+async function serve(handler: Handler): Promise<{ endpoint: Endpoint; requests: string[]; stop: () => void }> {
+  const requests: string[] = [];
   const unary = (call: ServerUnaryCall<string, string>, done: sendUnaryData<string>): void => {
-    asked.push(call.request);
-    const reply = answer(call.request);
+    requests.push(call.request);
+    const reply = handler(call.request);
     if (typeof reply === "string") done(null, reply);
     else if (reply !== null) done(reply);
   };
   const stream = (call: ServerDuplexStream<string, string>): void => {
     call.on("data", (text: string) => {
-      asked.push(text);
-      const reply = answer(text);
+      requests.push(text);
+      const reply = handler(text);
       if (typeof reply === "string") call.write(reply);
       else if (reply !== null) call.emit("error", reply);
     });
@@ -73,7 +73,7 @@ async function serve(answer: Answer): Promise<{ endpoint: Endpoint; asked: strin
   after(stop);
   const [endpoint] = parseEndpoints(`127.0.0.1:${port}`);
   assert.ok(endpoint !== undefined);
-  return { endpoint, asked, stop };
+  return { endpoint, requests, stop };
 }
 
 /** An endpoint where nobody listens. */
@@ -93,18 +93,18 @@ const unavailable = { code: status.UNAVAILABLE, details: "etcdserver: no leader"
 
 describe("several endpoints", () => {
   test("one that cannot be reached is passed over, for writes too", async () => {
-    const { endpoint, asked } = await serve((text) => `did ${text}`);
+    const { endpoint, requests } = await serve((text) => `did ${text}`);
     const client = clientOf([await deadEndpoint(), endpoint]);
     assert.equal(await client.call(write, "w"), "did w");
     assert.equal(await client.call(read, "r"), "did r");
-    assert.deepEqual(asked, ["w", "r"]);
+    assert.deepEqual(requests, ["w", "r"]);
   });
 
   test("a read that found no leader is tried at the next", async () => {
     const leaderless = await serve(() => unavailable);
     const good = await serve(() => "value");
     assert.equal(await clientOf([leaderless.endpoint, good.endpoint]).call(read, "r"), "value");
-    assert.deepEqual([leaderless.asked, good.asked], [["r"], ["r"]]);
+    assert.deepEqual([leaderless.requests, good.requests], [["r"], ["r"]]);
   });
 
   test("a write that may have taken effect is never sent twice", async () => {
@@ -112,7 +112,7 @@ describe("several endpoints", () => {
     const good = await serve(() => "value");
     const call = clientOf([leaderless.endpoint, good.endpoint]).call(write, "w");
     await assert.rejects(call, { code: "NO_LEADER", status: GrpcStatus.unavailable, message: "etcdserver: no leader" });
-    assert.deepEqual([leaderless.asked, good.asked], [["w"], []]);
+    assert.deepEqual([leaderless.requests, good.requests], [["w"], []]);
   });
 
   test("if none can be reached each is named with its reason", async () => {
@@ -149,7 +149,7 @@ test("an exchange gets its reply, and goes to the next endpoint when a member ca
   const good = await serve((text) => `renewed ${text}`);
   const client = clientOf([leaderless.endpoint, good.endpoint]);
   assert.equal(await client.exchange(echo, "lease"), "renewed lease");
-  assert.deepEqual([leaderless.asked, good.asked], [["lease"], ["lease"]]);
+  assert.deepEqual([leaderless.requests, good.requests], [["lease"], ["lease"]]);
 });
 
 test("a write has an unknown outcome after etcd's NOSPACE or a timeout", async () => {

@@ -12,7 +12,7 @@ import { storeErrors } from "../../client/connection/errors.ts";
 import { grpcDialler } from "../../client/connection/grpc/grpc-dialler.ts";
 import { withQuotaRemedy } from "../../client/connection/no-space.ts";
 import { metadataOf } from "../../client/connection/remote/calls.ts";
-import { verdictOf } from "../../client/connection/remote/classify-failure.ts";
+import { classifyFailure } from "../../client/connection/remote/classify-failure.ts";
 import { Credentials } from "../../client/connection/remote/credentials.ts";
 import { explainOversize } from "../../client/connection/request-size.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -52,7 +52,7 @@ export class ClusterClient {
 
   /** Connects to the first endpoint that can be reached, so that the next call costs only itself. */
   async connect(): Promise<void> {
-    await this.#each(
+    await this.#withFailover(
       async () => undefined,
       () => false,
     );
@@ -60,7 +60,7 @@ export class ClusterClient {
 
   /** @throws QuorateError with the server's status and text, or with what went wrong at each endpoint */
   call<Request, Response>(method: Method<Request, Response>, request: Request): Promise<Response> {
-    return this.#each(
+    return this.#withFailover(
       (channel, token) => this.#callOnce(channel, token, method, request),
       () => method.repeatable,
     );
@@ -68,7 +68,7 @@ export class ClusterClient {
 
   /** One request and its reply over a stream of its own, which is how leases are renewed. */
   exchange<Request, Response>(method: Method<Request, Response>, request: Request): Promise<Response> {
-    return this.#each(
+    return this.#withFailover(
       (channel, token) => this.#exchangeOnce(channel, token, method, request),
       () => method.repeatable,
     );
@@ -81,7 +81,7 @@ export class ClusterClient {
     consume: (responses: AsyncIterable<Response>) => Promise<void>,
   ): Promise<void> {
     const { commandTimeoutMs } = this.#options;
-    return this.#each(
+    return this.#withFailover(
       (channel, token) => consume(responsesOf(channel, method, request, metadataOf(token, false), commandTimeoutMs)),
       () => method.repeatable,
     );
@@ -93,10 +93,13 @@ export class ClusterClient {
   }
 
   /** Makes a call at one endpoint after the other, until it is answered or may not be repeated. */
-  async #each<T>(make: (channel: Channel, token: string) => Promise<T>, isRepeatable: () => boolean): Promise<T> {
+  async #withFailover<T>(
+    send: (channel: Channel, token: string) => Promise<T>,
+    isRepeatable: () => boolean,
+  ): Promise<T> {
     const failures: string[] = [];
-    let last: QuorateError | null = null;
-    const attempts = [...this.#inOrder()];
+    let lastError: QuorateError | null = null;
+    const attempts = [...this.#endpointsInOrder()];
     for (const { endpoint, index } of attempts) {
       const channel = await this.#dial(endpoint);
       if (channel instanceof CallFailure) {
@@ -104,43 +107,43 @@ export class ClusterClient {
         continue;
       }
       try {
-        const answer = await this.#withToken(channel, make);
+        const response = await this.#withToken(channel, send);
         this.#preferred = index;
-        return answer;
+        return response;
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
-        last = this.#inWords(error, endpoint);
-        if (error.status !== GrpcStatus.unavailable) throw last;
+        lastError = this.#explainTimeout(error, endpoint);
+        if (error.status !== GrpcStatus.unavailable) throw lastError;
         const isSafe = isRepeatable() || (error instanceof CallFailure && !error.mayHaveArrived);
         if (endpoint.dial !== undefined && isSafe && attempts.length <= MAX_TAKEOVERS)
           attempts.push({ endpoint, index });
-        else if (!isRepeatable()) throw last;
+        else if (!isRepeatable()) throw lastError;
       }
     }
-    throw last ?? unreachableError(failures);
+    throw lastError ?? unreachableError(failures);
   }
 
-  async #withToken<T>(channel: Channel, make: (channel: Channel, token: string) => Promise<T>): Promise<T> {
+  async #withToken<T>(channel: Channel, send: (channel: Channel, token: string) => Promise<T>): Promise<T> {
     const logIn = (): Promise<string> =>
       this.#credentials.tokenFor({ channel }, UNLIMITED, this.#options.commandTimeoutMs);
     const token = await logIn();
     try {
-      return await make(channel, token);
+      return await send(channel, token);
     } catch (error) {
       // Nothing was done: the token has ended, or there was none.
-      if (!(error instanceof CallFailure) || verdictOf(error).remedy !== "token") throw error;
-      this.#credentials.refused(token, error);
-      return await make(channel, await logIn());
+      if (!(error instanceof CallFailure) || classifyFailure(error).remedy !== "token") throw error;
+      this.#credentials.onTokenRejected(token, error);
+      return await send(channel, await logIn());
     }
   }
 
   /** A member says in its own words what it refuses; that it says nothing is said here. */
-  #inWords(error: QuorateError, endpoint: Endpoint): QuorateError {
+  #explainTimeout(error: QuorateError, endpoint: Endpoint): QuorateError {
     if (error.code === "OUTCOME_UNKNOWN" && error.cause instanceof CallFailure)
-      return storeErrors.outcomeUnknown("the write", this.#inWords(error.cause, endpoint));
+      return storeErrors.outcomeUnknown("the write", this.#explainTimeout(error.cause, endpoint));
     if (error.code !== "DEADLINE_EXCEEDED" || error.message.startsWith("etcdserver")) return error;
     const { commandTimeoutMs } = this.#options;
-    return noAnswer(endpoint, commandTimeoutMs, error);
+    return noResponseError(endpoint, commandTimeoutMs, error);
   }
 
   async #callOnce<Request, Response>(
@@ -155,7 +158,8 @@ export class ClusterClient {
     } catch (error) {
       if (!(error instanceof CallFailure)) throw error;
       const failure = withQuotaRemedy(error);
-      if (!method.repeatable && verdictOf(error).effectOpen) throw storeErrors.outcomeUnknown("the write", failure);
+      if (!method.repeatable && classifyFailure(error).mayTakeEffect)
+        throw storeErrors.outcomeUnknown("the write", failure);
       throw explainOversize(failure, method, request);
     }
   }
@@ -174,9 +178,9 @@ export class ClusterClient {
     };
     const stream = channel.open(method, events, metadataOf(token, false));
     const { commandTimeoutMs } = this.#options;
-    const late = (): void =>
+    const onTimeout = (): void =>
       reject(new CallFailure("DEADLINE_EXCEEDED", GrpcStatus.deadlineExceeded, "", { mayHaveArrived: true }));
-    const timer = setTimeout(late, commandTimeoutMs);
+    const timer = setTimeout(onTimeout, commandTimeoutMs);
     stream.send(request);
     try {
       return await promise;
@@ -186,7 +190,7 @@ export class ClusterClient {
     }
   }
 
-  *#inOrder(): Generator<{ readonly endpoint: Endpoint; readonly index: number }> {
+  *#endpointsInOrder(): Generator<{ readonly endpoint: Endpoint; readonly index: number }> {
     const first = this.#preferred;
     for (let i = 0; i < this.endpoints.length; i++) {
       const index = (first + i) % this.endpoints.length;
@@ -198,8 +202,8 @@ export class ClusterClient {
   /** A connection that stands, or why there is none. */
   async #dial(endpoint: Endpoint): Promise<Channel | CallFailure> {
     const { authority } = endpoint;
-    const known = this.#channels.get(authority);
-    if (known !== undefined) return known;
+    const cached = this.#channels.get(authority);
+    if (cached !== undefined) return cached;
     const { dialTimeoutMs, tls } = this.#options;
     try {
       const channel = await (endpoint.dial?.() ??
@@ -224,7 +228,7 @@ function unreachableError(failures: readonly string[]): QuorateError {
   );
 }
 
-function noAnswer(endpoint: Endpoint, timeoutMs: number, cause: unknown): QuorateError {
+function noResponseError(endpoint: Endpoint, timeoutMs: number, cause: unknown): QuorateError {
   const message = `no response from ${endpoint.text} within ${formatDuration(timeoutMs)}: check for a leader with quorate endpoint status, or increase --command-timeout`;
   return callError(message, GrpcStatus.deadlineExceeded, cause);
 }

@@ -10,21 +10,21 @@ import { addClientOptions, type ClientContext, withClient } from "../client-opti
 import { headerJson, withoutEmpty } from "../format/json.ts";
 import { hexId, table } from "../format/table.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "./help.ts";
+import { setHelp } from "./help.ts";
 
 export function addAlarm(program: Command, terminal: Terminal): void {
   const alarm = program.command("alarm");
-  example(alarm, "Manage alarms: NOSPACE (live data reached the quota) and CORRUPT (members' data differs).", [
+  setHelp(alarm, "Manage alarms: NOSPACE (live data reached the quota) and CORRUPT (members' data differs).", [
     "quorate alarm list",
   ]);
   const list = alarm.command("list").summary("list active alarms");
-  example(list, "List active alarms. Prints nothing if there are none.", ["quorate alarm list -w table"]);
+  setHelp(list, "List active alarms. Prints nothing if there are none.", ["quorate alarm list -w table"]);
   addClientOptions(list).action(() =>
-    withClient(terminal, list, async (context) => print(context, await listed(context))),
+    withClient(terminal, list, async (context) => print(context, await listAlarms(context))),
   );
 
   const disarm = alarm.command("disarm").summary("clear all alarms");
-  example(
+  setHelp(
     disarm,
     "Clear all alarms and print them. For NOSPACE, free space first; Quorate members then clear it automatically.",
     ["quorate alarm disarm"],
@@ -32,7 +32,7 @@ export function addAlarm(program: Command, terminal: Terminal): void {
   addClientOptions(disarm).action(() =>
     withClient(terminal, disarm, async (context) => {
       const { alarm: call } = await import("../../shared/wire/methods.ts");
-      const found = await listed(context);
+      const found = await listAlarms(context);
       for (const { memberID, alarm: type } of found.alarms)
         await context.client.call(call, { action: AlarmAction.DEACTIVATE, memberID, alarm: type });
       print(context, found);
@@ -40,7 +40,7 @@ export function addAlarm(program: Command, terminal: Terminal): void {
   );
 }
 
-async function listed({ client }: ClientContext): Promise<AlarmResponse> {
+async function listAlarms({ client }: ClientContext): Promise<AlarmResponse> {
   const { alarm } = await import("../../shared/wire/methods.ts");
   return await client.call(alarm, { action: AlarmAction.GET });
 }
@@ -50,15 +50,17 @@ function print(context: ClientContext, { header, alarms }: AlarmResponse): void 
     Object.entries(AlarmType).find(([, number]) => number === alarm)?.[0] ?? String(alarm);
   context.print({
     // As etcdctl has it: here alone, ids are decimal.
-    plain: () => alarms.map((one) => `memberID:${one.memberID} alarm:${name(one)} \n`).join(""),
+    plain: () => alarms.map((entry) => `memberID:${entry.memberID} alarm:${name(entry)} \n`).join(""),
     table: () =>
       table(
         ["MEMBER", "ALARM"],
-        alarms.map((one) => [hexId(one.memberID), name(one)]),
+        alarms.map((entry) => [hexId(entry.memberID), name(entry)]),
       ),
     json: () => ({
       header: headerJson(header),
-      ...withoutEmpty({ alarms: alarms.map((one) => withoutEmpty({ memberID: one.memberID, alarm: one.alarm })) }),
+      ...withoutEmpty({
+        alarms: alarms.map((entry) => withoutEmpty({ memberID: entry.memberID, alarm: entry.alarm })),
+      }),
     }),
   });
 }

@@ -6,17 +6,23 @@ import type { Store } from "../../client/connection/store.ts";
 import { MAX_BUMPED_REVISION } from "../../server/state-machine/mvcc.ts";
 import { readLines } from "../../shared/node/text-reader.ts";
 import type { Admin } from "../backup/admin.ts";
-import { counted, readBackup, savesUsers, verifyBackup } from "../backup/format.ts";
+import { containsUsers, formatCount, readBackup, verifyBackup } from "../backup/format.ts";
 import { incompleteWarning, type Shortfall, saveUnlessIncomplete } from "../backup/incomplete.ts";
 import { readOffline } from "../backup/offline.ts";
 import type { RestoreFlags } from "../backup/restore-cluster.ts";
 import type { Source } from "../backup/save.ts";
-import { addClientOptions, type Surroundings, surroundingsOf, withClient, withQuorate } from "../client-options.ts";
+import {
+  addClientOptions,
+  type CommandContext,
+  createCommandContext,
+  withClient,
+  withQuorate,
+} from "../client-options.ts";
 import { oneLine, usageError } from "../failure.ts";
 import { table } from "../format/table.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "./help.ts";
+import { setHelp } from "./help.ts";
 
 /** A line has one key and value in base64. */
 const MAX_LINE_BYTES = 64 * 1024 ** 2;
@@ -26,7 +32,7 @@ export function addBackup(program: Command, terminal: Terminal): void {
     .command("backup")
     .argument("<file>", "output file, replaced atomically when the backup is complete")
     .option("--data-dir <path>", "back up a shared data directory, or that of a stopped member (after quorum loss)");
-  example(
+  setHelp(
     command,
     "Save all keys at one revision, with their leases, and all users and roles. The cluster stays online. Key history is not saved.",
     [
@@ -35,7 +41,7 @@ export function addBackup(program: Command, terminal: Terminal): void {
     ],
   );
   addClientOptions(command).action(async (file: string) => {
-    const surroundings = surroundingsOf(terminal, command);
+    const surroundings = createCommandContext(terminal, command);
     const { clusterSource, keyspaceSource, save } = await import("../backup/save.ts");
     const { readClusterState, UNREADABLE_USERS } = await import("../backup/users.ts");
     const saveFrom = async (source: Source, shortfall: Shortfall | null): Promise<void> => {
@@ -43,7 +49,7 @@ export function addBackup(program: Command, terminal: Terminal): void {
       report(
         surroundings,
         saved,
-        `saved ${counted(saved.keys)} at revision ${saved.revision}, including ${saved.leased} on leases`,
+        `saved ${formatCount(saved.keys)} at revision ${saved.revision}, including ${saved.leased} on leases`,
       );
     };
     const offline = await readOffline(terminal, command);
@@ -72,19 +78,19 @@ export function addRestore(program: Command, terminal: Terminal): void {
     )
     .option("--users", "restore users, roles and authentication (default, except with --merge)")
     .option("--no-users", "restore only keys and leases");
-  example(
+  setHelp(
     command,
     "Restore a backup into an empty cluster. The revision is raised first, so that new fencing tokens exceed all earlier ones.",
     ["quorate restore /var/backups/quorate.jsonl"],
   );
   addClientOptions(command).action(async (file: string, flags: RestoreFlags) => {
-    const surroundings = surroundingsOf(terminal, command);
+    const surroundings = createCommandContext(terminal, command);
     const backup = await verifyBackup(linesOf(file), file);
     const { restoreCluster } = await import("../backup/restore-cluster.ts");
     await withCluster(terminal, command, async (cluster) => {
       if (backup.incomplete) cluster.warn(incompleteWarning(file));
       const restored = await restoreCluster(cluster, backup, readBackup(linesOf(file), file), flags);
-      report(surroundings, restored, `restored ${counted(restored.keys)}`);
+      report(surroundings, restored, `restored ${formatCount(restored.keys)}`);
     });
   });
 }
@@ -101,14 +107,14 @@ function withCluster(
 }
 
 function report(
-  { print }: Surroundings,
+  { print }: CommandContext,
   counts: { readonly users: number; readonly roles: number },
   line: string,
 ): void {
   const { users, roles } = counts;
   print({
     plain: () =>
-      users + roles === 0 ? `${line}\n` : `${line}; ${counted(users, "user")}, ${counted(roles, "role")}\n`,
+      users + roles === 0 ? `${line}\n` : `${line}; ${formatCount(users, "user")}, ${formatCount(roles, "role")}\n`,
     table: () =>
       table(
         Object.keys(counts).map((name) => name.toUpperCase()),
@@ -121,7 +127,7 @@ function report(
 /** Whether replacing `path` would lose a backup's users and roles. */
 async function hasUsers(path: string): Promise<boolean> {
   try {
-    return await savesUsers(linesOf(path));
+    return await containsUsers(linesOf(path));
   } catch {
     // It is missing, or it is not a backup.
     return false;

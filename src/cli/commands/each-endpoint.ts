@@ -10,7 +10,10 @@ export interface ClusterOption {
 }
 
 /** The endpoints given, or with `--cluster` the client URLs of all members. */
-export async function targets({ client }: ClientContext, options: ClusterOption): Promise<readonly Endpoint[]> {
+export async function resolveEndpoints(
+  { client }: ClientContext,
+  options: ClusterOption,
+): Promise<readonly Endpoint[]> {
   if (options.cluster !== true) return client.endpoints;
   const { memberList } = await import("../../shared/wire/methods.ts");
   const { members } = await client.call(memberList, { linearizable: false });
@@ -19,60 +22,60 @@ export async function targets({ client }: ClientContext, options: ClusterOption)
   return parseEndpoints(urls.join(","), "member list");
 }
 
-export interface Asked<Answer> {
+export interface EndpointResult<Response> {
   readonly endpoint: Endpoint;
   readonly tookMs: number;
   /** The answer, or why there is none. */
-  readonly answer: Answer | QuorateError;
+  readonly response: Response | QuorateError;
 }
 
-export async function askEach<Answer>(
+export async function queryEachEndpoint<Response>(
   { client }: ClientContext,
   endpoints: readonly Endpoint[],
-  ask: (one: typeof client) => Promise<Answer>,
-): Promise<Asked<Answer>[]> {
+  query: (endpointClient: typeof client) => Promise<Response>,
+): Promise<EndpointResult<Response>[]> {
   return Promise.all(
     endpoints.map(async (endpoint) => {
-      const one = client.withEndpoints([endpoint]);
-      let from = performance.now();
+      const endpointClient = client.withEndpoints([endpoint]);
+      let startedAt = performance.now();
       try {
-        await one.connect();
-        from = performance.now();
-        const answer = await ask(one);
-        return { endpoint, tookMs: performance.now() - from, answer };
+        await endpointClient.connect();
+        startedAt = performance.now();
+        const response = await query(endpointClient);
+        return { endpoint, tookMs: performance.now() - startedAt, response };
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
-        return { endpoint, tookMs: performance.now() - from, answer: error };
+        return { endpoint, tookMs: performance.now() - startedAt, response: error };
       } finally {
-        one.close();
+        endpointClient.close();
       }
     }),
   );
 }
 
-export interface Answered<Answer> {
+export interface EndpointResponse<Response> {
   readonly endpoint: Endpoint;
-  readonly answer: Answer;
+  readonly response: Response;
 }
 
 /** Those that answered; the others are said on the error stream, and make the command fail in the end. */
-export function parted<Answer>(
-  asked: readonly Asked<Answer>[],
+export function collectResponses<Response>(
+  results: readonly EndpointResult<Response>[],
   { terminal }: ClientContext,
-): { answered: Answered<Answer>[]; failed: number } {
-  const answered: Answered<Answer>[] = [];
+): { responses: EndpointResponse<Response>[]; failed: number } {
+  const responses: EndpointResponse<Response>[] = [];
   let failed = 0;
-  for (const { endpoint, answer } of asked) {
-    if (answer instanceof QuorateError) {
+  for (const { endpoint, response } of results) {
+    if (response instanceof QuorateError) {
       failed++;
-      terminal.err(`${endpoint.text}: ${oneLine(answer)}\n`);
+      terminal.err(`${endpoint.text}: ${oneLine(response)}\n`);
     } else {
-      answered.push({ endpoint, answer });
+      responses.push({ endpoint, response });
     }
   }
-  return { answered, failed };
+  return { responses, failed };
 }
 
-export function failIfAny(failed: number, asked: number): void {
-  if (failed > 0) throw callError(`${failed} of ${asked} endpoints did not respond`, GrpcStatus.unavailable);
+export function failIfAny(failed: number, total: number): void {
+  if (failed > 0) throw callError(`${failed} of ${total} endpoints did not respond`, GrpcStatus.unavailable);
 }

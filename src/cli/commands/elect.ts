@@ -6,11 +6,11 @@ import { rejectOnBackends } from "../backends/settings.ts";
 import { withFeature } from "../backends/with-feature.ts";
 import { addClientOptions, type Output, withQuorate } from "../client-options.ts";
 import { usageError } from "../failure.ts";
-import { standingOutput } from "../format/holders.ts";
+import { holdersOutput } from "../format/holders.ts";
 import { hexId, printable, table } from "../format/table.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { holdAndRun } from "../run-under-lock/hold-and-run.ts";
-import { addHoldOptions, graceOf, type HoldOptions, RESERVE_SHARE } from "../run-under-lock/hold-options.ts";
+import { addHoldOptions, graceOf, type HoldOptions, KILL_MARGIN_FRACTION } from "../run-under-lock/hold-options.ts";
 import type { Terminal } from "../terminal.ts";
 
 interface ElectOptions extends HoldOptions {
@@ -27,7 +27,7 @@ export function addElect(program: Command, terminal: Terminal): void {
     .argument("<name>", "election name")
     .argument("[command...]", "command to run, after --")
     .option("--value <text>", "value that observers see while this candidate leads (default: --label)")
-    .option("--number <number>", "join a ranked election with this rank; the highest rank wins", wholeNumber(LEAST))
+    .option("--number <number>", "join a ranked election with this rank; the highest rank wins", wholeNumber(MIN_RANK))
     .option("--highest", "with --observe: observe a ranked election")
     .option("--observe", "print the current leader and every change until Ctrl-C")
     .option("--list", "list the leader and the waiting candidates, in order (Quorate and etcd only)");
@@ -40,43 +40,46 @@ export function addElect(program: Command, terminal: Terminal): void {
       "quorate elect scheduler --number 7 --grace 3s -- ./scheduler --primary",
       "quorate elect --observe scheduler",
     ],
-    wait: "maximum time to wait for leadership",
+    timeoutHelp: "maximum time to wait for leadership",
   });
-  addClientOptions(command).action(async (name: string, words: readonly string[], options: ElectOptions) => {
-    check(words, options);
+  addClientOptions(command).action(async (name: string, argv: readonly string[], options: ElectOptions) => {
+    validateOptions(argv, options);
     rejectOnBackends(command, terminal, ["list", "number", "highest"]);
     if (options.observe === true) return await observe(terminal, command, name, options);
     if (options.list === true) return await list(terminal, command, name);
     const { number, value = options.label } = options;
     if (number === undefined) {
       const connect = withFeature("election");
-      return await holdAndRun(terminal, command, words, options, {
+      return await holdAndRun(terminal, command, argv, options, {
         name,
         connect,
         acquire: (q, call) => q.election(name).campaign(value, call),
       });
     }
     // The office is another's after that: what is killed after the grace has to be gone.
-    const handOverMs = graceOf(options) + RESERVE_SHARE * options.ttl;
-    await holdAndRun(terminal, command, words, options, {
+    const handOverMs = graceOf(options) + KILL_MARGIN_FRACTION * options.ttl;
+    await holdAndRun(terminal, command, argv, options, {
       name,
       connect: withQuorate,
       acquire: (q, call) => q.rankedElection(name, { handOverMs }).campaign({ number, value }, call),
-      asked: (office) => office.challenged,
+      releaseRequested: (leadership) => leadership.challenged,
     });
   });
 }
 
-const LEAST = Number.MIN_SAFE_INTEGER;
+const MIN_RANK = Number.MIN_SAFE_INTEGER;
 
-function check(words: readonly string[], { observe: observes, list: lists, highest, number }: ElectOptions): void {
-  const only = observes === true ? "--observe" : lists === true ? "--list" : null;
+function validateOptions(
+  argv: readonly string[],
+  { observe: observes, list: lists, highest, number }: ElectOptions,
+): void {
+  const mode = observes === true ? "--observe" : lists === true ? "--list" : null;
   if (observes === true && lists === true) {
     throw usageError("--observe and --list are mutually exclusive: use only one");
   }
-  if (only !== null && words.length > 0) throw usageError(`${only} cannot be used with a command: remove one of them`);
-  if (only !== null && number !== undefined)
-    throw usageError(`${only} cannot be used with --number: remove one of them`);
+  if (mode !== null && argv.length > 0) throw usageError(`${mode} cannot be used with a command: remove one of them`);
+  if (mode !== null && number !== undefined)
+    throw usageError(`${mode} cannot be used with --number: remove one of them`);
   if (highest === true && observes !== true)
     throw usageError("--highest requires --observe: to join a ranked election, use --number");
 }
@@ -113,11 +116,11 @@ function leaderOutput(name: string, leader: Required<Leader> | null): Output {
 
 async function list(terminal: Terminal, command: Command, name: string): Promise<void> {
   await withQuorate(terminal, command, {}, async ({ q, print }) => {
-    const standing = await q.election(name).status();
+    const candidates = await q.election(name).status();
     print(
-      standingOutput(
+      holdersOutput(
         name,
-        standing.map((contender, index) => ({ ...contender, holds: index === 0 })),
+        candidates.map((contender, index) => ({ ...contender, holds: index === 0 })),
       ),
     );
   });

@@ -12,12 +12,18 @@ import { hexId, plainRows, table } from "../format/table.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { getRequest } from "../requests.ts";
 import type { Terminal } from "../terminal.ts";
-import { askEach, type ClusterOption, failIfAny, parted, targets } from "./each-endpoint.ts";
-import { example } from "./help.ts";
+import {
+  type ClusterOption,
+  collectResponses,
+  failIfAny,
+  queryEachEndpoint,
+  resolveEndpoints,
+} from "./each-endpoint.ts";
+import { setHelp } from "./help.ts";
 
 export function addEndpoint(program: Command, terminal: Terminal): void {
   const endpoint = program.command("endpoint");
-  example(endpoint, "Check the status, health and data hash of individual members.", [
+  setHelp(endpoint, "Check the status, health and data hash of individual members.", [
     "quorate endpoint status --cluster -w table",
   ]);
   addStatus(endpoint, terminal);
@@ -30,15 +36,18 @@ function addStatus(endpoint: Command, terminal: Terminal): void {
     .command("status")
     .summary("print each endpoint's version, size and log position")
     .option("--cluster", "query all cluster members");
-  example(command, "Print each endpoint's version, database size, leader status and log position.", [
+  setHelp(command, "Print each endpoint's version, database size, leader status and log position.", [
     "quorate endpoint status --cluster -w table",
   ]);
   addClientOptions(command).action(async (options: ClusterOption) => {
     await withClient(terminal, command, async (context) => {
       const { status } = await import("../../shared/wire/methods.ts");
-      const endpoints = await targets(context, options);
-      const { answered, failed } = parted(await askEach(context, endpoints, (one) => one.call(status, {})), context);
-      const rows = answered.map(({ endpoint: at, answer }) => statusRow(at, answer));
+      const endpoints = await resolveEndpoints(context, options);
+      const { responses, failed } = collectResponses(
+        await queryEachEndpoint(context, endpoints, (client) => client.call(status, {})),
+        context,
+      );
+      const rows = responses.map(({ endpoint: target, response }) => statusRow(target, response));
       context.print({
         plain: () => plainRows(rows, ", "),
         table: () =>
@@ -46,7 +55,8 @@ function addStatus(endpoint: Command, terminal: Terminal): void {
             ["ENDPOINT", "ID", "VERSION", "DB SIZE", "LEADER", "LEARNER", "TERM", "INDEX", "APPLIED INDEX", "ERRORS"],
             rows,
           ),
-        json: () => answered.map(({ endpoint: at, answer }) => ({ Endpoint: at.text, Status: statusJson(answer) })),
+        json: () =>
+          responses.map(({ endpoint: target, response }) => ({ Endpoint: target.text, Status: statusJson(response) })),
       });
       failIfAny(failed, endpoints.length);
     });
@@ -59,7 +69,7 @@ function statusRow(endpoint: Endpoint, status: StatusResponse): string[] {
     endpoint.text,
     hexId(id),
     status.version,
-    sizeText(Number(status.dbSize)),
+    formatSize(Number(status.dbSize)),
     String(status.leader === id && id !== 0n),
     String(status.isLearner),
     String(status.raftTerm),
@@ -89,7 +99,7 @@ function statusJson(status: StatusResponse): JsonObject {
 }
 
 /** Two digits, decimal units: `20 kB`, `1.5 GB`. */
-export function sizeText(bytes: number): string {
+export function formatSize(bytes: number): string {
   const units = ["B", "kB", "MB", "GB", "TB"];
   let value = bytes;
   let unit = 0;
@@ -105,25 +115,27 @@ function addHealth(endpoint: Command, terminal: Terminal): void {
     .command("health")
     .summary("check that each endpoint can serve linearizable reads")
     .option("--cluster", "query all cluster members");
-  example(command, "Check each endpoint with a linearizable read. Exits with code 1 if any read fails.", [
+  setHelp(command, "Check each endpoint with a linearizable read. Exits with code 1 if any read fails.", [
     "quorate endpoint health --cluster",
   ]);
   addClientOptions(command).action(async (options: ClusterOption) => {
     await withClient(terminal, command, async (context) => {
       const { range } = await import("../../shared/wire/methods.ts");
       const request = getRequest(byteStringOfText("health"), undefined, { keysOnly: true });
-      const asked = await askEach(context, await targets(context, options), (one) => one.call(range, request));
-      const rows = asked.map(({ endpoint: at, tookMs, answer }) => ({
-        endpoint: at.text,
-        health: !(answer instanceof QuorateError),
+      const results = await queryEachEndpoint(context, await resolveEndpoints(context, options), (client) =>
+        client.call(range, request),
+      );
+      const rows = results.map(({ endpoint: target, tookMs, response }) => ({
+        endpoint: target.text,
+        health: !(response instanceof QuorateError),
         took: formatDuration(tookMs),
-        error: answer instanceof QuorateError ? oneLine(answer) : "",
+        error: response instanceof QuorateError ? oneLine(response) : "",
       }));
       context.print({
         plain: () =>
           plainRows(
-            rows.map(({ endpoint: at, health, took, error }) => [
-              at,
+            rows.map(({ endpoint: address, health, took, error }) => [
+              address,
               health
                 ? `is healthy: successfully committed proposal: took = ${took}`
                 : `is unhealthy: failed to commit proposal: ${error}`,
@@ -133,7 +145,7 @@ function addHealth(endpoint: Command, terminal: Terminal): void {
         table: () =>
           table(
             ["ENDPOINT", "HEALTH", "TOOK", "ERROR"],
-            rows.map(({ endpoint: at, health, took, error }) => [at, String(health), took, error]),
+            rows.map(({ endpoint: address, health, took, error }) => [address, String(health), took, error]),
           ),
         json: () => rows.map(({ error, ...row }) => ({ ...row, error: error === "" ? undefined : error })),
       });
@@ -150,7 +162,7 @@ function addHashKv(endpoint: Command, terminal: Terminal): void {
     .summary("print a hash of each endpoint's key history")
     .option("--cluster", "query all cluster members")
     .option("--rev <revision>", "hash up to this revision (default: latest)", wholeNumber(0));
-  example(
+  setHelp(
     command,
     "Print a hash of each endpoint's keys and their history, to check that members have the same data.",
     ["quorate endpoint hashkv --cluster -w table"],
@@ -158,25 +170,26 @@ function addHashKv(endpoint: Command, terminal: Terminal): void {
   addClientOptions(command).action(async (options: ClusterOption & { readonly rev?: number }) => {
     await withClient(terminal, command, async (context) => {
       const { hashKv } = await import("../../shared/wire/methods.ts");
-      const endpoints = await targets(context, options);
+      const endpoints = await resolveEndpoints(context, options);
       const revision = BigInt(options.rev ?? 0);
-      const { answered, failed } = parted(
-        await askEach(context, endpoints, (one) => one.call(hashKv, { revision })),
+      const { responses, failed } = collectResponses(
+        await queryEachEndpoint(context, endpoints, (client) => client.call(hashKv, { revision })),
         context,
       );
       context.print({
-        plain: () => answered.map(({ endpoint: at, answer }) => `${at.text}, ${answer.hash}\n`).join(""),
+        plain: () => responses.map(({ endpoint: target, response }) => `${target.text}, ${response.hash}\n`).join(""),
         table: () =>
           table(
             ["ENDPOINT", "HASH", "REVISION", "COMPACTED"],
-            answered.map(({ endpoint: at, answer }) => [
-              at.text,
-              String(answer.hash),
-              String(answer.hashRevision),
-              String(answer.compactRevision),
+            responses.map(({ endpoint: target, response }) => [
+              target.text,
+              String(response.hash),
+              String(response.hashRevision),
+              String(response.compactRevision),
             ]),
           ),
-        json: () => answered.map(({ endpoint: at, answer }) => ({ Endpoint: at.text, HashKV: hashJson(answer) })),
+        json: () =>
+          responses.map(({ endpoint: target, response }) => ({ Endpoint: target.text, HashKV: hashJson(response) })),
       });
       failIfAny(failed, endpoints.length);
     });

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 
 /** What `--help` says: what the verb does, its options, and commands that work as they stand. */
-export function example(command: Command, description: string, commands: readonly string[]): Command {
+export function setHelp(command: Command, description: string, commands: readonly string[]): Command {
   return command
     .description(description)
     .addHelpText(

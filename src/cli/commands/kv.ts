@@ -24,21 +24,21 @@ import {
 } from "../requests.ts";
 import type { Terminal } from "../terminal.ts";
 import { parseTxn } from "../txn-text.ts";
-import { example } from "./help.ts";
+import { setHelp } from "./help.ts";
 
-function optional(text: string | undefined): ByteString | undefined {
+function optionalBytes(text: string | undefined): ByteString | undefined {
   return text === undefined ? undefined : byteStringOfText(text);
 }
 
 export function addGet(program: Command, terminal: Terminal): void {
   const command = addGetOptions(program.command("get"));
-  example(command, "Read a key or a range of keys.", [
+  setHelp(command, "Read a key or a range of keys.", [
     "quorate get greeting",
     "quorate get config/ --prefix --keys-only",
     "quorate get a m --limit 10 --sort-by MODIFY --order DESCEND -w json",
   ]);
   addClientOptions(command).action(async (key: string, end: string | undefined, options: GetOptions) => {
-    const request = getRequest(byteStringOfText(key), optional(end), options);
+    const request = getRequest(byteStringOfText(key), optionalBytes(end), options);
     await withClient(terminal, command, async ({ client, hex, print }) => {
       const { range } = await import("../../shared/wire/methods.ts");
       const { header, result } = await client.call(range, request);
@@ -54,7 +54,7 @@ export function addGet(program: Command, terminal: Terminal): void {
 
 export function addPut(program: Command, terminal: Terminal): void {
   const command = addPutOptions(program.command("put"));
-  example(command, "Write a key. If the value starts with a dash, put -- before it.", [
+  setHelp(command, "Write a key. If the value starts with a dash, put -- before it.", [
     'quorate put greeting "hello, world"',
     "quorate put online/alice yes --lease 694d8a1c0b2e5f01",
     "quorate put certificate < server.pem",
@@ -90,12 +90,12 @@ async function valueFromInput(terminal: Terminal): Promise<{ readonly value: Byt
 
 export function addDel(program: Command, terminal: Terminal): void {
   const command = addDeleteOptions(program.command("del"));
-  example(command, "Delete a key or a range of keys, and print the number deleted.", [
+  setHelp(command, "Delete a key or a range of keys, and print the number deleted.", [
     "quorate del greeting",
     "quorate del config/ --prefix --prev-kv",
   ]);
   addClientOptions(command).action(async (key: string, end: string | undefined, options: DeleteOptions) => {
-    const request = deleteRequest(byteStringOfText(key), optional(end), options);
+    const request = deleteRequest(byteStringOfText(key), optionalBytes(end), options);
     await withClient(terminal, command, async ({ client, hex, print }) => {
       const { deleteRange } = await import("../../shared/wire/methods.ts");
       const { header, result } = await client.call(deleteRange, request);
@@ -111,7 +111,7 @@ export function addDel(program: Command, terminal: Terminal): void {
 
 export function addTxn(program: Command, terminal: Terminal): void {
   const command = program.command("txn");
-  example(
+  setHelp(
     command,
     "Run an atomic key-value transaction from standard input. It has three sections, separated by blank lines: comparisons, operations to run if all are true, and operations to run otherwise.\n\nThe subcommands manage distributed (two-phase commit) transactions.",
     [`printf '%s\\n' 'ver("lock") = "0"' '' 'put lock me' '' 'get lock' | quorate txn`],
@@ -137,7 +137,7 @@ export function addCompaction(program: Command, terminal: Terminal): void {
     .command("compaction")
     .argument("<revision>", "oldest revision to keep", wholeNumber(1))
     .option("--physical", "wait until the old revisions are physically removed");
-  example(command, "Discard key history before a revision.", ["quorate compaction 1200"]);
+  setHelp(command, "Discard key history before a revision.", ["quorate compaction 1200"]);
   addClientOptions(command).action(async (revision: number, options: { readonly physical?: boolean }) => {
     await withClient(terminal, command, async ({ client, print }) => {
       const { compact } = await import("../../shared/wire/methods.ts");

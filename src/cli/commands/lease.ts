@@ -7,16 +7,16 @@ import { callError } from "../failure.ts";
 import { base64, headerJson, type JsonObject } from "../format/json.ts";
 import { hexEscaped } from "../format/plain.ts";
 import { printable, table } from "../format/table.ts";
-import { leaseNumber } from "../parse-arguments.ts";
+import { parseLeaseId } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "./help.ts";
+import { setHelp } from "./help.ts";
 
 /** 16 hexadecimal digits, as etcdctl prints a lease. */
-function leaseText(id: bigint): string {
+function formatLeaseId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, "0");
 }
 
-function seconds(text: string): bigint {
+function parseSeconds(text: string): bigint {
   if (!/^\d{1,10}$/.test(text) || Number(text) < 1)
     throw new InvalidArgumentError("It must be a whole number of seconds, at least 1.");
   return BigInt(text);
@@ -24,7 +24,7 @@ function seconds(text: string): bigint {
 
 export function addLease(program: Command, terminal: Terminal): void {
   const lease = program.command("lease");
-  example(
+  setHelp(
     lease,
     "Manage leases. A lease expires unless it is renewed, and the keys attached to it (put --lease) are then deleted.",
     ["quorate lease grant 60", "quorate lease list"],
@@ -40,16 +40,16 @@ function addGrant(lease: Command, terminal: Terminal): void {
   const command = lease
     .command("grant")
     .summary("create a lease")
-    .argument("<ttl>", "time to live, in seconds", seconds)
-    .option("--id <id>", "lease ID in hexadecimal (default: assigned by the cluster)", leaseNumber);
-  example(command, "Create a lease and print its ID.", ["quorate lease grant 60"]);
+    .argument("<ttl>", "time to live, in seconds", parseSeconds)
+    .option("--id <id>", "lease ID in hexadecimal (default: assigned by the cluster)", parseLeaseId);
+  setHelp(command, "Create a lease and print its ID.", ["quorate lease grant 60"]);
   addClientOptions(command).action(async (ttl: bigint, options: { readonly id?: bigint }) => {
     await withClient(terminal, command, async ({ client, print }) => {
       const { leaseGrant } = await import("../../shared/wire/methods.ts");
       const reply = await client.call(leaseGrant, { TTL: ttl, ID: options.id ?? 0n });
       print({
-        plain: () => `lease ${leaseText(reply.ID)} granted with TTL(${reply.TTL}s)\n`,
-        table: () => table(["LEASE", "TTL"], [[leaseText(reply.ID), String(reply.TTL)]]),
+        plain: () => `lease ${formatLeaseId(reply.ID)} granted with TTL(${reply.TTL}s)\n`,
+        table: () => table(["LEASE", "TTL"], [[formatLeaseId(reply.ID), String(reply.TTL)]]),
         json: () => ({ ...flatHeader(reply.header), ID: reply.ID, TTL: reply.TTL, Error: reply.error }),
       });
     });
@@ -65,15 +65,15 @@ function addRevoke(lease: Command, terminal: Terminal): void {
   const command = lease
     .command("revoke")
     .summary("revoke a lease and delete its keys")
-    .argument("<id>", "lease ID (hexadecimal)", leaseNumber);
-  example(command, "Revoke a lease and delete the keys attached to it.", ["quorate lease revoke 694d8a1c0b2e5f01"]);
+    .argument("<id>", "lease ID (hexadecimal)", parseLeaseId);
+  setHelp(command, "Revoke a lease and delete the keys attached to it.", ["quorate lease revoke 694d8a1c0b2e5f01"]);
   addClientOptions(command).action(async (id: bigint) => {
     await withClient(terminal, command, async ({ client, print }) => {
       const { leaseRevoke } = await import("../../shared/wire/methods.ts");
       const reply = await client.call(leaseRevoke, { ID: id });
       print({
-        plain: () => `lease ${leaseText(id)} revoked\n`,
-        table: () => table(["LEASE", "RESULT"], [[leaseText(id), "revoked"]]),
+        plain: () => `lease ${formatLeaseId(id)} revoked\n`,
+        table: () => table(["LEASE", "RESULT"], [[formatLeaseId(id), "revoked"]]),
         json: () => ({ header: headerJson(reply.header) }),
       });
     });
@@ -84,9 +84,9 @@ function addTimeToLive(lease: Command, terminal: Terminal): void {
   const command = lease
     .command("timetolive")
     .summary("print a lease's remaining TTL")
-    .argument("<id>", "lease ID (hexadecimal)", leaseNumber)
+    .argument("<id>", "lease ID (hexadecimal)", parseLeaseId)
     .option("--keys", "also list the attached keys");
-  example(command, "Print a lease's granted and remaining TTL.", ["quorate lease timetolive 694d8a1c0b2e5f01 --keys"]);
+  setHelp(command, "Print a lease's granted and remaining TTL.", ["quorate lease timetolive 694d8a1c0b2e5f01 --keys"]);
   addClientOptions(command).action(async (id: bigint, options: { readonly keys?: boolean }) => {
     await withClient(terminal, command, async ({ client, hex, print }) => {
       const { leaseTimeToLive } = await import("../../shared/wire/methods.ts");
@@ -95,16 +95,16 @@ function addTimeToLive(lease: Command, terminal: Terminal): void {
       const show = hex ? hexEscaped : (key: string) => key;
       print({
         plain: () => {
-          if (reply.TTL < 0n) return `lease ${leaseText(id)} already expired\n`;
+          if (reply.TTL < 0n) return `lease ${formatLeaseId(id)} already expired\n`;
           const attached = options.keys === true ? `, attached keys([${keys.map(show).join(" ")}])` : "";
-          return `lease ${leaseText(id)} granted with TTL(${reply.grantedTTL}s), remaining(${reply.TTL}s)${attached}\n`;
+          return `lease ${formatLeaseId(id)} granted with TTL(${reply.grantedTTL}s), remaining(${reply.TTL}s)${attached}\n`;
         },
         table: () =>
           table(
             ["LEASE", "GRANTED TTL", "REMAINING", "KEYS"],
             [
               [
-                leaseText(id),
+                formatLeaseId(id),
                 String(reply.grantedTTL),
                 reply.TTL < 0n ? "expired" : String(reply.TTL),
                 keys.map(hex ? hexEscaped : printable).join("\n"),
@@ -125,17 +125,17 @@ function addTimeToLive(lease: Command, terminal: Terminal): void {
 
 function addList(lease: Command, terminal: Terminal): void {
   const command = lease.command("list").summary("list all leases");
-  example(command, "List all leases.", ["quorate lease list"]);
+  setHelp(command, "List all leases.", ["quorate lease list"]);
   addClientOptions(command).action(async () => {
     await withClient(terminal, command, async ({ client, print }) => {
       const { leaseList } = await import("../../shared/wire/methods.ts");
       const { header, leases } = await client.call(leaseList, {});
       print({
-        plain: () => `found ${leases.length} leases\n${leases.map(({ ID }) => `${leaseText(ID)}\n`).join("")}`,
+        plain: () => `found ${leases.length} leases\n${leases.map(({ ID }) => `${formatLeaseId(ID)}\n`).join("")}`,
         table: () =>
           table(
             ["LEASE"],
-            leases.map(({ ID }) => [leaseText(ID)]),
+            leases.map(({ ID }) => [formatLeaseId(ID)]),
           ),
         json: () => ({ ...flatHeader(header), leases: leases.map(({ ID }) => ({ id: ID })) }),
       });
@@ -147,9 +147,9 @@ function addKeepAlive(lease: Command, terminal: Terminal): void {
   const command = lease
     .command("keep-alive")
     .summary("renew a lease periodically")
-    .argument("<id>", "lease ID (hexadecimal)", leaseNumber)
+    .argument("<id>", "lease ID (hexadecimal)", parseLeaseId)
     .option("--once", "renew once and exit");
-  example(command, "Renew a lease every third of its TTL, until Ctrl-C or until it is revoked or expires.", [
+  setHelp(command, "Renew a lease every third of its TTL, until Ctrl-C or until it is revoked or expires.", [
     "quorate lease keep-alive 694d8a1c0b2e5f01",
     "quorate lease keep-alive 694d8a1c0b2e5f01 --once",
   ]);
@@ -162,10 +162,10 @@ async function keepAlive(context: ClientContext, id: bigint, once: boolean): Pro
   const { leaseKeepAlive } = await import("../../shared/wire/methods.ts");
   for (;;) {
     const reply = await context.client.exchange(leaseKeepAlive, { ID: id });
-    if (reply.TTL <= 0n) throw callError(`lease ${leaseText(id)} expired or revoked`);
+    if (reply.TTL <= 0n) throw callError(`lease ${formatLeaseId(id)} expired or revoked`);
     context.print({
-      plain: () => `lease ${leaseText(id)} keepalived with TTL(${reply.TTL})\n`,
-      table: () => table(["LEASE", "TTL"], [[leaseText(id), String(reply.TTL)]]),
+      plain: () => `lease ${formatLeaseId(id)} keepalived with TTL(${reply.TTL})\n`,
+      table: () => table(["LEASE", "TTL"], [[formatLeaseId(id), String(reply.TTL)]]),
       json: () => ({ ...flatHeader(reply.header), ID: reply.ID, TTL: reply.TTL }),
     });
     if (once) return;

@@ -6,7 +6,7 @@ import { rejectOnBackends } from "../backends/settings.ts";
 import { type ClientWith, withFeature } from "../backends/with-feature.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { usageError } from "../failure.ts";
-import { type Stander, standingOutput } from "../format/holders.ts";
+import { type HolderOrWaiter, holdersOutput } from "../format/holders.ts";
 import { holdAndRun } from "../run-under-lock/hold-and-run.ts";
 import { addHoldOptions, type HoldOptions } from "../run-under-lock/hold-options.ts";
 import type { Terminal } from "../terminal.ts";
@@ -72,11 +72,11 @@ async function list(
 ): Promise<void> {
   if (words.length > 0) throw usageError("--list cannot be used with a command: remove one of them");
   await withQuorate(terminal, command, {}, async ({ q, print }) => {
-    print(standingOutput(name, await (isReadWrite(options) ? sides(q, name) : standing(q, name))));
+    print(holdersOutput(name, await (isReadWrite(options) ? sides(q, name) : listLockContenders(q, name))));
   });
 }
 
-async function standing(q: Quorate, name: string): Promise<Stander[]> {
+async function listLockContenders(q: Quorate, name: string): Promise<HolderOrWaiter[]> {
   const { holder, waiting } = await q.lock(name).status();
   return [
     ...(holder === null ? [] : [{ ...holder, holds: true }]),
@@ -84,7 +84,7 @@ async function standing(q: Quorate, name: string): Promise<Stander[]> {
   ];
 }
 
-async function sides(q: Quorate, name: string): Promise<Stander[]> {
+async function sides(q: Quorate, name: string): Promise<HolderOrWaiter[]> {
   const contenders = await q.readWriteLock(name).status();
   return contenders.map(({ side, ...contender }) => ({ ...contender, more: { side } }));
 }

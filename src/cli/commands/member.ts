@@ -5,10 +5,10 @@ import type { ResponseHeader } from "../../shared/wire/gen/etcdserverpb/header_p
 import { addClientOptions, withClient } from "../client-options.ts";
 import { headerJson, type JsonObject, withoutEmpty } from "../format/json.ts";
 import { hexId, plainRows, table } from "../format/table.ts";
-import { hexNumber } from "../parse-arguments.ts";
+import { parseHexId } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
 import { parseUrls } from "../urls.ts";
-import { example } from "./help.ts";
+import { setHelp } from "./help.ts";
 
 function memberJson(member: Member): JsonObject {
   return withoutEmpty({
@@ -32,7 +32,7 @@ function memberRow(member: Member): string[] {
   ];
 }
 
-const memberHead = ["ID", "STATUS", "NAME", "PEER URLS", "CLIENT URLS", "LEARNER"];
+const memberColumns = ["ID", "STATUS", "NAME", "PEER URLS", "CLIENT URLS", "LEARNER"];
 
 function membersJson(header: ResponseHeader | undefined, members: readonly Member[], member?: Member): JsonObject {
   return {
@@ -48,7 +48,7 @@ function clusterOf(header: ResponseHeader | undefined): string {
 
 export function addMember(program: Command, terminal: Terminal): void {
   const member = program.command("member");
-  example(member, "Manage cluster membership.", ["quorate member list -w table"]);
+  setHelp(member, "Manage cluster membership.", ["quorate member list -w table"]);
   addList(member, terminal);
   addAdd(member, terminal);
   addRemove(member, terminal);
@@ -66,14 +66,14 @@ function addList(member: Command, terminal: Terminal): void {
         "s",
       ]),
     );
-  example(command, "List all members.", ["quorate member list -w table"]);
+  setHelp(command, "List all members.", ["quorate member list -w table"]);
   addClientOptions(command).action(async (options: { readonly consistency?: string }) => {
     await withClient(terminal, command, async ({ client, print }) => {
       const { memberList } = await import("../../shared/wire/methods.ts");
       const { header, members } = await client.call(memberList, { linearizable: options.consistency !== "s" });
       print({
         plain: () => plainRows(members.map(memberRow), ", "),
-        table: () => table(memberHead, members.map(memberRow)),
+        table: () => table(memberColumns, members.map(memberRow)),
         json: () => membersJson(header, members),
       });
     });
@@ -92,7 +92,7 @@ function addAdd(member: Command, terminal: Terminal): void {
     .argument("<name>", "name of the new member")
     .requiredOption("--peer-urls <list>", "comma-separated peer URLs of the new member (required)")
     .option("--learner", "add it as a learner, which does not vote until promoted");
-  example(command, "Add a member, and print the environment variables to start it with.", [
+  setHelp(command, "Add a member, and print the environment variables to start it with.", [
     "quorate member add m4 --peer-urls http://10.0.0.4:2380 --learner",
   ]);
   addClientOptions(command).action(async (name: string, options: AddOptions) => {
@@ -109,11 +109,12 @@ function addAdd(member: Command, terminal: Terminal): void {
             start.map(([key, value]) => [key, shellQuoted(value)]),
             "=",
           )}`,
-        table: () => table(memberHead, reply.members.map(memberRow)),
+        table: () => table(memberColumns, reply.members.map(memberRow)),
         json: () => membersJson(reply.header, reply.members, added),
       });
       const voters = reply.members.filter(({ isLearner }) => !isLearner);
-      if (options.learner !== true && voters.length === 2) terminal.err(`quorate: ${needsBoth(name, peerUrls)}\n`);
+      if (options.learner !== true && voters.length === 2)
+        terminal.err(`quorate: ${secondVoterWarning(name, peerUrls)}\n`);
     });
   });
 }
@@ -124,7 +125,7 @@ function shellQuoted(value: string): string {
 }
 
 /** What to know, now at the latest, when a member that was alone has got a second one. */
-function needsBoth(name: string, peerUrls: readonly string[]): string {
+function secondVoterWarning(name: string, peerUrls: readonly string[]): string {
   return `the cluster has no quorum until ${name} starts at ${peerUrls.join(",")}, because two members need both votes; if it cannot start, stop the first member, run quorate backup --data-dir, and restore into a new cluster; adding with --learner avoids this outage`;
 }
 
@@ -135,9 +136,9 @@ function startVariables(
   id: bigint,
   members: readonly Member[],
 ): (readonly [string, string])[] {
-  const cluster = members.flatMap((one) =>
-    (one.ID === id ? peerUrls : one.peerURLs).map(
-      (url) => `${one.ID === id ? name : one.name || hexId(one.ID)}=${url}`,
+  const cluster = members.flatMap((member) =>
+    (member.ID === id ? peerUrls : member.peerURLs).map(
+      (url) => `${member.ID === id ? name : member.name || hexId(member.ID)}=${url}`,
     ),
   );
   return [
@@ -152,15 +153,15 @@ function addRemove(member: Command, terminal: Terminal): void {
   const command = member
     .command("remove")
     .summary("remove a member")
-    .argument("<id>", "member ID (hexadecimal)", hexNumber);
-  example(command, "Remove a member from the cluster permanently.", ["quorate member remove 8e9e05c52164694d"]);
+    .argument("<id>", "member ID (hexadecimal)", parseHexId);
+  setHelp(command, "Remove a member from the cluster permanently.", ["quorate member remove 8e9e05c52164694d"]);
   addClientOptions(command).action(async (id: bigint) => {
     await withClient(terminal, command, async ({ client, print }) => {
       const { memberRemove } = await import("../../shared/wire/methods.ts");
       const { header, members } = await client.call(memberRemove, { ID: id });
       print({
         plain: () => `Member ${hexId(id)} removed from cluster ${clusterOf(header)}\n`,
-        table: () => table(memberHead, members.map(memberRow)),
+        table: () => table(memberColumns, members.map(memberRow)),
         json: () => membersJson(header, members),
       });
     });
@@ -171,8 +172,8 @@ function addPromote(member: Command, terminal: Terminal): void {
   const command = member
     .command("promote")
     .summary("promote a learner to a voting member")
-    .argument("<id>", "member ID of the learner (hexadecimal)", hexNumber);
-  example(command, "Promote a learner to a voting member. It must have caught up with the leader.", [
+    .argument("<id>", "member ID of the learner (hexadecimal)", parseHexId);
+  setHelp(command, "Promote a learner to a voting member. It must have caught up with the leader.", [
     "quorate member promote 8e9e05c52164694d",
   ]);
   addClientOptions(command).action(async (id: bigint) => {
@@ -181,7 +182,7 @@ function addPromote(member: Command, terminal: Terminal): void {
       const { header, members } = await client.call(memberPromote, { ID: id });
       print({
         plain: () => `Member ${hexId(id)} promoted in cluster ${clusterOf(header)}\n`,
-        table: () => table(memberHead, members.map(memberRow)),
+        table: () => table(memberColumns, members.map(memberRow)),
         json: () => membersJson(header, members),
       });
     });
@@ -192,9 +193,9 @@ function addUpdate(member: Command, terminal: Terminal): void {
   const command = member
     .command("update")
     .summary("change a member's peer URLs")
-    .argument("<id>", "member ID (hexadecimal)", hexNumber)
+    .argument("<id>", "member ID (hexadecimal)", parseHexId)
     .requiredOption("--peer-urls <list>", "new peer URLs, comma-separated (required)");
-  example(command, "Change a member's peer URLs.", [
+  setHelp(command, "Change a member's peer URLs.", [
     "quorate member update 8e9e05c52164694d --peer-urls http://10.0.0.9:2380",
   ]);
   addClientOptions(command).action(async (id: bigint, options: { readonly peerUrls: string }) => {
@@ -204,7 +205,7 @@ function addUpdate(member: Command, terminal: Terminal): void {
       const { header, members } = await client.call(memberUpdate, { ID: id, peerURLs });
       print({
         plain: () => `Member ${hexId(id)} updated in cluster ${clusterOf(header)}\n`,
-        table: () => table(memberHead, members.map(memberRow)),
+        table: () => table(memberColumns, members.map(memberRow)),
         json: () => membersJson(header, members),
       });
     });

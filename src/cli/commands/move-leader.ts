@@ -7,16 +7,16 @@ import { addClientOptions, type ClientContext, withClient } from "../client-opti
 import { callError } from "../failure.ts";
 import { headerJson, withoutEmpty } from "../format/json.ts";
 import { hexId, table } from "../format/table.ts";
-import { hexNumber } from "../parse-arguments.ts";
+import { parseHexId } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
-import { askEach, targets } from "./each-endpoint.ts";
-import { example } from "./help.ts";
+import { queryEachEndpoint, resolveEndpoints } from "./each-endpoint.ts";
+import { setHelp } from "./help.ts";
 
 export function addMoveLeader(program: Command, terminal: Terminal): void {
   const command = program
     .command("move-leader")
-    .argument("<id>", "member ID of the new leader (hexadecimal)", hexNumber);
-  example(
+    .argument("<id>", "member ID of the new leader (hexadecimal)", parseHexId);
+  setHelp(
     command,
     "Transfer leadership to another member. The current leader is found automatically, and need not be in --endpoints.",
     ["quorate move-leader 8e9e05c52164694d"],
@@ -42,19 +42,20 @@ export function addMoveLeader(program: Command, terminal: Terminal): void {
 
 async function findLeader(
   context: ClientContext,
-  ask: (one: ClientContext["client"]) => Promise<StatusResponse>,
+  query: (one: ClientContext["client"]) => Promise<StatusResponse>,
 ): Promise<{ readonly endpoint: Endpoint; readonly id: bigint }> {
   const leads = async (
     endpoints: readonly Endpoint[],
   ): Promise<{ readonly endpoint: Endpoint; readonly id: bigint } | null> => {
-    for (const { endpoint, answer } of await askEach(context, endpoints, ask)) {
-      if (answer instanceof QuorateError) continue;
-      const id = answer.header?.memberId ?? 0n;
-      if (id !== 0n && answer.leader === id) return { endpoint, id };
+    for (const { endpoint, response } of await queryEachEndpoint(context, endpoints, query)) {
+      if (response instanceof QuorateError) continue;
+      const id = response.header?.memberId ?? 0n;
+      if (id !== 0n && response.leader === id) return { endpoint, id };
     }
     return null;
   };
-  const found = (await leads(context.client.endpoints)) ?? (await leads(await targets(context, { cluster: true })));
+  const found =
+    (await leads(context.client.endpoints)) ?? (await leads(await resolveEndpoints(context, { cluster: true })));
   if (found === null) throw callError("the cluster has no leader: retry after the election", GrpcStatus.unavailable);
   return found;
 }

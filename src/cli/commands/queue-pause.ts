@@ -5,8 +5,8 @@ import { backendOf } from "../client-settings.ts";
 import { usageError } from "../failure.ts";
 import { table } from "../format/table.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "./help.ts";
-import { safe, tabbed } from "./work-arguments.ts";
+import { setHelp } from "./help.ts";
+import { escapeText, tabSeparated } from "./work-arguments.ts";
 
 const KINDS = {
   queue: { field: "queue", argument: "queue name", items: "messages", readers: "consumers" },
@@ -21,15 +21,15 @@ export function addPauseAndResume(parent: Command, terminal: Terminal, kind: key
   };
   for (const action of ["pause", "resume"] as const) {
     const command = parent.command(action).summary(`${action} delivery to ${readers}`).argument(`<${field}>`, argument);
-    example(command, descriptions[action], [`quorate ${kind} ${action} mail`]);
+    setHelp(command, descriptions[action], [`quorate ${kind} ${action} mail`]);
     addClientOptions(command).action((name: string) => {
       if (kind === "queue" && backendOf(command, terminal)?.features.includes("queue"))
         throw usageError(`"queue ${action}" is not supported on RabbitMQ: stop or start the consumers instead`);
       return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
         await (kind === "queue" ? q.queue(name) : q.tasks.type(name))[action](call);
-        const rows = [[safe(name), `${action}d`]];
+        const rows = [[escapeText(name), `${action}d`]];
         print({
-          plain: () => tabbed(rows),
+          plain: () => tabSeparated(rows),
           table: () => table([field.toUpperCase(), "RESULT"], rows),
           json: () => ({ [field]: name, paused: action === "pause" }),
         });

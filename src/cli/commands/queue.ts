@@ -4,7 +4,7 @@
  * Scripts parse the output, so it keeps the older field names `token` and `inLines`.
  */
 
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { type Command, Option } from "commander";
 import { bytes } from "../../client/kv/codec.ts";
 import type { MessageQueue, QueueMessage, SentMessage } from "../../client/work/interfaces.ts";
@@ -26,10 +26,10 @@ import { readMessage, readMessageLines } from "../input.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { Interrupt } from "../run-under-lock/interrupt.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "./help.ts";
+import { setHelp } from "./help.ts";
 import { addPauseAndResume } from "./queue-pause.ts";
-import { pairsOf } from "./services-arguments.ts";
-import { allOf, longDuration, safe, tabbed } from "./work-arguments.ts";
+import { collectPairs } from "./services-arguments.ts";
+import { escapeText, longDuration, tabSeparated, toArray } from "./work-arguments.ts";
 
 type ByteQueue = MessageQueue<Uint8Array>;
 type ByteMessage = QueueMessage<Uint8Array> & Partial<Pick<Delivery, "id" | "key">>;
@@ -38,7 +38,7 @@ const BUILT_IN_OPTIONS = ["partitions", "lanes", "orderKey", "priority", "id"];
 
 export function addQueue(program: Command, terminal: Terminal): void {
   const queue = program.command("queue");
-  example(
+  setHelp(
     queue,
     "Manage durable message queues. Each message is delivered to one consumer at a time until it is acknowledged.",
     ['quorate queue send mail \'{"to":"ada"}\'', "quorate queue receive mail --follow", "quorate queue stats mail"],
@@ -93,7 +93,7 @@ function partitionOptions(command: Command): Pick<QueueOptions, "partitions" | "
 
 function addList(queue: Command, terminal: Terminal): void {
   const command = queue.command("list").summary("list queues");
-  example(command, "List the queues that have, or recently had, messages.", ["quorate queue list"]);
+  setHelp(command, "List the queues that have, or recently had, messages.", ["quorate queue list"]);
   addClientOptions(command).action(() => {
     if (backendOf(command, terminal)?.features.includes("queue")) {
       throw usageError(
@@ -101,14 +101,14 @@ function addList(queue: Command, terminal: Terminal): void {
       );
     }
     return withQuorate(terminal, command, {}, async ({ q, print }) => {
-      const { namesOf } = await import("../../client/work/list-names.ts");
-      const names = await allOf(namesOf(q.store, "queue"));
+      const { listNames } = await import("../../client/work/list-names.ts");
+      const names = await toArray(listNames(q.store, "queue"));
       print({
-        plain: () => tabbed(names.map((name) => [safe(name)])),
+        plain: () => tabSeparated(names.map((name) => [escapeText(name)])),
         table: () =>
           table(
             ["QUEUE"],
-            names.map((name) => [safe(name)]),
+            names.map((name) => [escapeText(name)]),
           ),
         json: () => ({ queues: names }),
       });
@@ -118,17 +118,17 @@ function addList(queue: Command, terminal: Terminal): void {
 
 function addStats(queue: Command, terminal: Terminal): void {
   const command = queue.command("stats").summary("print message counts").argument("<name>", "queue name");
-  example(
+  setHelp(
     command,
     "Print message counts: ready (including held), in ordered message groups, delayed, held by a consumer, and dead-lettered. RabbitMQ reports ready (excluding held), delayed and dead-lettered.",
     ["quorate queue stats mail -w table"],
   );
   addClientOptions(command).action((name: string) =>
-    withQueue(terminal, command, name, async (it, { print, call }) => {
-      const length = await it.length(call);
+    withQueue(terminal, command, name, async (messageQueue, { print, call }) => {
+      const length = await messageQueue.length(call);
       const rows = Object.entries(length).map(([kind, count]) => [kind, String(count)]);
       print({
-        plain: () => tabbed(rows),
+        plain: () => tabSeparated(rows),
         table: () => table(["MESSAGES", "COUNT"], rows),
         json: () => ({ queue: name, ...length }),
       });
@@ -136,7 +136,7 @@ function addStats(queue: Command, terminal: Terminal): void {
   );
 }
 
-interface SendWords {
+interface SendFlags {
   readonly orderKey?: string;
   readonly priority?: number;
   readonly delay?: number;
@@ -158,30 +158,32 @@ function addSend(queue: Command, terminal: Terminal): void {
     .option("--priority <number>", "priority, from 0 (highest) to 9 (default: 5)", wholeNumber(0))
     .option("--delay <duration>", "delay before delivery", longDuration(0))
     .option("--id <id>", "deduplication ID: repeats within five minutes are ignored")
-    .option("--header <name=value>", "message header; repeatable", pairsOf)
+    .option("--header <name=value>", "message header; repeatable", collectPairs)
     .option("--lines", "send each line of standard input as a message");
   addPartitions(command);
-  example(command, "Send a message and print its message ID.", [
+  setHelp(command, "Send a message and print its message ID.", [
     "quorate queue send mail hello",
     "quorate queue send mail --order-key ada --id order-17 < order.json",
     "seq 1000 | quorate queue send numbers --lines",
   ]);
-  addClientOptions(command).action(async (name: string, value: string | undefined, words: SendWords) => {
-    const { orderKey: key, priority, delay: delayMs, id, header: headers, lines = false } = words;
+  addClientOptions(command).action(async (name: string, value: string | undefined, flags: SendFlags) => {
+    const { orderKey: key, priority, delay: delayMs, id, header: headers, lines = false } = flags;
     const given = { key, priority, delayMs, id, headers };
-    const options = Object.fromEntries(Object.entries(given).filter(([, one]) => one !== undefined)) as SendOptions;
+    const options = Object.fromEntries(
+      Object.entries(given).filter(([, option]) => option !== undefined),
+    ) as SendOptions;
     if (lines && (value !== undefined || id !== undefined)) {
       throw usageError("--lines reads messages from standard input: remove the value argument and --id");
     }
     const messages = lines ? await readMessageLines(terminal) : [value ?? (await readMessage(terminal))];
-    await withQueue(terminal, command, name, async (it, { print, call }) => {
+    await withQueue(terminal, command, name, async (messageQueue, { print, call }) => {
       const sent: (SentMessage & Partial<Sent>)[] = [];
       for (let start = 0; start < messages.length; start += SEND_BATCH) {
         const batch = messages.slice(start, start + SEND_BATCH).map((message) => Buffer.from(message));
-        sent.push(...(await it.sendAll(batch, { ...options, ...call })));
+        sent.push(...(await messageQueue.sendAll(batch, { ...options, ...call })));
       }
       print({
-        plain: () => tabbed(sent.map(({ token, duplicate }) => (duplicate ? [token, "duplicate"] : [token]))),
+        plain: () => tabSeparated(sent.map(({ token, duplicate }) => (duplicate ? [token, "duplicate"] : [token]))),
         table: () =>
           table(
             ["TOKEN", "DUPLICATE"],
@@ -196,9 +198,9 @@ function addSend(queue: Command, terminal: Terminal): void {
   });
 }
 
-const AT_ONCE = 64;
+const RECEIVE_BATCH = 64;
 
-interface ReceiveWords {
+interface ReceiveFlags {
   readonly max: number;
   readonly timeout?: number;
   readonly follow?: boolean;
@@ -213,28 +215,28 @@ function addReceive(queue: Command, terminal: Terminal): void {
     .option("--timeout <duration>", "maximum time to wait for each message (default: no limit)", longDuration(0))
     .option("--follow", "keep receiving until Ctrl-C");
   addPartitions(command);
-  example(
+  setHelp(
     command,
     "Receive messages, and acknowledge each after printing it. Exits with code 1 if no message arrives within --timeout.",
     ["quorate queue receive mail", "quorate queue receive mail --max 10 --timeout 1s -w json"],
   );
-  addClientOptions(command).action(async (name: string, { max, timeout, follow = false }: ReceiveWords) => {
+  addClientOptions(command).action(async (name: string, { max, timeout, follow = false }: ReceiveFlags) => {
     if (follow) warnIgnored(terminal, command, ["--max"], "with --follow");
     using interrupt = new Interrupt();
     const { signal } = interrupt;
-    await withQueue(terminal, command, name, async (it, { print }) => {
-      const consumer = it.consumer({ prefetch: follow ? AT_ONCE : Math.min(max, AT_ONCE) });
+    await withQueue(terminal, command, name, async (messageQueue, { print }) => {
+      const consumer = messageQueue.consumer({ prefetch: follow ? RECEIVE_BATCH : Math.min(max, RECEIVE_BATCH) });
       const call = { signal, ...(timeout === undefined ? {} : { timeoutMs: timeout }) };
       const receiveAll = async (): Promise<void> => {
-        for (let left = follow ? Number.POSITIVE_INFINITY : max; left > 0; ) {
-          const messages = await consumer.receive({ max: Math.min(left, AT_ONCE), ...call });
+        for (let remaining = follow ? Number.POSITIVE_INFINITY : max; remaining > 0; ) {
+          const messages = await consumer.receive({ max: Math.min(remaining, RECEIVE_BATCH), ...call });
           for (const message of messages) {
             print(messageOutput(message));
             // Where nobody reads any more this process ends now, and the message comes again.
-            await turn();
+            await nextIteration();
             await message.ack();
           }
-          left -= messages.length;
+          remaining -= messages.length;
         }
       };
       try {
@@ -256,23 +258,28 @@ function messageOutput({
   headers,
   value,
 }: ByteMessage): ReturnType<typeof outputOf> {
-  const more: JsonObject = { token, attempt, id, key, headers: { ...headers } };
-  return outputOf(value, more, [safe(token), String(attempt), safe(id ?? ""), safe(key ?? "")], HEAD);
+  const fields: JsonObject = { token, attempt, id, key, headers: { ...headers } };
+  return outputOf(
+    value,
+    fields,
+    [escapeText(token), String(attempt), escapeText(id ?? ""), escapeText(key ?? "")],
+    COLUMNS,
+  );
 }
 
-const HEAD = ["TOKEN", "ATTEMPT", "ID", "KEY", "VALUE"];
+const COLUMNS = ["TOKEN", "ATTEMPT", "ID", "KEY", "VALUE"];
 
 function outputOf(
   value: Uint8Array | null,
-  more: JsonObject,
-  columns: readonly string[],
-  head: readonly string[],
+  fields: JsonObject,
+  cells: readonly string[],
+  headings: readonly string[],
 ): { readonly plain: () => string; readonly table: () => string; readonly json: () => JsonObject } {
   const text = byteString(value ?? new Uint8Array());
   return {
     plain: () => `${text}\n`,
-    table: () => table(head, [[...columns, printable(text)]]),
-    json: () => ({ ...more, value: base64(text) }),
+    table: () => table(headings, [[...cells, printable(text)]]),
+    json: () => ({ ...fields, value: base64(text) }),
   };
 }
 
@@ -282,27 +289,27 @@ function addDead(queue: Command, terminal: Terminal): void {
     .summary("list dead letters")
     .argument("<name>", "queue name")
     .option("--limit <number>", "maximum number to list (default: all)", wholeNumber(1));
-  example(
+  setHelp(
     command,
     "List dead letters (messages that were rejected or ran out of attempts): message ID, time, attempts, reason and body.",
     ["quorate queue dead mail -w table"],
   );
   addClientOptions(command).action((name: string, { limit = Number.POSITIVE_INFINITY }: { readonly limit?: number }) =>
-    withQueue(terminal, command, name, async (it, { print }) => {
-      let left = limit;
-      for await (const { token, at, attempts, reason, value } of it.deadLetters.list()) {
-        if (left-- <= 0) return;
+    withQueue(terminal, command, name, async (messageQueue, { print }) => {
+      let remaining = limit;
+      for await (const { token, at, attempts, reason, value } of messageQueue.deadLetters.list()) {
+        if (remaining-- <= 0) return;
         const when = new Date(at).toISOString();
-        const row = [safe(token), when, String(attempts), safe(reason)];
-        const output = outputOf(value, { token, at: when, attempts, reason }, row, DEAD_HEAD);
+        const row = [escapeText(token), when, String(attempts), escapeText(reason)];
+        const output = outputOf(value, { token, at: when, attempts, reason }, row, DEAD_LETTER_COLUMNS);
         const shown = printable(byteString(value ?? new Uint8Array()));
-        print({ ...output, plain: () => tabbed([[...row, shown]]) });
+        print({ ...output, plain: () => tabSeparated([[...row, shown]]) });
       }
     }),
   );
 }
 
-const DEAD_HEAD = ["TOKEN", "WHEN", "ATTEMPTS", "REASON", "VALUE"];
+const DEAD_LETTER_COLUMNS = ["TOKEN", "WHEN", "ATTEMPTS", "REASON", "VALUE"];
 
 function addReplay(queue: Command, terminal: Terminal): void {
   const command = queue
@@ -311,18 +318,18 @@ function addReplay(queue: Command, terminal: Terminal): void {
     .argument("<name>", "queue name")
     .argument("[message-id]", "message ID, from quorate queue dead")
     .option("--all", "requeue all dead letters");
-  example(command, "Move dead letters back to the queue and reset their attempt counts.", [
+  setHelp(command, "Move dead letters back to the queue and reset their attempt counts.", [
     "quorate queue replay mail 0c5e7f2c3ba8002k9r7vxq4h1zd",
     "quorate queue replay mail --all",
   ]);
   addClientOptions(command).action(
     (name: string, messageId: string | undefined, { all = false }: { readonly all?: boolean }) => {
       if (all === (messageId !== undefined)) throw usageError("replay requires either a message ID or --all");
-      return withQueue(terminal, command, name, async (it, { print }) => {
+      return withQueue(terminal, command, name, async (messageQueue, { print }) => {
         const messageIds = messageId === undefined ? [] : [messageId];
-        if (all) for await (const letter of it.deadLetters.list()) messageIds.push(letter.token);
+        if (all) for await (const letter of messageQueue.deadLetters.list()) messageIds.push(letter.token);
         let count = 0;
-        for (const one of messageIds) if (await it.deadLetters.replay(one)) count += 1;
+        for (const id of messageIds) if (await messageQueue.deadLetters.replay(id)) count += 1;
         if (!all && count === 0)
           throw usageError(`dead letter ${JSON.stringify(messageId)} not found: list them with quorate queue dead`);
         print({
@@ -341,15 +348,15 @@ function addDrop(queue: Command, terminal: Terminal): void {
     .summary("delete a dead letter")
     .argument("<name>", "queue name")
     .argument("<message-id>", "message ID, from quorate queue dead");
-  example(command, "Delete a dead letter permanently.", ["quorate queue drop mail 0c5e7f2c3ba8002k9r7vxq4h1zd"]);
+  setHelp(command, "Delete a dead letter permanently.", ["quorate queue drop mail 0c5e7f2c3ba8002k9r7vxq4h1zd"]);
   addClientOptions(command).action((name: string, messageId: string) =>
-    withQueue(terminal, command, name, async (it, { print }) => {
-      if (!(await it.deadLetters.drop(messageId))) {
+    withQueue(terminal, command, name, async (messageQueue, { print }) => {
+      if (!(await messageQueue.deadLetters.drop(messageId))) {
         throw usageError(`dead letter ${JSON.stringify(messageId)} not found: list them with quorate queue dead`);
       }
       print({
         plain: () => byteStringOfText(`${messageId} dropped\n`),
-        table: () => table(["DROPPED"], [[safe(messageId)]]),
+        table: () => table(["DROPPED"], [[escapeText(messageId)]]),
         json: () => ({ queue: name, dropped: messageId }),
       });
     }),

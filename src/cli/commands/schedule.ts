@@ -9,12 +9,12 @@ import type { Json } from "../format/json.ts";
 import { table } from "../format/table.ts";
 import { isStdinRedirected, readJsonArgument } from "../input.ts";
 import { type Terminal, warn } from "../terminal.ts";
-import { example } from "./help.ts";
-import { jsonText, longDuration, safe, tabbed } from "./work-arguments.ts";
+import { setHelp } from "./help.ts";
+import { escapeText, jsonText, longDuration, tabSeparated } from "./work-arguments.ts";
 
 export function addSchedule(program: Command, terminal: Terminal): void {
   const schedule = program.command("schedule");
-  example(
+  setHelp(
     schedule,
     "Manage cron and interval schedules that submit tasks. Schedules fire only while a scheduler, such as `quorate worker --schedules`, is running.",
     [
@@ -28,7 +28,7 @@ export function addSchedule(program: Command, terminal: Terminal): void {
   addTrigger(schedule, terminal);
 }
 
-interface AddWords {
+interface AddFlags {
   readonly task: string;
   readonly cron?: string;
   readonly timeZone?: string;
@@ -53,12 +53,12 @@ function addAdd(schedule: Command, terminal: Terminal): void {
         "how to catch up on runs missed while no scheduler was running (default: once)",
       ).choices(["skip", "once", "all"]),
     );
-  example(command, "Create or replace a schedule, and print its next run time.", [
+  setHelp(command, "Create or replace a schedule, and print its next run time.", [
     "quorate schedule add report --cron '0 9 * * 1-5' --time-zone Europe/Berlin --task report",
     "quorate schedule add sweep --every 10m --task sweep --missed skip",
   ]);
-  addClientOptions(command).action(async (name: string, words: AddWords) => {
-    const { task, cron, timeZone, every, input, missed } = words;
+  addClientOptions(command).action(async (name: string, flags: AddFlags) => {
+    const { task, cron, timeZone, every, input, missed } = flags;
     if ((cron === undefined) === (every === undefined)) {
       throw usageError("specify exactly one of --cron and --every");
     }
@@ -74,23 +74,23 @@ function addAdd(schedule: Command, terminal: Terminal): void {
       ...(missed === undefined ? {} : { missed }),
     };
     await withQuorate(terminal, command, {}, async ({ q, print }) => {
-      const next = timeOf(await q.schedules.put(name, options));
+      const next = formatNextRun(await q.schedules.put(name, options));
       print({
         plain: () => `${next}\n`,
-        table: () => table(["SCHEDULE", "NEXT"], [[safe(name), next]]),
+        table: () => table(["SCHEDULE", "NEXT"], [[escapeText(name), next]]),
         json: () => ({ schedule: name, next }),
       });
     });
   });
 }
 
-function timeOf(next: number | null): string {
+function formatNextRun(next: number | null): string {
   return next === null ? "never" : new Date(next).toISOString();
 }
 
 function addList(schedule: Command, terminal: Terminal): void {
   const command = schedule.command("list").summary("list schedules");
-  example(command, "List schedules: name, timing, task type, next run, missed-run policy and input.", [
+  setHelp(command, "List schedules: name, timing, task type, next run, missed-run policy and input.", [
     "quorate schedule list -w table",
   ]);
   addClientOptions(command).action(() =>
@@ -98,12 +98,12 @@ function addList(schedule: Command, terminal: Terminal): void {
       const schedules = await q.schedules.list();
       const rows = schedules.map(rowOf);
       print({
-        plain: () => tabbed(rows),
+        plain: () => tabSeparated(rows),
         table: () => table(["SCHEDULE", "WHEN", "TASK", "NEXT", "MISSED", "INPUT"], rows),
         json: () => ({
-          schedules: schedules.map((one) => ({
-            ...(one as object as Readonly<Record<string, Json>>),
-            next: timeOf(one.next),
+          schedules: schedules.map((entry) => ({
+            ...(entry as object as Readonly<Record<string, Json>>),
+            next: formatNextRun(entry.next),
           })),
         }),
       });
@@ -114,20 +114,27 @@ function addList(schedule: Command, terminal: Terminal): void {
 function rowOf({ name, task, next, missed = "once", input, ...when }: Schedule): string[] {
   const text =
     when.cron === undefined ? `every ${formatDuration(when.everyMs)}` : `${when.cron} ${when.timeZone ?? "UTC"}`;
-  return [safe(name), safe(text), safe(task), timeOf(next), missed, safe(jsonText(input))];
+  return [
+    escapeText(name),
+    escapeText(text),
+    escapeText(task),
+    formatNextRun(next),
+    missed,
+    escapeText(jsonText(input)),
+  ];
 }
 
 function addRemove(schedule: Command, terminal: Terminal): void {
   const command = schedule.command("remove").summary("delete a schedule").argument("<name>", "schedule name");
-  example(command, "Delete a schedule. Tasks that it already submitted are not affected.", [
+  setHelp(command, "Delete a schedule. Tasks that it already submitted are not affected.", [
     "quorate schedule remove report",
   ]);
   addClientOptions(command).action((name: string) =>
     withQuorate(terminal, command, {}, async ({ q, print }) => {
-      if (!(await q.schedules.delete(name))) throw unknown(name);
+      if (!(await q.schedules.delete(name))) throw notFoundError(name);
       print({
         plain: () => byteStringOfText(`${name} removed\n`),
-        table: () => table(["REMOVED"], [[safe(name)]]),
+        table: () => table(["REMOVED"], [[escapeText(name)]]),
         json: () => ({ removed: name }),
       });
     }),
@@ -139,22 +146,22 @@ function addTrigger(schedule: Command, terminal: Terminal): void {
     .command("trigger")
     .summary("submit a schedule's task now")
     .argument("<name>", "schedule name");
-  example(command, "Submit a schedule's task now and print the task ID. Scheduled runs are not affected.", [
+  setHelp(command, "Submit a schedule's task now and print the task ID. Scheduled runs are not affected.", [
     "quorate schedule trigger report",
   ]);
   addClientOptions(command).action((name: string) =>
     withQuorate(terminal, command, {}, async ({ q, print }) => {
       const task = await q.schedules.trigger(name);
-      if (task === null) throw unknown(name);
+      if (task === null) throw notFoundError(name);
       print({
         plain: () => byteStringOfText(`${task.id}\n`),
-        table: () => table(["TYPE", "ID"], [[safe(task.type), safe(task.id)]]),
+        table: () => table(["TYPE", "ID"], [[escapeText(task.type), escapeText(task.id)]]),
         json: () => ({ type: task.type, id: task.id }),
       });
     }),
   );
 }
 
-function unknown(name: string): Error {
+function notFoundError(name: string): Error {
   return callError(`schedule ${JSON.stringify(name)} not found: list them with quorate schedule list`);
 }

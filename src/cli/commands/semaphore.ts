@@ -5,7 +5,7 @@ import { rejectOnBackends } from "../backends/settings.ts";
 import { type ClientWith, withFeature } from "../backends/with-feature.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { usageError } from "../failure.ts";
-import { standingOutput } from "../format/holders.ts";
+import { holdersOutput } from "../format/holders.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { holdAndRun } from "../run-under-lock/hold-and-run.ts";
 import { addHoldOptions, type HoldOptions } from "../run-under-lock/hold-options.ts";
@@ -58,7 +58,7 @@ export function addSemaphore(program: Command, terminal: Terminal): void {
     await withQuorate(terminal, command, {}, async ({ q, print }) => {
       const contenders = await q.semaphore(name, { permits }).status();
       print(
-        standingOutput(
+        holdersOutput(
           name,
           contenders.map(({ permits: some, ...contender }) => ({ ...contender, more: { permits: some } })),
         ),

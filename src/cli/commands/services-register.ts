@@ -22,8 +22,8 @@ import { durationOption, wholeNumber } from "../parse-arguments.ts";
 import { Interrupt } from "../run-under-lock/interrupt.ts";
 import { ProcessGroup } from "../run-under-lock/process-group.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "./help.ts";
-import { addressOf, eachOf, pairsOf } from "./services-arguments.ts";
+import { setHelp } from "./help.ts";
+import { collectPairs, collectValues, parseAddress } from "./services-arguments.ts";
 
 interface RegisterOptions {
   readonly address: string;
@@ -46,7 +46,7 @@ interface RegisterOptions {
 const GRACE_MS = 5_000;
 /** Sessions end this much later at most than their time to live says, ms. */
 const TTL_SLACK_MS = 5_000;
-const TAKEN_PAUSE_MS = 250;
+const TAKEN_RETRY_MS = 250;
 
 export function addServicesRegister(services: Command, terminal: Terminal): void {
   const command = services
@@ -57,14 +57,18 @@ export function addServicesRegister(services: Command, terminal: Terminal): void
     .requiredOption("--address <address>", "IP address or host name of the instance (required)")
     .requiredOption("--port <port>", "port of the instance (required)", wholeNumber(1))
     .option("--id <id>", "instance ID, unique within the service (default: random)")
-    .option("--weight <number>", "relative load-balancing weight (default: 1)", positive)
+    .option("--weight <number>", "relative load-balancing weight (default: 1)", parsePositiveNumber)
     .option("--zone <zone>", "zone of the instance, such as a rack or data center")
-    .option("--tag <tag>", "instance tag; repeatable", eachOf)
-    .option("--meta <name=value>", "metadata entry; repeatable", pairsOf)
-    .option("--check-http <url>", "health check: the URL must return 2xx; repeatable", eachOf)
-    .option("--check-tcp <host:port>", "health check: a TCP connection must succeed; repeatable", eachAddressOf)
-    .option("--check-grpc <host:port>", "health check: the gRPC server must report SERVING; repeatable", eachAddressOf)
-    .option("--check-command <line>", "health check: the shell command must exit with 0; repeatable", eachOf)
+    .option("--tag <tag>", "instance tag; repeatable", collectValues)
+    .option("--meta <name=value>", "metadata entry; repeatable", collectPairs)
+    .option("--check-http <url>", "health check: the URL must return 2xx; repeatable", collectValues)
+    .option("--check-tcp <host:port>", "health check: a TCP connection must succeed; repeatable", collectAddresses)
+    .option(
+      "--check-grpc <host:port>",
+      "health check: the gRPC server must report SERVING; repeatable",
+      collectAddresses,
+    )
+    .option("--check-command <line>", "health check: the shell command must exit with 0; repeatable", collectValues)
     .addOption(durationOption("--check-every <duration>", "interval between health checks", "2s"))
     .addOption(durationOption("--linger <duration>", "time to drain before forwarding a signal to the command", "2s"))
     .addOption(
@@ -75,7 +79,7 @@ export function addServicesRegister(services: Command, terminal: Terminal): void
         1_000,
       ),
     );
-  example(
+  setHelp(
     command,
     "Run a command and register it as a service instance until it exits. Without a command, the instance stays registered until Ctrl-C. On SIGTERM, SIGINT or SIGHUP, the instance drains for --linger before the signal is forwarded.\n\nExits with the command's exit code, or 69 if registration fails, for example because another instance keeps the ID for longer than --ttl.",
     [
@@ -83,13 +87,13 @@ export function addServicesRegister(services: Command, terminal: Terminal): void
       "quorate services register db --id db1 --address db1.internal --port 5432 --check-command 'pg_isready -q'",
     ],
   );
-  addClientOptions(command).action(async (name: string, words: readonly string[], options: RegisterOptions) => {
-    if (words.length > 0 && process.platform === "win32") {
+  addClientOptions(command).action(async (name: string, argv: readonly string[], options: RegisterOptions) => {
+    if (argv.length > 0 && process.platform === "win32") {
       throw usageError("running a command is not supported on Windows, which has no POSIX process groups");
     }
     using interrupt = new Interrupt();
     const code = await withQuorate(terminal, command, { ttlMs: options.ttl, signal: interrupt.signal }, (context) =>
-      run(context, name, words, options, interrupt),
+      run(context, name, argv, options, interrupt),
     ).catch((error: unknown) => {
       if (error instanceof ExitWith) throw error;
       if (interrupt.first !== null) throw new ExitWith(exitCodeOfSignal(interrupt.first));
@@ -103,12 +107,12 @@ export function addServicesRegister(services: Command, terminal: Terminal): void
 async function run(
   context: LibraryContext,
   name: string,
-  words: readonly string[],
+  argv: readonly string[],
   options: RegisterOptions,
   interrupt: Interrupt,
 ): Promise<number> {
   const { terminal } = context;
-  const [file, ...args] = words;
+  const [file, ...args] = argv;
   const group = file === undefined ? null : new ProcessGroup([file, ...args], terminal.env);
   await group?.started;
   const ended = group?.ended ?? new Promise<number>(() => undefined);
@@ -117,7 +121,7 @@ async function run(
     // What has ended already is not to be found any more.
     void ended.then(() => registering.abort());
     const signal = AbortSignal.any([registering.signal, interrupt.signal]);
-    const registration = await registered(context, name, options, signal).catch((error: unknown) => {
+    const registration = await registerWithRetry(context, name, options, signal).catch((error: unknown) => {
       if (registering.signal.aborted || interrupt.first !== null) return null;
       throw error;
     });
@@ -125,21 +129,21 @@ async function run(
       if (interrupt.first !== null) group?.signal(interrupt.first);
       return group === null ? ExitCode.ok : await ended;
     }
-    await using there = registration;
+    await using activeRegistration = registration;
     registration.signal.addEventListener("abort", () => {
       const { reason } = registration.signal;
       if (reason?.code !== "RELEASED")
         terminal.err(`quorate: the instance is no longer registered: ${oneLine(reason)}\n`);
     });
-    if (group === null) tell(context, there);
-    return await stayAlive(untilOver(there, group, options.linger, interrupt));
+    if (group === null) printRegistration(context, activeRegistration);
+    return await stayAlive(waitForExit(activeRegistration, group, options.linger, interrupt));
   } catch (error) {
     throw new ExitWith(
       isError(error) && "code" in error && error.code === "INVALID_ARGUMENT" ? ExitCode.usage : ExitCode.unavailable,
       `Error: ${oneLine(error)}`,
     );
   } finally {
-    if (group !== null) await endRest(group);
+    if (group !== null) await killRemainingProcesses(group);
   }
 }
 
@@ -147,26 +151,26 @@ async function run(
  * Whoever had its id may have died just now, as when a supervisor starts it again: that one is seen until its session has ended,
  * and is waited for.
  */
-async function registered(
+async function registerWithRetry(
   { terminal, q }: LibraryContext,
   name: string,
   options: RegisterOptions,
   signal: AbortSignal,
 ): Promise<Registration> {
-  const latest = performance.now() + options.ttl + TTL_SLACK_MS;
-  for (let isTold = false; ; isTold = true) {
+  const deadline = performance.now() + options.ttl + TTL_SLACK_MS;
+  for (let hasWarned = false; ; hasWarned = true) {
     try {
       return await q.services.register(descriptionOf(name, options), { signal });
     } catch (error) {
-      if (!hasCode(error, "TAKEN") || performance.now() >= latest) throw error;
-      if (!isTold) terminal.err(`quorate: waiting for the instance ID to become free: ${oneLine(error)}\n`);
+      if (!hasCode(error, "TAKEN") || performance.now() >= deadline) throw error;
+      if (!hasWarned) terminal.err(`quorate: waiting for the instance ID to become free: ${oneLine(error)}\n`);
     }
-    await delay(TAKEN_PAUSE_MS, undefined, { signal });
+    await delay(TAKEN_RETRY_MS, undefined, { signal });
   }
 }
 
 /** Until the command has ended, or, without one, until a signal comes; then it drains before. */
-async function untilOver(
+async function waitForExit(
   registration: Registration,
   group: ProcessGroup | null,
   lingerMs: number,
@@ -180,21 +184,21 @@ async function untilOver(
   if (typeof code === "number") return code;
   // A store that cannot be reached must not keep the command from ending.
   await registration.drain("stopping", { timeoutMs: GRACE_MS }).catch(() => undefined);
-  const { promise: lingered, resolve: go } = Promise.withResolvers<void>();
-  const timer = setTimeout(go, lingerMs);
+  const { promise: lingered, resolve: endLinger } = Promise.withResolvers<void>();
+  const timer = setTimeout(endLinger, lingerMs);
   await Promise.race([lingered, ended]);
   clearTimeout(timer);
   group?.signal(interrupt.first ?? "SIGTERM");
   return group === null ? ExitCode.ok : await ended;
 }
 
-async function endRest(group: ProcessGroup): Promise<void> {
-  if (group.isGone) return;
+async function killRemainingProcesses(group: ProcessGroup): Promise<void> {
+  if (group.hasExited) return;
   group.signal("SIGTERM");
-  if (!(await group.gone(GRACE_MS))) group.signal("SIGKILL");
+  if (!(await group.waitForExit(GRACE_MS))) group.signal("SIGKILL");
 }
 
-function tell({ print }: LibraryContext, { service, id }: Registration): void {
+function printRegistration({ print }: LibraryContext, { service, id }: Registration): void {
   print({
     plain: () => byteStringOfText(`${id}\n`),
     table: () => table(["SERVICE", "ID"], [[service, id]]),
@@ -226,19 +230,19 @@ function checksOf({
 }: RegisterOptions): HealthCheck[] {
   return [
     ...checkHttp.map((url) => httpCheck(url, { everyMs })),
-    ...checkTcp.map((target) => tcpCheck(addressOf(target), { everyMs })),
+    ...checkTcp.map((target) => tcpCheck(parseAddress(target), { everyMs })),
     ...checkGrpc.map((target) => grpcCheck(target, { everyMs })),
     ...checkCommand.map((line) => commandCheck(["sh", "-c", line], { everyMs })),
   ];
 }
 
-function eachAddressOf(text: string, before: readonly string[] = []): readonly string[] {
+function collectAddresses(text: string, previous: readonly string[] = []): readonly string[] {
   // Read for the error that it gives.
-  addressOf(text);
-  return [...before, text];
+  parseAddress(text);
+  return [...previous, text];
 }
 
-function positive(text: string): number {
+function parsePositiveNumber(text: string): number {
   const value = Number(text);
   if (text.trim() === "" || !(value > 0)) throw new InvalidArgumentError("It must be a number above 0.");
   return value;

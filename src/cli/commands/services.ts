@@ -1,6 +1,6 @@
 /** `services list|watch|register|drain|maintenance|resume`. */
 import type { Command } from "commander";
-import { type Instance, type InstanceFilter, isWanted } from "../../client/discovery/registry/instance.ts";
+import { type Instance, type InstanceFilter, matchesFilter } from "../../client/discovery/registry/instance.ts";
 import type { Services } from "../../client/discovery/registry/services.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
@@ -9,10 +9,10 @@ import type { Json } from "../format/json.ts";
 import { hexId, table } from "../format/table.ts";
 import { Interrupt } from "../run-under-lock/interrupt.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "./help.ts";
-import { eachOf } from "./services-arguments.ts";
+import { setHelp } from "./help.ts";
+import { collectValues } from "./services-arguments.ts";
 import { addServicesRegister } from "./services-register.ts";
-import { safe } from "./work-arguments.ts";
+import { escapeText } from "./work-arguments.ts";
 
 interface FilterOptions {
   readonly tag?: readonly string[];
@@ -22,19 +22,19 @@ interface FilterOptions {
 
 export function addServices(program: Command, terminal: Terminal): void {
   const services = program.command("services");
-  example(services, "Service discovery: register, list, watch and drain service instances.", [
+  setHelp(services, "Service discovery: register, list, watch and drain service instances.", [
     "quorate services register shop --address 10.0.0.7 --port 8080 -- ./shop",
     "quorate services list shop -w table",
   ]);
   addList(services, terminal);
   addWatch(services, terminal);
   addServicesRegister(services, terminal);
-  addOrders(services, terminal);
+  addStateCommands(services, terminal);
 }
 
 function addFilter(command: Command): Command {
   return command
-    .option("--tag <tag>", "only instances with this tag; repeatable", eachOf)
+    .option("--tag <tag>", "only instances with this tag; repeatable", collectValues)
     .option("--zone <zone>", "only instances in this zone")
     .option("--up", "only instances that are up");
 }
@@ -44,7 +44,7 @@ function addList(services: Command, terminal: Terminal): void {
     .command("list")
     .summary("list instances")
     .argument("[name]", "service name (default: all services)");
-  example(
+  setHelp(
     addFilter(command),
     "List instances: service, ID, address, state, weight, zone, tags, and the reason if the instance is not up.",
     ["quorate services list -w table", "quorate services list shop --up --tag v2"],
@@ -55,7 +55,7 @@ function addList(services: Command, terminal: Terminal): void {
       if (name !== undefined) return print(instancesOutput(await q.services.instances(name, filter)));
       const services = [...(await q.services.list())].sort(([a], [b]) => (a < b ? -1 : 1));
       const found = services.flatMap(([, instances]) => instances);
-      print(instancesOutput(found.filter((instance) => isWanted(instance, filter))));
+      print(instancesOutput(found.filter((instance) => matchesFilter(instance, filter))));
     }),
   );
 }
@@ -70,7 +70,7 @@ function filterOf({ tag: tags, zone, up }: FilterOptions): InstanceFilter {
 
 function addWatch(services: Command, terminal: Terminal): void {
   const command = services.command("watch").summary("watch a service's instances").argument("<name>", "service name");
-  example(
+  setHelp(
     addFilter(command),
     "Print a service's instances now and after every change, until Ctrl-C. In plain output, a blank line ends each list.",
     ["quorate services watch shop --up"],
@@ -90,56 +90,56 @@ function addWatch(services: Command, terminal: Terminal): void {
   });
 }
 
-interface Order {
-  readonly verb: "drain" | "maintenance" | "resume";
+interface StateCommand {
+  readonly subcommand: "drain" | "maintenance" | "resume";
   readonly summary: string;
   readonly description: string;
   readonly done: string;
-  readonly give: (services: Services, name: string, id: string, reason: string) => Promise<void>;
+  readonly apply: (services: Services, name: string, id: string, reason: string) => Promise<void>;
 }
 
-const ORDERS: readonly Order[] = [
+const STATE_COMMANDS: readonly StateCommand[] = [
   {
-    verb: "drain",
+    subcommand: "drain",
     summary: "stop routing new requests to an instance",
     description: "Stop routing new requests to an instance, until it registers again or is resumed.",
     done: "draining",
-    give: (services, name, id, reason) => services.drain(name, id, reason),
+    apply: (services, name, id, reason) => services.drain(name, id, reason),
   },
   {
-    verb: "maintenance",
+    subcommand: "maintenance",
     summary: "put an instance into maintenance mode",
     description: "Stop routing requests to an instance until `quorate services resume`, even if it registers again.",
     done: "in maintenance",
-    give: (services, name, id, reason) => services.maintenance(name, id, reason),
+    apply: (services, name, id, reason) => services.maintenance(name, id, reason),
   },
   {
-    verb: "resume",
+    subcommand: "resume",
     summary: "undo drain or maintenance",
     description:
       "Undo `services drain` or `services maintenance`. A state that the instance set itself is not affected.",
     done: "resumed",
-    give: (services, name, id) => services.resume(name, id),
+    apply: (services, name, id) => services.resume(name, id),
   },
 ];
 
-function addOrders(services: Command, terminal: Terminal): void {
-  for (const { verb, summary, description, done, give } of ORDERS) {
+function addStateCommands(services: Command, terminal: Terminal): void {
+  for (const { subcommand, summary, description, done, apply } of STATE_COMMANDS) {
     const command = services
-      .command(verb)
+      .command(subcommand)
       .summary(summary)
       .argument("<name>", "service name")
       .argument("<id>", "instance ID");
-    if (verb !== "resume") command.option("--reason <text>", "reason to show in services list", "");
-    example(command, description, [
-      `quorate services ${verb} shop a1${verb === "maintenance" ? " --reason disk" : ""}`,
+    if (subcommand !== "resume") command.option("--reason <text>", "reason to show in services list", "");
+    setHelp(command, description, [
+      `quorate services ${subcommand} shop a1${subcommand === "maintenance" ? " --reason disk" : ""}`,
     ]);
     addClientOptions(command).action((name: string, id: string, options: { readonly reason?: string }) =>
       withQuorate(terminal, command, {}, async ({ q, print }) => {
-        await give(q.services, name, id, options.reason ?? "");
+        await apply(q.services, name, id, options.reason ?? "");
         print({
           plain: () => byteStringOfText(`${id} ${done}\n`),
-          table: () => table(["SERVICE", "ID", "RESULT"], [[safe(name), safe(id), done]]),
+          table: () => table(["SERVICE", "ID", "RESULT"], [[escapeText(name), escapeText(id), done]]),
           json: () => ({ service: name, id, result: done }),
         });
       }),
@@ -147,13 +147,13 @@ function addOrders(services: Command, terminal: Terminal): void {
   }
 }
 
-const HEAD = ["SERVICE", "ID", "ADDRESS", "STATE", "WEIGHT", "ZONE", "TAGS", "REASON", "LEASE"];
+const COLUMNS = ["SERVICE", "ID", "ADDRESS", "STATE", "WEIGHT", "ZONE", "TAGS", "REASON", "LEASE"];
 
 export function instancesOutput(instances: readonly Instance[]): Output {
   return {
     // The lease says nothing to a person who reads lines.
-    plain: () => instances.map((one) => byteStringOfText(`${rowOf(one).slice(0, -1).join("\t")}\n`)).join(""),
-    table: () => table(HEAD, instances.map(rowOf)),
+    plain: () => instances.map((instance) => byteStringOfText(`${rowOf(instance).slice(0, -1).join("\t")}\n`)).join(""),
+    table: () => table(COLUMNS, instances.map(rowOf)),
     json: () => ({ instances: instances.map(jsonOf) }),
   };
 }
@@ -161,11 +161,11 @@ export function instancesOutput(instances: readonly Instance[]): Output {
 function rowOf({ service, id, address, port, state, weight, zone = "", tags, reason, lease }: Instance): string[] {
   const host = address.includes(":") ? `[${address}]` : address;
   const texts = [service, id, `${host}:${port}`, state, String(weight), zone, tags.join(","), reason];
-  return [...texts.map(safe), hexId(lease)];
+  return [...texts.map(escapeText), hexId(lease)];
 }
 
-function jsonOf({ service, id, address, port, state, reason, weight, zone, ...more }: Instance): Json {
-  const { tags, metadata, lease, fence } = more;
+function jsonOf({ service, id, address, port, state, reason, weight, zone, ...rest }: Instance): Json {
+  const { tags, metadata, lease, fence } = rest;
   const fixed = { service, id, address, port, state, reason, weight, tags: [...tags], metadata: { ...metadata } };
   return { ...fixed, lease, fence, ...(zone === undefined ? {} : { zone }) };
 }

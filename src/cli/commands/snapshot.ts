@@ -2,19 +2,19 @@
 import { type Command, Option } from "commander";
 import { bodyBytes } from "../../server/member/snapshot-file.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
-import { counted } from "../backup/format.ts";
+import { formatCount } from "../backup/format.ts";
 import { incompleteWarning, saveUnlessIncomplete } from "../backup/incomplete.ts";
 import { readOffline } from "../backup/offline.ts";
 import { type SnapshotFile, verifySnapshot } from "../backup/snapshot-reader.ts";
-import { addClientOptions, type Output, surroundingsOf, withClient } from "../client-options.ts";
+import { addClientOptions, createCommandContext, type Output, withClient } from "../client-options.ts";
 import { valueOf } from "../client-settings.ts";
 import { usageError } from "../failure.ts";
 import { hexId, plainRows, table } from "../format/table.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import type { Setting } from "../serve/sources.ts";
 import { type Terminal, warn } from "../terminal.ts";
-import { sizeText } from "./endpoint.ts";
-import { example } from "./help.ts";
+import { formatSize } from "./endpoint.ts";
+import { setHelp } from "./help.ts";
 
 /** Flags that `serve` has too, and that are parsed by its code. */
 const MEMBER_FLAGS: readonly (readonly [name: string, value: string, help: string])[] = [
@@ -48,7 +48,7 @@ function addSave(group: Command, terminal: Terminal): void {
     .command("save")
     .argument("<file>", "output file, replaced atomically after its checksum is verified")
     .option("--data-dir <path>", "save a shared data directory, or that of a stopped member (after quorum loss)");
-  example(
+  setHelp(
     command,
     "Download a snapshot from the first reachable endpoint, or read it from a stopped member's directory. Without a quorum, password logins fail: use --data-dir.",
     [
@@ -57,7 +57,7 @@ function addSave(group: Command, terminal: Terminal): void {
     ],
   );
   addClientOptions(command).action(async (path: string) => {
-    const { print } = surroundingsOf(terminal, command);
+    const { print } = createCommandContext(terminal, command);
     const report = (saved: SnapshotFile): void =>
       print({ ...statusOutput(saved), plain: () => byteStringOfText(`Snapshot saved at ${path}\n`) });
     const { downloadSnapshot, saveKeyspace } = await import("../backup/snapshot-save.ts");
@@ -74,12 +74,12 @@ function addStatus(group: Command, terminal: Terminal): void {
     .command("status")
     .argument("<file>", "file written by snapshot save")
     .option("-w, --write-out <format>", "output format: simple, table, json or fields (default: simple)");
-  example(command, "Verify a snapshot's checksum, and print its hash, revision, key count, size and storage version.", [
+  setHelp(command, "Verify a snapshot's checksum, and print its hash, revision, key count, size and storage version.", [
     "quorate snapshot status /var/backups/quorate.db -w table",
   ]);
   command.action(async (path: string) => {
     const isFields = valueOf(command, terminal, "writeOut").text === "fields";
-    const surroundings = isFields ? null : surroundingsOf(terminal, command);
+    const surroundings = isFields ? null : createCommandContext(terminal, command);
     const file = await verifySnapshot(path);
     if (file.incomplete === true) warn(terminal, incompleteWarning(path));
     if (surroundings === null) terminal.out(statusOutput(file).fields);
@@ -96,7 +96,7 @@ function statusOutput({
 }: SnapshotFile): Output & { readonly fields: string } {
   const hash = sha256.readUInt32BE(0);
   const size = bodyBytes(imageBytes);
-  const rows = [[hash.toString(16), String(revision), String(keys), sizeText(size), version]];
+  const rows = [[hash.toString(16), String(revision), String(keys), formatSize(size), version]];
   return {
     plain: () => plainRows(rows, ", "),
     table: () => table(["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION"], rows),
@@ -122,7 +122,7 @@ function addRestore(group: Command, terminal: Terminal): void {
   command
     .option("--wal-dir <path>", "ignored: the log is always in the data directory")
     .option("--initial-memory-map-size <bytes>", "ignored: Quorate maps no files");
-  example(
+  setHelp(
     command,
     "Create one member's data directory from a snapshot. Run it for each member, with the same file and cluster flags.",
     ["quorate snapshot restore /var/backups/quorate.db --data-dir /var/lib/quorate"],
@@ -143,7 +143,7 @@ function addRestore(group: Command, terminal: Terminal): void {
       });
       for (const { id, peerUrls } of members) terminal.out(`added member ${hexId(id)} at ${peerUrls.join(",")}\n`);
       terminal.out(
-        `restored ${counted(keys)} to ${config.dataDir}: cluster ${hexId(clusterId)}, revision ${revision}\n`,
+        `restored ${formatCount(keys)} to ${config.dataDir}: cluster ${hexId(clusterId)}, revision ${revision}\n`,
       );
     },
   );

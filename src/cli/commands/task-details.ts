@@ -1,16 +1,16 @@
 /** Formats a task's details and errors for a terminal. */
 import type { TaskDetails } from "../../client/work/tasks/handle.ts";
 import type { TaskError } from "../../client/work/tasks/task-error.ts";
-import { jsonText, safe } from "./work-arguments.ts";
+import { escapeText, jsonText } from "./work-arguments.ts";
 
 /** Field and value pairs. The lines of a stack trace have an empty field. */
 export function detailRows(details: TaskDetails<unknown>): string[][] {
-  const rows = [["input", "input" in details ? safe(jsonText(details.input)) : "(not retained)"]];
+  const rows = [["input", "input" in details ? escapeText(jsonText(details.input)) : "(not retained)"]];
   for (const event of ["submitted", "due", "started", "finished"] as const) {
     const at = details[`${event}At`];
     if (at !== undefined) rows.push([event, timestamp(at)]);
   }
-  for (const { type, id } of details.after) rows.push(["after", safe(`${type}=${id}`)]);
+  for (const { type, id } of details.after) rows.push(["after", escapeText(`${type}=${id}`)]);
   for (const { attempt, startedAt, failedAt, error } of details.errors) {
     rows.push([`attempt ${attempt}`, `started ${timestamp(startedAt)}, failed ${timestamp(failedAt)}`]);
     rows.push(...errorLines(error).map((line) => ["", line]));
@@ -24,8 +24,8 @@ export function errorLines({ name, message, stack = "", code, cause, errors = []
   const nested = (label: string, inner: TaskError): string[] =>
     errorLines(inner).map((line, at) => (at === 0 ? `  ${label}: ${line}` : `  ${line}`));
   return [
-    ...text.trimEnd().split(/\r?\n/).map(safe),
-    ...(code === undefined ? [] : [`  code: ${safe(code)}`]),
+    ...text.trimEnd().split(/\r?\n/).map(escapeText),
+    ...(code === undefined ? [] : [`  code: ${escapeText(code)}`]),
     ...errors.flatMap((inner, at) => nested(`errors[${at}]`, inner)),
     ...(cause === undefined ? [] : nested("caused by", cause)),
   ];

@@ -6,8 +6,8 @@ import { usageError } from "../failure.ts";
 import { table } from "../format/table.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "./help.ts";
-import { jsonText, safe, tabbed } from "./work-arguments.ts";
+import { setHelp } from "./help.ts";
+import { escapeText, jsonText, tabSeparated } from "./work-arguments.ts";
 
 interface Selection {
   readonly all?: boolean;
@@ -30,7 +30,7 @@ export function addRetryAndRemove(task: Command, terminal: Terminal): void {
       .option("--all", "every failed task of the type")
       .option("--prefix <text>", "with --all: only IDs that start with this text")
       .option("--limit <number>", "with --all: maximum number of tasks (default: no limit)", wholeNumber(1));
-    example(command, description, [`quorate task ${action} resize 17`, `quorate task ${action} resize --all`]);
+    setHelp(command, description, [`quorate task ${action} resize 17`, `quorate task ${action} resize --all`]);
     addClientOptions(command).action(
       (type: string, id: string | undefined, { all = false, prefix, limit }: Selection) => {
         if (all === (id !== undefined)) throw usageError("give either a task ID or --all");
@@ -46,8 +46,8 @@ export function addRetryAndRemove(task: Command, terminal: Terminal): void {
             throw invalidArgument(`task ${jsonText(id)} is ${state}: only failed tasks can be ${done}`);
           }
           print({
-            plain: () => tabbed([[`${count} ${done}`]]),
-            table: () => table(["TYPE", done.toUpperCase()], [[safe(type), String(count)]]),
+            plain: () => tabSeparated([[`${count} ${done}`]]),
+            table: () => table(["TYPE", done.toUpperCase()], [[escapeText(type), String(count)]]),
             json: () => ({ type, [done]: count }),
           });
         });

@@ -9,7 +9,7 @@ import { table } from "../format/table.ts";
 import { readTextLines, STDIN } from "../input.ts";
 import { parseExactJson } from "../json-input.ts";
 import { type Terminal, warn } from "../terminal.ts";
-import { jsonText, safe, tabbed } from "./work-arguments.ts";
+import { escapeText, jsonText, tabSeparated } from "./work-arguments.ts";
 
 /** Parses every line first, so that bad input submits nothing. */
 export async function submitLines(
@@ -35,11 +35,12 @@ export async function submitLines(
     const handles = await q.tasks.type<Json, unknown>(type).submitAll(submissions);
     const tasks = handles.map(({ id, duplicate }) => ({ id, duplicate }));
     print({
-      plain: () => tabbed(tasks.map(({ id, duplicate }) => (duplicate ? [safe(id), "duplicate"] : [safe(id)]))),
+      plain: () =>
+        tabSeparated(tasks.map(({ id, duplicate }) => (duplicate ? [escapeText(id), "duplicate"] : [escapeText(id)]))),
       table: () =>
         table(
           ["TYPE", "ID", "DUPLICATE"],
-          tasks.map(({ id, duplicate }) => [safe(type), safe(id), String(duplicate)]),
+          tasks.map(({ id, duplicate }) => [escapeText(type), escapeText(id), String(duplicate)]),
         ),
       json: () => ({ type, tasks }),
     });

@@ -9,22 +9,22 @@ import { warnIgnored } from "../argument-checks.ts";
 import { addClientOptions, type LibraryContext, type Output, withQuorate } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import type { Json } from "../format/json.ts";
-import { LiveLine, progressText } from "../format/progress-line.ts";
+import { ProgressLine, progressText } from "../format/progress-line.ts";
 import { table } from "../format/table.ts";
 import { readJsonArgument, readOptionalJson } from "../input.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { Interrupt } from "../run-under-lock/interrupt.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "./help.ts";
+import { setHelp } from "./help.ts";
 import { addPauseAndResume } from "./queue-pause.ts";
 import { detailRows } from "./task-details.ts";
 import { addRetryAndRemove } from "./task-failed.ts";
 import { submitLines } from "./task-lines.ts";
-import { allOf, jsonText, longDuration, safe, tabbed, taskWord } from "./work-arguments.ts";
+import { collectTaskRef, escapeText, jsonText, longDuration, tabSeparated, toArray } from "./work-arguments.ts";
 
 export function addTask(program: Command, terminal: Terminal): void {
   const task = program.command("task");
-  example(task, "Submit, inspect and manage background tasks. Run `quorate worker` to process them.", [
+  setHelp(task, "Submit, inspect and manage background tasks. Run `quorate worker` to process them.", [
     "quorate task submit resize '\"a.png\"' --wait",
     "quorate task list",
   ]);
@@ -37,7 +37,7 @@ export function addTask(program: Command, terminal: Terminal): void {
   addPauseAndResume(task, terminal, "task");
 }
 
-interface SubmitWords {
+interface SubmitFlags {
   readonly id?: string;
   readonly lines?: boolean;
   readonly idField?: string;
@@ -70,7 +70,7 @@ function addSubmit(task: Command, terminal: Terminal): void {
     .option("--queue-timeout <duration>", "fail the task if it has not started within this time", longDuration(1))
     .option("--affinity <text>", "route tasks with this value to the same worker while it has capacity")
     .option("--limit-key <key>", "key for the task type's per-key limits")
-    .option("--after <type=id>", "start after this task is done; repeatable", taskWord)
+    .option("--after <type=id>", "start after this task is done; repeatable", collectTaskRef)
     .addOption(
       new Option(
         "--join <when>",
@@ -79,7 +79,7 @@ function addSubmit(task: Command, terminal: Terminal): void {
     )
     .option("--wait", "wait for the result and print it")
     .option("--timeout <duration>", "with --wait: maximum time to wait (default: no limit)", longDuration(0));
-  example(
+  setHelp(
     command,
     "Submit a task and print its ID. With --wait, print its result instead, and show progress on standard error.",
     [
@@ -89,9 +89,9 @@ function addSubmit(task: Command, terminal: Terminal): void {
       "quorate task submit report --after count=1 --after count=2 --wait",
     ],
   );
-  addClientOptions(command).action(async (type: string, argument: string | undefined, words: SubmitWords) => {
-    if (words.wait !== true) warnIgnored(terminal, command, ["--timeout"], "without --wait");
-    if (words.after === undefined) warnIgnored(terminal, command, ["--join"], "without --after");
+  addClientOptions(command).action(async (type: string, argument: string | undefined, flags: SubmitFlags) => {
+    if (flags.wait !== true) warnIgnored(terminal, command, ["--timeout"], "without --wait");
+    if (flags.after === undefined) warnIgnored(terminal, command, ["--join"], "without --after");
     const {
       id,
       attempts,
@@ -102,25 +102,27 @@ function addSubmit(task: Command, terminal: Terminal): void {
       limitKey: key,
       after,
       join,
-    } = words;
+    } = flags;
     const given = { id, attempts, priority, delayMs, queueMs, affinity, key, after, join };
-    const options = Object.fromEntries(Object.entries(given).filter(([, one]) => one !== undefined)) as SubmitOptions;
-    if (words.lines === true) {
+    const options = Object.fromEntries(
+      Object.entries(given).filter(([, option]) => option !== undefined),
+    ) as SubmitOptions;
+    if (flags.lines === true) {
       if ((argument ?? "-") !== "-")
         throw usageError(`--lines reads standard input: remove the argument ${jsonText(argument)}, and use < FILE`);
       return await submitLines(terminal, command, type, options);
     }
-    if (words.idField !== undefined) throw usageError("--id-field needs --lines; for a single task, use --id");
+    if (flags.idField !== undefined) throw usageError("--id-field needs --lines; for a single task, use --id");
     const input = await (argument === undefined
       ? readOptionalJson(terminal)
       : readJsonArgument(terminal, "the input", argument));
     await withQuorate(terminal, command, {}, async (context) => {
       const handle = await context.q.tasks.type<unknown, unknown>(type).submit(input, options);
-      if (words.wait === true) return await printResult(context, handle, words.timeout);
+      if (flags.wait === true) return await printResult(context, handle, flags.timeout);
       const { duplicate } = handle;
       context.print({
         plain: () => byteStringOfText(`${handle.id}${duplicate ? "\tduplicate" : ""}\n`),
-        table: () => table(["TYPE", "ID", "DUPLICATE"], [[safe(type), safe(handle.id), String(duplicate)]]),
+        table: () => table(["TYPE", "ID", "DUPLICATE"], [[escapeText(type), escapeText(handle.id), String(duplicate)]]),
         json: () => ({ type, id: handle.id, duplicate }),
       });
     });
@@ -134,42 +136,43 @@ async function printResult(
   timeoutMs: number | undefined,
 ): Promise<void> {
   using interrupt = new Interrupt();
-  const over = new AbortController();
-  interrupt.signal.addEventListener("abort", () => over.abort(interrupt.signal.reason), { once: true });
-  const tell = async (): Promise<void> => {
-    using line = new LiveLine(terminal);
-    for await (const value of handle.progress({ signal: over.signal })) {
+  const controller = new AbortController();
+  interrupt.signal.addEventListener("abort", () => controller.abort(interrupt.signal.reason), { once: true });
+  const showProgress = async (): Promise<void> => {
+    using line = new ProgressLine(terminal);
+    for await (const value of handle.progress({ signal: controller.signal })) {
       line.show(`${handle.type} ${handle.id}  ${progressText(value)}`);
     }
   };
-  const telling = tell();
+  const progressShown = showProgress();
   let result: unknown;
   try {
-    const call = { signal: over.signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };
+    const call = { signal: controller.signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };
     result = await stayAlive(handle.result(call));
   } finally {
-    over.abort();
-    await telling;
+    controller.abort();
+    await progressShown;
   }
   print({
     plain: () => byteStringOfText(`${jsonText(result)}\n`),
-    table: () => table(["TYPE", "ID", "RESULT"], [[safe(handle.type), safe(handle.id), safe(jsonText(result))]]),
+    table: () =>
+      table(["TYPE", "ID", "RESULT"], [[escapeText(handle.type), escapeText(handle.id), escapeText(jsonText(result))]]),
     json: () => ({ type: handle.type, id: handle.id, result: result as Json }),
   });
 }
 
 /** Verbs about one task. */
-function addOne(task: Command, verb: string, summary: string): Command {
-  return task.command(verb).summary(summary).argument("<type>", "task type").argument("<id>", "task ID");
+function addSingleTaskCommand(task: Command, subcommand: string, summary: string): Command {
+  return task.command(subcommand).summary(summary).argument("<type>", "task type").argument("<id>", "task ID");
 }
 
 function addResult(task: Command, terminal: Terminal): void {
-  const command = addOne(task, "result", "wait for a task's result and print it").option(
+  const command = addSingleTaskCommand(task, "result", "wait for a task's result and print it").option(
     "--timeout <duration>",
     "maximum time to wait (default: no limit)",
     longDuration(0),
   );
-  example(command, "Wait for a task's result and print it as JSON. Progress is shown on standard error.", [
+  setHelp(command, "Wait for a task's result and print it as JSON. Progress is shown on standard error.", [
     "quorate task result resize 17 --timeout 1m",
   ]);
   addClientOptions(command).action((type: string, id: string, { timeout }: { readonly timeout?: number }) =>
@@ -180,11 +183,11 @@ function addResult(task: Command, terminal: Terminal): void {
 }
 
 function addStatus(task: Command, terminal: Terminal): void {
-  const command = addOne(task, "status", "print a task's state").option(
+  const command = addSingleTaskCommand(task, "status", "print a task's state").option(
     "--details",
     "also print the input, timestamps, and each failed attempt's stack and cause",
   );
-  example(
+  setHelp(
     command,
     "Print a task's state (blocked, waiting, running, done, failed or cancelled), its attempts, and its progress, result or error.",
     ["quorate task status resize 17", "quorate task status resize 17 --details"],
@@ -200,16 +203,16 @@ function addStatus(task: Command, terminal: Terminal): void {
 
 function statusOutput(type: string, id: string, status: TaskStatus<unknown>): Output {
   const attempts = "attempts" in status ? String(status.attempts) : "";
-  const row = [status.state, attempts, safe(detailOf(status))];
+  const row = [status.state, attempts, escapeText(detailOf(status))];
   return {
-    plain: () => tabbed([row]),
-    table: () => table(["TYPE", "ID", "STATE", "ATTEMPTS", "MORE"], [[safe(type), safe(id), ...row]]),
+    plain: () => tabSeparated([row]),
+    table: () => table(["TYPE", "ID", "STATE", "ATTEMPTS", "MORE"], [[escapeText(type), escapeText(id), ...row]]),
     json: () => ({ type, id, ...(status as unknown as Readonly<Record<string, Json>>) }),
   };
 }
 
 function detailsOutput(type: string, id: string, details: TaskDetails<unknown>): Output {
-  const summary = safe(detailOf(details));
+  const summary = escapeText(detailOf(details));
   const rows = [
     ["state", details.state],
     ...("attempts" in details ? [["attempts", String(details.attempts)]] : []),
@@ -218,7 +221,7 @@ function detailsOutput(type: string, id: string, details: TaskDetails<unknown>):
   ];
   return {
     ...statusOutput(type, id, details),
-    plain: () => tabbed(rows),
+    plain: () => tabSeparated(rows),
     table: () => table(["FIELD", "VALUE"], rows),
   };
 }
@@ -243,8 +246,8 @@ function detailOf(status: TaskStatus<unknown>): string {
 }
 
 function addCancel(task: Command, terminal: Terminal): void {
-  const command = addOne(task, "cancel", "cancel a task");
-  example(
+  const command = addSingleTaskCommand(task, "cancel", "cancel a task");
+  setHelp(
     command,
     "Cancel a task. If it is running, its handler's AbortSignal is aborted; otherwise it is cancelled immediately.",
     ["quorate task cancel resize 17"],
@@ -254,7 +257,7 @@ function addCancel(task: Command, terminal: Terminal): void {
       const done = (await q.tasks.type(type).handle(id).cancel()) ? "cancelled" : "had ended before";
       print({
         plain: () => byteStringOfText(`${id} ${done}\n`),
-        table: () => table(["TYPE", "ID", "RESULT"], [[safe(type), safe(id), done]]),
+        table: () => table(["TYPE", "ID", "RESULT"], [[escapeText(type), escapeText(id), done]]),
         json: () => ({ type, id, result: done }),
       });
     }),
@@ -270,7 +273,7 @@ function addList(task: Command, terminal: Terminal): void {
     .argument("[type]", "task type")
     .addOption(new Option("--state <state>", "only tasks in this state").choices(STATES))
     .option("--limit <number>", "maximum number to list (default: all)", wholeNumber(1));
-  example(
+  setHelp(
     command,
     "List task types with their counts of blocked, waiting and running tasks. With a type, list its tasks: ID, state, attempts and failure reason.",
     ["quorate task list -w table", "quorate task list resize --state failed"],
@@ -293,11 +296,11 @@ async function typesOutput({ q }: LibraryContext): Promise<Output> {
   }[] = [];
   for await (const type of q.tasks.types()) types.push({ type, ...(await q.tasks.type(type).length()) });
   const rows = types.map(({ type, blocked, waiting, running }) => [
-    safe(type),
+    escapeText(type),
     ...[blocked, waiting, running].map(String),
   ]);
   return {
-    plain: () => tabbed(rows),
+    plain: () => tabSeparated(rows),
     table: () => table(["TYPE", "BLOCKED", "WAITING", "RUNNING"], rows),
     json: () => ({ types }),
   };
@@ -309,15 +312,15 @@ async function tasksOutput(
   { state, limit }: { readonly state?: TaskSummary["state"]; readonly limit?: number },
 ): Promise<Output> {
   const options = { ...(state === undefined ? {} : { state }), ...(limit === undefined ? {} : { limit }) };
-  const tasks = await allOf(q.tasks.type(type).list(options));
+  const tasks = await toArray(q.tasks.type(type).list(options));
   const rows = tasks.map(({ id, state, attempts, reason = "" }) => [
-    safe(id),
+    escapeText(id),
     state,
     String(attempts ?? ""),
-    safe(reason),
+    escapeText(reason),
   ]);
   return {
-    plain: () => tabbed(rows),
+    plain: () => tabSeparated(rows),
     table: () => table(["ID", "STATE", "ATTEMPTS", "REASON"], rows),
     json: () => ({ type, tasks: tasks.map(({ type: _, ...task }) => ({ ...task })) }),
   };

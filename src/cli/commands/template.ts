@@ -12,7 +12,7 @@ import { durationOption } from "../parse-arguments.ts";
 import { Interrupt } from "../run-under-lock/interrupt.ts";
 import type { ConsulLibrary } from "../template/backend.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "./help.ts";
+import { setHelp } from "./help.ts";
 
 interface TemplateOptions {
   readonly check?: string;
@@ -34,7 +34,7 @@ export function addTemplate(program: Command, terminal: Terminal): void {
     .option("--once", "render once and exit, with code 1 on failure")
     .addOption(durationOption("--debounce <duration>", "quiet period after a change before rendering", "100ms"))
     .addOption(durationOption("--timeout <duration>", "timeout for each run of --check and --exec", "30s"));
-  example(
+  setHelp(
     command,
     'Render config files from keys and services, and update them on every change. A file is replaced atomically, only if its content differs, and keeps its mode and owner. Files are left unchanged while the cluster is unreachable.\n\nTemplates contain JavaScript between <% and %>, which can call services("name"), key("name"), keys("prefix/") and env("NAME"). <%= … %> prints a value, and -%> removes the following newline. Escape values with identifier(…), quoteNginx(…) or quoteHaproxy(…).',
     [
@@ -43,14 +43,14 @@ export function addTemplate(program: Command, terminal: Terminal): void {
       "quorate template a.eta /etc/a.conf --endpoints consul://127.0.0.1:8500",
     ],
   );
-  addClientOptions(command).action(async (words: readonly string[], options: TemplateOptions) => {
+  addClientOptions(command).action(async (args: readonly string[], options: TemplateOptions) => {
     if (process.platform === "win32" && (options.check ?? options.exec) !== undefined) {
       throw usageError("--check and --exec are not supported on Windows, which has no POSIX process groups");
     }
     // Loaded with the first use: no other verb needs the language.
-    const { outputsOf, pairsIn } = await import("../template/arguments.ts");
+    const { compileOutputs, parsePairs } = await import("../template/arguments.ts");
     const { Renderer } = await import("../template/renderer.ts");
-    const outputs = outputsOf(pairsIn(words));
+    const outputs = compileOutputs(parsePairs(args));
     using interrupt = new Interrupt();
     const { signal } = interrupt;
     await withFeature("services")(terminal, command, { signal }, async ({ q: client, print }) => {
@@ -63,16 +63,16 @@ export function addTemplate(program: Command, terminal: Terminal): void {
         timeoutMs: options.timeout,
         env: terminal.env,
         note: (line) => terminal.err(`quorate: ${line}\n`),
-        replaced: (destination) =>
+        onReplaced: (destination) =>
           print({
             plain: () => byteStringOfText(`${destination} replaced\n`),
             table: () => table(["FILE", "RESULT"], [[destination, "replaced"]]),
             json: () => ({ file: destination, result: "replaced" }),
           }),
       });
-      void followOutages(q, (why) => {
-        const news = why === null ? "is reachable again" : `is unreachable, keeping the current files: ${why}`;
-        terminal.err(`quorate: the cluster ${news}\n`);
+      void followOutages(q, (reason) => {
+        const status = reason === null ? "is reachable again" : `is unreachable, keeping the current files: ${reason}`;
+        terminal.err(`quorate: the cluster ${status}\n`);
       });
       if (options.once !== true) return await stayAlive(renderer.forever(signal));
       if (!(await stayAlive(renderer.once(signal)))) throw new ExitWith(ExitCode.failed);

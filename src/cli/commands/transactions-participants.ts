@@ -1,7 +1,7 @@
 /** `txn … --participants FILE`: operates on three-phase transactions through their participants. */
 import { connectStore } from "../../client/connection/connect-store.ts";
 import { OperationContext } from "../../client/context/operation-context.ts";
-import { Realm } from "../../client/transactions/coordinator/coordinator-id.ts";
+import { CoordinatorId } from "../../client/transactions/coordinator/coordinator-id.ts";
 import { KV, realmOf, validParticipant } from "../../client/transactions/names.ts";
 import type { Participant } from "../../client/transactions/participant.ts";
 import { StoreParticipant } from "../../client/transactions/store/store-participant.ts";
@@ -26,7 +26,7 @@ export async function withParticipants<T>(
   terminal: Terminal,
   run: (operations: ThreePhaseOperations) => Promise<T>,
 ): Promise<T> {
-  const participants = await participantsOf(file, terminal);
+  const participants = await loadParticipants(file, terminal);
   const withoutCluster = (error: unknown): null => {
     warn(terminal, `continuing without the cluster: ${oneLine(error)}`);
     return null;
@@ -38,16 +38,16 @@ export async function withParticipants<T>(
           connection.endpoints.map(({ text }) => text),
           { ...storeOptions(connection), connectTimeoutMs: connection.dialTimeoutMs },
         ).catch(withoutCluster);
-  const realm = store === null ? null : await new Realm(store).read().catch(withoutCluster);
-  if (store !== null && realm !== null) participants.set(KV, new StoreParticipant(KV, store));
+  const coordinatorId = store === null ? null : await new CoordinatorId(store).read().catch(withoutCluster);
+  if (store !== null && coordinatorId !== null) participants.set(KV, new StoreParticipant(KV, store));
   const context: RecoveryContext = {
     clock: nodeClock,
     random: nodeRandom(),
     participants,
     callTimeoutMs: connection.commandTimeoutMs,
-    ...(realm === null
+    ...(coordinatorId === null
       ? {}
-      : { isForeign: async (participant, name) => participant === KV && realm !== realmOf(name) }),
+      : { isForeign: async (participant, name) => participant === KV && coordinatorId !== realmOf(name) }),
   };
   using ctx = new OperationContext(nodeClock, {});
   const directory = new Directory(context, ctx);
@@ -60,7 +60,7 @@ export async function withParticipants<T>(
 }
 
 /** A function that fails is skipped: `connect()` rejects while a store is down, and the others may be a majority. */
-async function participantsOf(file: string, terminal: Terminal): Promise<Map<string, Participant<object>>> {
+async function loadParticipants(file: string, terminal: Terminal): Promise<Map<string, Participant<object>>> {
   const entries = await defaultExportOf(file, EXPECTED);
   if (!Array.isArray(entries) || entries.length === 0) throw usageError(`${file} must export ${EXPECTED}`);
   const results = await Promise.allSettled(

@@ -5,14 +5,14 @@ import type { TransactionView } from "../../client/transactions/coordinator/oper
 import type { ThreePhaseOperations } from "../../client/transactions/three-phase/operations.ts";
 import { escapeControls } from "../../shared/node/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
-import { addClientOptions, asUsageError, type Output, surroundingsOf, withQuorate } from "../client-options.ts";
+import { addClientOptions, asUsageError, createCommandContext, type Output, withQuorate } from "../client-options.ts";
 import { connectionOf } from "../client-settings.ts";
 import { usageError } from "../failure.ts";
 import type { Json } from "../format/json.ts";
 import { table } from "../format/table.ts";
 import { type Terminal, warn } from "../terminal.ts";
-import { example } from "./help.ts";
-import { eachOf } from "./services-arguments.ts";
+import { setHelp } from "./help.ts";
+import { collectValues } from "./services-arguments.ts";
 
 interface ResolveFlags {
   readonly commit?: boolean;
@@ -32,12 +32,12 @@ export function addTransactions(program: Command, terminal: Terminal): void {
 
 function addList(txn: Command, terminal: Terminal): void {
   const command = txn.command("list").summary("list in-flight and in-doubt distributed transactions");
-  example(
+  setHelp(
     command,
     "List in-flight and in-doubt distributed transactions: name, state, age, votes, pending participants and coordinator session. Short-lived transactions may not appear. Three-phase transactions are recorded in their participants: use --participants, which also works while the cluster is down.",
     ["quorate txn list -w table", "quorate txn list --participants participants.js"],
   );
-  addSourceOptions(command).action(() => report(terminal, command, (source) => source.list()));
+  addSourceOptions(command).action(() => queryAndPrint(terminal, command, (source) => source.list()));
 }
 
 function addShow(txn: Command, terminal: Terminal): void {
@@ -45,13 +45,13 @@ function addShow(txn: Command, terminal: Terminal): void {
     .command("show")
     .summary("show a distributed transaction")
     .argument("<name>", "transaction name, from quorate txn list");
-  example(
+  setHelp(
     command,
     "Show a distributed transaction. A finished one is available for as long as its outcome is retained.",
     ["quorate txn show quorate-1f3b5a7c9d2e4f60-694d8a1c0b2e5f01-1-7 -w json"],
   );
   addSourceOptions(command).action((name: string) =>
-    report(terminal, command, async (source) => [await source.show(name)]),
+    queryAndPrint(terminal, command, async (source) => [await source.show(name)]),
   );
 }
 
@@ -66,9 +66,9 @@ function addResolve(txn: Command, terminal: Terminal): void {
     .option(
       "--without <participant>",
       "with --commit, in two-phase commit: skip a participant that you have checked or repaired manually; repeatable",
-      eachOf,
+      collectValues,
     );
-  example(
+  setHelp(
     command,
     "Record the outcome of a transaction whose coordinator is gone. Fails if that conflicts with a recorded outcome or vote. Before --commit, check that every participant has prepared or committed. A three-phase transaction needs --participants and a reachable majority of them, and only the outcome that their states require is accepted.",
     [
@@ -84,7 +84,7 @@ function addResolve(txn: Command, terminal: Terminal): void {
     if (note !== "" && command.getOptionValue("participants") !== undefined)
       warn(terminal, "--note is not stored with --participants: record the reason elsewhere");
     const outcome = commit === true ? "committed" : "aborted";
-    return report(terminal, command, async (source) => [await source.resolve(name, outcome, { note, without })]);
+    return queryAndPrint(terminal, command, async (source) => [await source.resolve(name, outcome, { note, without })]);
   });
 }
 
@@ -98,7 +98,7 @@ function addSourceOptions(command: Command): Command {
 }
 
 /** Prints what `query` finds in the cluster, or in the participants of `--participants`. */
-async function report(
+async function queryAndPrint(
   terminal: Terminal,
   command: Command,
   query: (source: Pick<ThreePhaseOperations, "list" | "show" | "resolve">) => Promise<readonly TransactionView[]>,
@@ -109,7 +109,7 @@ async function report(
       print(output(await query(q.transactions), Date.now())),
     );
   }
-  const { print } = surroundingsOf(terminal, command);
+  const { print } = createCommandContext(terminal, command);
   const { withParticipants } = await import("./transactions-participants.ts");
   try {
     print(output(await withParticipants(file, connectionOf(command, terminal), terminal, query), Date.now()));
@@ -118,14 +118,14 @@ async function report(
   }
 }
 
-const HEAD = ["NAME", "STATE", "AGE", "VOTES", "WAITING", "OWNER", "BY", "NOTE"];
+const COLUMNS = ["NAME", "STATE", "AGE", "VOTES", "WAITING", "OWNER", "BY", "NOTE"];
 
 function output(views: readonly TransactionView[], now: number): Output {
   return {
     plain: () => views.map((view) => byteStringOfText(`${rowOf(view, now).join("\t")}\n`)).join(""),
     table: () =>
       table(
-        HEAD,
+        COLUMNS,
         views.map((view) => rowOf(view, now)),
       ),
     json: () => ({ transactions: views.map(jsonOf) }),
@@ -137,7 +137,7 @@ function rowOf(
   now: number,
 ): string[] {
   const age = at === null ? "" : `${Math.max(0, Math.round((now - at) / 1_000))}s`;
-  const voted = Object.entries(participants ?? votes).map(([one, vote]) => `${one}=${vote}`);
+  const voted = Object.entries(participants ?? votes).map(([participant, vote]) => `${participant}=${vote}`);
   const coordinator = owner === null ? "" : `${owner}${ownerLives ? "" : " (gone)"}`;
   return [name, state, age, voted.join(","), waiting.join(","), coordinator, by ?? "", note].map((text) =>
     escapeControls(text),

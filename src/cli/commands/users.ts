@@ -14,12 +14,12 @@ import { printable, table } from "../format/table.ts";
 import { readPassword } from "../password.ts";
 import { keyRange } from "../requests.ts";
 import { type Terminal, warn } from "../terminal.ts";
-import { example } from "./help.ts";
+import { setHelp } from "./help.ts";
 
-type Calls = typeof authMethods;
+type AuthMethods = typeof authMethods;
 
 /** What a verb of one call has to say. */
-interface Said {
+interface CommandResult {
   readonly header?: ResponseHeader | undefined;
   readonly plain: string;
   readonly rows?: readonly (readonly string[])[];
@@ -27,29 +27,29 @@ interface Said {
 }
 
 /** Adds a verb whose arguments are plain words. */
-function add(
+function addSubcommand(
   group: Command,
   terminal: Terminal,
-  [usage, summary, sample]: readonly [usage: string, summary: string, sample: string],
+  [usage, summary, exampleArgs]: readonly [usage: string, summary: string, exampleArgs: string],
   run: (
     context: ClientContext,
-    calls: Calls,
-    words: readonly string[],
+    methods: AuthMethods,
+    args: readonly string[],
     options: Readonly<Record<string, unknown>>,
-  ) => Promise<Said>,
+  ) => Promise<CommandResult>,
 ): Command {
   const command = group.command(usage).summary(summary);
-  example(command, `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`, [`quorate ${sample}`]);
-  return addClientOptions(command).action((...given: unknown[]) =>
+  setHelp(command, `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`, [`quorate ${exampleArgs}`]);
+  return addClientOptions(command).action((...actionArgs: unknown[]) =>
     withClient(terminal, command, async (context) => {
-      const words = command.args;
-      const options = given.at(-2) as Readonly<Record<string, unknown>>;
+      const args = command.args;
+      const options = actionArgs.at(-2) as Readonly<Record<string, unknown>>;
       const {
         header,
         plain,
         rows = [],
         json = {},
-      } = await run(context, await import("../../shared/wire/auth-methods.ts"), words, options);
+      } = await run(context, await import("../../shared/wire/auth-methods.ts"), args, options);
       const text = escapeControls(plain, { multiline: true });
       context.print({
         plain: () => byteStringOfText(text),
@@ -68,26 +68,26 @@ function add(
 
 export function addAuth(program: Command, terminal: Terminal): void {
   const auth = program.command("auth");
-  example(auth, "Enable, disable or check authentication.", ["quorate auth enable"]);
-  add(auth, terminal, ["enable", "enable authentication", "auth enable"], async ({ client }, calls) => {
-    const { header } = await client.call(calls.authEnable, {});
+  setHelp(auth, "Enable, disable or check authentication.", ["quorate auth enable"]);
+  addSubcommand(auth, terminal, ["enable", "enable authentication", "auth enable"], async ({ client }, methods) => {
+    const { header } = await client.call(methods.authEnable, {});
     return { header, plain: "Authentication Enabled\n" };
   });
-  add(
+  addSubcommand(
     auth,
     terminal,
     ["disable", "disable authentication", "auth disable --user root:secret"],
-    async ({ client }, calls) => {
-      const { header } = await client.call(calls.authDisable, {});
+    async ({ client }, methods) => {
+      const { header } = await client.call(methods.authDisable, {});
       return { header, plain: "Authentication Disabled\n" };
     },
   );
-  add(
+  addSubcommand(
     auth,
     terminal,
     ["status", "show whether authentication is enabled", "auth status"],
-    async ({ client }, calls) => {
-      const { header, enabled, authRevision } = await client.call(calls.authStatus, {});
+    async ({ client }, methods) => {
+      const { header, enabled, authRevision } = await client.call(methods.authStatus, {});
       const plain = `Authentication Status: ${enabled}\nAuthRevision: ${authRevision}\n`;
       return { header, plain, json: { enabled, authRevision } };
     },
@@ -96,16 +96,21 @@ export function addAuth(program: Command, terminal: Terminal): void {
 
 export function addUser(program: Command, terminal: Terminal): void {
   const user = program.command("user");
-  example(user, "Manage users and their roles.", ["quorate user list"]);
-  add(user, terminal, ["list", "list all users", "user list"], async ({ client }, calls) => {
-    const { header, users } = await client.call(calls.userList, {});
-    return { header, ...names("users", users) };
+  setHelp(user, "Manage users and their roles.", ["quorate user list"]);
+  addSubcommand(user, terminal, ["list", "list all users", "user list"], async ({ client }, methods) => {
+    const { header, users } = await client.call(methods.userList, {});
+    return { header, ...nameListResult("users", users) };
   });
-  add(user, terminal, ["get <name>", "show a user's roles", "user get ann"], async ({ client }, calls, [name = ""]) => {
-    const { header, roles } = await client.call(calls.userGet, { name });
-    return { header, plain: `User: ${name}\nRoles: ${escapeControls(roles.join(" "))}\n`, json: { roles } };
-  });
-  add(
+  addSubcommand(
+    user,
+    terminal,
+    ["get <name>", "show a user's roles", "user get ann"],
+    async ({ client }, methods, [name = ""]) => {
+      const { header, roles } = await client.call(methods.userGet, { name });
+      return { header, plain: `User: ${name}\nRoles: ${escapeControls(roles.join(" "))}\n`, json: { roles } };
+    },
+  );
+  addSubcommand(
     user,
     terminal,
     [
@@ -113,43 +118,49 @@ export function addUser(program: Command, terminal: Terminal): void {
       "add a user; reads the password from standard input if omitted",
       "user add ann < password",
     ],
-    async ({ client }, calls, [given = ""], { noPassword }) => {
-      if (noPassword === true && given.includes(":"))
+    async ({ client }, methods, [userArg = ""], { noPassword }) => {
+      if (noPassword === true && userArg.includes(":"))
         warn(terminal, "with --no-password, the colon and the text after it are part of the username");
-      const { name, password } = noPassword === true ? { name: given, password: "" } : await login(given, terminal);
+      const { name, password } =
+        noPassword === true ? { name: userArg, password: "" } : await readCredentials(userArg, terminal);
       const options = { noPassword: noPassword === true };
-      const { header } = await client.call(calls.userAdd, { name, password, options });
+      const { header } = await client.call(methods.userAdd, { name, password, options });
       return { header, plain: `User ${name} created\n` };
     },
   ).addOption(noPasswordOption());
-  add(
+  addSubcommand(
     user,
     terminal,
     ["passwd <name[:password]>", "change a user's password and invalidate their tokens", "user passwd ann < password"],
-    async ({ client }, calls, [given = ""]) => {
-      const { header } = await client.call(calls.userChangePassword, await login(given, terminal));
+    async ({ client }, methods, [userArg = ""]) => {
+      const { header } = await client.call(methods.userChangePassword, await readCredentials(userArg, terminal));
       return { header, plain: "Password updated\n" };
     },
   );
-  add(user, terminal, ["delete <name>", "delete a user", "user delete ann"], async ({ client }, calls, [name = ""]) => {
-    const { header } = await client.call(calls.userDelete, { name });
-    return { header, plain: `User ${name} deleted\n` };
-  });
-  add(
+  addSubcommand(
+    user,
+    terminal,
+    ["delete <name>", "delete a user", "user delete ann"],
+    async ({ client }, methods, [name = ""]) => {
+      const { header } = await client.call(methods.userDelete, { name });
+      return { header, plain: `User ${name} deleted\n` };
+    },
+  );
+  addSubcommand(
     user,
     terminal,
     ["grant-role <name> <role>", "grant a role to a user", "user grant-role ann readers"],
-    async ({ client }, calls, [name = "", role = ""]) => {
-      const { header } = await client.call(calls.userGrantRole, { user: name, role });
+    async ({ client }, methods, [name = "", role = ""]) => {
+      const { header } = await client.call(methods.userGrantRole, { user: name, role });
       return { header, plain: `Role ${role} is granted to user ${name}\n` };
     },
   );
-  add(
+  addSubcommand(
     user,
     terminal,
     ["revoke-role <name> <role>", "revoke a role from a user", "user revoke-role ann readers"],
-    async ({ client }, calls, [name = "", role = ""]) => {
-      const { header } = await client.call(calls.userRevokeRole, { name, role });
+    async ({ client }, methods, [name = "", role = ""]) => {
+      const { header } = await client.call(methods.userRevokeRole, { name, role });
       return { header, plain: `Role ${role} is revoked from user ${name}\n` };
     },
   );
@@ -164,21 +175,21 @@ function noPasswordOption(): Option {
 
 export function addRole(program: Command, terminal: Terminal): void {
   const role = program.command("role");
-  example(role, "Manage roles and their permissions on keys.", ["quorate role list"]);
-  add(role, terminal, ["list", "list all roles", "role list"], async ({ client }, calls) => {
-    const { header, roles } = await client.call(calls.roleList, {});
-    return { header, ...names("roles", roles) };
+  setHelp(role, "Manage roles and their permissions on keys.", ["quorate role list"]);
+  addSubcommand(role, terminal, ["list", "list all roles", "role list"], async ({ client }, methods) => {
+    const { header, roles } = await client.call(methods.roleList, {});
+    return { header, ...nameListResult("roles", roles) };
   });
-  add(
+  addSubcommand(
     role,
     terminal,
     ["get <role>", "show a role's permissions", "role get readers"],
-    async ({ client }, calls, [name = ""]) => {
-      const { header, perm } = await client.call(calls.roleGet, { role: name });
+    async ({ client }, methods, [name = ""]) => {
+      const { header, perm } = await client.call(methods.roleGet, { role: name });
       const ranges = (type: Type): string =>
         perm
           .filter(({ permType }) => permType === type || permType === Type.READWRITE)
-          .map(({ key, rangeEnd }) => `\t${shownRange(byteString(key), byteString(rangeEnd))}\n`)
+          .map(({ key, rangeEnd }) => `\t${formatRange(byteString(key), byteString(rangeEnd))}\n`)
           .join("");
       const plain = `Role ${name}\nKV Read:\n${ranges(Type.READ)}KV Write:\n${ranges(Type.WRITE)}`;
       return {
@@ -188,21 +199,21 @@ export function addRole(program: Command, terminal: Terminal): void {
       };
     },
   );
-  add(
+  addSubcommand(
     role,
     terminal,
     ["add <role>", "add a role with no permissions", "role add readers"],
-    async ({ client }, calls, [name = ""]) => {
-      const { header } = await client.call(calls.roleAdd, { name });
+    async ({ client }, methods, [name = ""]) => {
+      const { header } = await client.call(methods.roleAdd, { name });
       return { header, plain: `Role ${name} created\n` };
     },
   );
-  add(
+  addSubcommand(
     role,
     terminal,
     ["delete <role>", "delete a role", "role delete readers"],
-    async ({ client }, calls, [name = ""]) => {
-      const { header } = await client.call(calls.roleDelete, { role: name });
+    async ({ client }, methods, [name = ""]) => {
+      const { header } = await client.call(methods.roleDelete, { role: name });
       return { header, plain: `Role ${name} deleted\n` };
     },
   );
@@ -211,7 +222,7 @@ export function addRole(program: Command, terminal: Terminal): void {
       .option("--prefix", "match all keys with <key> as a prefix")
       .option("--from-key", "match all keys greater than or equal to <key>, in byte order");
   withRange(
-    add(
+    addSubcommand(
       role,
       terminal,
       [
@@ -219,21 +230,23 @@ export function addRole(program: Command, terminal: Terminal): void {
         "grant a role access to a key or range",
         "role grant-permission readers read config/ --prefix",
       ],
-      async ({ client }, calls, [name = "", access = "", ...keys], options) => {
+      async ({ client }, methods, [name = "", access = "", ...keys], options) => {
         const permType = { read: Type.READ, write: Type.WRITE, readwrite: Type.READWRITE }[access];
         if (typeof permType !== "number")
           throw usageError(`${JSON.stringify(access)} is not a permission: use read, write or readwrite`);
         const range = rangeOf(keys, options);
-        const { header } = await client.call(calls.roleGrantPermission, { name, perm: { permType, ...range } });
+        const { header } = await client.call(methods.roleGrantPermission, { name, perm: { permType, ...range } });
         // A grant replaces the previous one on its range, which may have allowed more.
         if (keys[0] === "")
-          await client.call(calls.roleRevokePermission, { role: name, ...withEmptyKey(range) }).catch(nullIfNotGranted);
+          await client
+            .call(methods.roleRevokePermission, { role: name, ...withEmptyKey(range) })
+            .catch(nullIfNotGranted);
         return { header, plain: `Role ${name} updated\n` };
       },
     ),
   );
   withRange(
-    add(
+    addSubcommand(
       role,
       terminal,
       [
@@ -241,9 +254,9 @@ export function addRole(program: Command, terminal: Terminal): void {
         "revoke a permission; the key or range must match the grant",
         "role revoke-permission readers config/ --prefix",
       ],
-      async ({ client }, calls, [name = "", ...keys], options) => {
-        const revoke = (one: PermissionRange): Promise<Pick<Said, "header">> =>
-          client.call(calls.roleRevokePermission, { role: name, ...one });
+      async ({ client }, methods, [name = "", ...keys], options) => {
+        const revoke = (target: PermissionRange): Promise<Pick<CommandResult, "header">> =>
+          client.call(methods.roleRevokePermission, { role: name, ...target });
         const range = rangeOf(keys, options);
         const legacy = keys[0] === "" ? await revoke(withEmptyKey(range)).catch(nullIfNotGranted) : null;
         const { header } =
@@ -254,23 +267,26 @@ export function addRole(program: Command, terminal: Terminal): void {
   );
 }
 
-function names(what: string, list: readonly string[]): Pick<Said, "plain" | "rows" | "json"> {
-  const shown = list.map((name) => escapeControls(name));
+function nameListResult(field: string, list: readonly string[]): Pick<CommandResult, "plain" | "rows" | "json"> {
+  const escaped = list.map((name) => escapeControls(name));
   return {
-    plain: shown.map((name) => `${name}\n`).join(""),
-    rows: shown.map((name) => [name]),
-    json: { [what]: list },
+    plain: escaped.map((name) => `${name}\n`).join(""),
+    rows: escaped.map((name) => [name]),
+    json: { [field]: list },
   };
 }
 
 /** `ann:secret`, or the password on standard input, where other users of the machine cannot see it. */
-async function login(given: string, terminal: Terminal): Promise<{ readonly name: string; readonly password: string }> {
-  const colon = given.indexOf(":");
-  if (colon >= 0) return { name: given.slice(0, colon), password: given.slice(colon + 1) };
-  const password = await readPassword(terminal, `Password of ${given}: `);
+async function readCredentials(
+  userArg: string,
+  terminal: Terminal,
+): Promise<{ readonly name: string; readonly password: string }> {
+  const colon = userArg.indexOf(":");
+  if (colon >= 0) return { name: userArg.slice(0, colon), password: userArg.slice(colon + 1) };
+  const password = await readPassword(terminal, `Password of ${userArg}: `);
   if (password === "")
-    throw usageError(`${given} has no password: use name:password, or pass the password on standard input`);
-  return { name: given, password };
+    throw usageError(`${userArg} has no password: use name:password, or pass the password on standard input`);
+  return { name: userArg, password };
 }
 
 type PermissionRange = Pick<Permission, "key" | "rangeEnd">;
@@ -295,7 +311,7 @@ function permissionJson({ permType, key, rangeEnd }: Permission): JsonObject {
   return { permType, key: Buffer.from(key).toString("base64"), range_end: Buffer.from(rangeEnd).toString("base64") };
 }
 
-function shownRange(key: string, end: string): string {
+function formatRange(key: string, end: string): string {
   const from = printable(key);
   if (end === "") return from;
   if (end === "\0") return `[${from}, <open ended>`;

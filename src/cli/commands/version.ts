@@ -5,18 +5,18 @@ import type { StatusResponse } from "../../shared/wire/gen/etcdserverpb/maintena
 import { addClientOptions, type ClientContext, withClient } from "../client-options.ts";
 import { plainRows, table } from "../format/table.ts";
 import type { Terminal } from "../terminal.ts";
-import { type Answered, askEach, failIfAny, parted } from "./each-endpoint.ts";
-import { example } from "./help.ts";
+import { collectResponses, type EndpointResponse, failIfAny, queryEachEndpoint } from "./each-endpoint.ts";
+import { setHelp } from "./help.ts";
 
 export function addVersion(program: Command, terminal: Terminal): void {
   const command = program.command("version");
-  example(command, "Print the CLI version. With --endpoints, also print each endpoint's server version.", [
+  setHelp(command, "Print the CLI version. With --endpoints, also print each endpoint's server version.", [
     "quorate version",
   ]);
   addClientOptions(command).action(async () => {
     await withClient(terminal, command, async (context) => {
-      const servers = context.endpointsGiven ? await serverVersions(context) : { answered: [], failed: 0 };
-      const rows = servers.answered.map(({ endpoint, answer }) => [endpoint.text, answer.version]);
+      const servers = context.endpointsGiven ? await serverVersions(context) : { responses: [], failed: 0 };
+      const rows = servers.responses.map(({ endpoint, response }) => [endpoint.text, response.version]);
       context.print({
         plain: () => plainRows([["quorate", QUORATE_VERSION], ...rows], " "),
         table: () => table(["WHERE", "VERSION"], [["quorate", QUORATE_VERSION], ...rows]),
@@ -33,7 +33,10 @@ export function addVersion(program: Command, terminal: Terminal): void {
 
 async function serverVersions(
   context: ClientContext,
-): Promise<{ answered: Answered<StatusResponse>[]; failed: number }> {
+): Promise<{ responses: EndpointResponse<StatusResponse>[]; failed: number }> {
   const { status } = await import("../../shared/wire/methods.ts");
-  return parted(await askEach(context, context.client.endpoints, (one) => one.call(status, {})), context);
+  return collectResponses(
+    await queryEachEndpoint(context, context.client.endpoints, (one) => one.call(status, {})),
+    context,
+  );
 }

@@ -9,7 +9,7 @@ import { followOutages } from "../outages.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { keyRange } from "../requests.ts";
 import type { Terminal } from "../terminal.ts";
-import { example } from "./help.ts";
+import { setHelp } from "./help.ts";
 
 interface WatchOptions {
   readonly prefix?: boolean;
@@ -29,7 +29,7 @@ export function addWatch(program: Command, terminal: Terminal): void {
     .option("--rev <revision>", "start at this revision, replaying past events", wholeNumber(1))
     .option("--prev-kv", "also print the previous key-value pair")
     .option("--progress-notify", "print periodic progress notifications with the current revision");
-  example(
+  setHelp(
     command,
     "Print changes to a key or range until Ctrl-C. If a member fails, the watch resumes on another without missing or repeating events.",
     ["quorate watch greeting", "quorate watch config/ --prefix --rev 100 --prev-kv"],

@@ -8,22 +8,23 @@ import { duration } from "../parse-arguments.ts";
 const YEAR_MS = 365 * 86_400_000;
 
 /** For a time that messages and tasks wait: up to a year. */
-export function longDuration(leastMs: number): (text: string) => number {
-  return duration(leastMs, YEAR_MS);
+export function longDuration(minMs: number): (text: string) => number {
+  return duration(minMs, YEAR_MS);
 }
 
 /** `type=id` of a task; may be given several times. */
-export function taskWord(
+export function collectTaskRef(
   text: string,
-  before: readonly { readonly type: string; readonly id: string }[] = [],
+  previous: readonly { readonly type: string; readonly id: string }[] = [],
 ): readonly { readonly type: string; readonly id: string }[] {
-  const at = text.indexOf("=");
-  if (at < 1 || at === text.length - 1) throw new InvalidArgumentError("It must be type=id, such as count=17.");
-  return [...before, { type: text.slice(0, at), id: text.slice(at + 1) }];
+  const separator = text.indexOf("=");
+  if (separator < 1 || separator === text.length - 1)
+    throw new InvalidArgumentError("It must be type=id, such as count=17.");
+  return [...previous, { type: text.slice(0, separator), id: text.slice(separator + 1) }];
 }
 
 /** Texts of others, as they may be shown. */
-export function safe(text: string): string {
+export function escapeText(text: string): string {
   return printable(byteStringOfText(text));
 }
 
@@ -33,12 +34,12 @@ export function jsonText(value: unknown): string {
 }
 
 /** Columns, as plain output has them. */
-export function tabbed(rows: readonly (readonly string[])[]): string {
+export function tabSeparated(rows: readonly (readonly string[])[]): string {
   return plainRows(rows, "\t");
 }
 
 /** All of them. */
-export async function allOf<T>(items: AsyncIterable<T>): Promise<readonly T[]> {
+export async function toArray<T>(items: AsyncIterable<T>): Promise<readonly T[]> {
   const all: T[] = [];
   for await (const item of items) all.push(item);
   return all;

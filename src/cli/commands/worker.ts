@@ -15,16 +15,16 @@ import { formatDuration } from "../../shared/arguments/duration.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { usageError } from "../failure.ts";
-import { LiveLine } from "../format/progress-line.ts";
+import { ProgressLine } from "../format/progress-line.ts";
 import { durationOption, wholeNumber } from "../parse-arguments.ts";
 import { Interrupt } from "../run-under-lock/interrupt.ts";
 import type { Terminal } from "../terminal.ts";
 import { defaultExportOf } from "../user-module.ts";
-import { example } from "./help.ts";
+import { setHelp } from "./help.ts";
 import { errorLines } from "./task-details.ts";
-import { jsonText, safe } from "./work-arguments.ts";
+import { escapeText, jsonText } from "./work-arguments.ts";
 
-interface WorkerWords {
+interface WorkerFlags {
   readonly concurrency?: number;
   readonly drainTimeout: number;
   readonly ttl: number;
@@ -32,7 +32,7 @@ interface WorkerWords {
 }
 
 /** On a screen; elsewhere only the sums at the end are told. */
-const SHOWN_EVERY_MS = 200;
+const REFRESH_INTERVAL_MS = 200;
 
 export function addWorker(program: Command, terminal: Terminal): void {
   const command = program
@@ -53,58 +53,60 @@ export function addWorker(program: Command, terminal: Terminal): void {
       ),
     )
     .option("--schedules", "also run the scheduler, which submits scheduled tasks");
-  example(
+  setHelp(
     command,
     "Process tasks with the handlers in a file. Failed attempts are logged to standard error. On SIGTERM or Ctrl-C, the worker stops taking tasks and waits for the running ones. Tasks that exceed --drain-timeout are returned to the queue.",
     ["quorate worker handlers.ts --concurrency 8", "quorate worker handlers.js --schedules"],
   );
-  addClientOptions(command).action(async (file: string, words: WorkerWords) => {
+  addClientOptions(command).action(async (file: string, flags: WorkerFlags) => {
     using interrupt = new Interrupt();
     const { signal } = interrupt;
     const module = (await defaultExportOf(file, "an object that maps task types to handlers")) as WorkerModule;
-    await withQuorate(terminal, command, { ttlMs: words.ttl, signal }, async ({ q }) => {
+    await withQuorate(terminal, command, { ttlMs: flags.ttl, signal }, async ({ q }) => {
       const handlers = typeof module === "function" ? await module(q) : module;
-      const workers = startAll(q, checked(handlers, file), words.concurrency);
+      const workers = startAll(q, validateHandlers(handlers, file), flags.concurrency);
       const stop = new AbortController();
-      const scheduling = words.schedules === true ? q.schedules.run({ signal: stop.signal }) : null;
+      const scheduling = flags.schedules === true ? q.schedules.run({ signal: stop.signal }) : null;
       const failed = Promise.race([...workers.values()].map(async ({ ended }) => ended));
       terminal.out(`working on ${[...workers.keys()].join(", ")}\n`);
-      using line = new LiveLine(terminal);
+      using line = new ProgressLine(terminal);
       for (const worker of workers.values()) {
         worker.on("failed", (failure) => {
           line[Symbol.dispose]();
           terminal.err(failureText(failure));
         });
       }
-      const timer = line.isLive ? setInterval(() => line.show(countsOf(workers, "running")), SHOWN_EVERY_MS) : null;
+      const timer = line.isLive
+        ? setInterval(() => line.show(formatCounts(workers, "running")), REFRESH_INTERVAL_MS)
+        : null;
       try {
-        await stayAlive(Promise.race([interrupted(signal), failed, ...(scheduling === null ? [] : [scheduling])]));
+        await stayAlive(Promise.race([waitForAbort(signal), failed, ...(scheduling === null ? [] : [scheduling])]));
       } finally {
         if (timer !== null) clearInterval(timer);
         line[Symbol.dispose]();
         stop.abort();
       }
       await scheduling;
-      await drainAll(workers, words.drainTimeout, terminal);
-      terminal.out(`${countsOf(workers, "ended")}\n`);
+      await drainAll(workers, flags.drainTimeout, terminal);
+      terminal.out(`${formatCounts(workers, "ended")}\n`);
     });
   });
 }
 
 function failureText({ type, id, attempt, reason, error, willRetry }: TaskFailed): string {
-  const heading = `${safe(type)} ${safe(id)}: attempt ${attempt} failed, ${willRetry ? "will retry" : "giving up"}`;
+  const heading = `${escapeText(type)} ${escapeText(id)}: attempt ${attempt} failed, ${willRetry ? "will retry" : "giving up"}`;
   return `${[heading, ...errorLines(toTaskError(error ?? reason))].join("\n  ")}\n`;
 }
 
-function checked(handlers: TaskHandlers, file: string): ReadonlyMap<string, TaskWork> {
+function validateHandlers(handlers: TaskHandlers, file: string): ReadonlyMap<string, TaskWork> {
   const all = typeof handlers === "object" && handlers !== null ? Object.entries(handlers) : [];
   if (all.length === 0) throw usageError(`${file} exports no handlers: add at least one, keyed by task type`);
   return new Map(
-    all.map(([type, one]) => {
-      const work = typeof one === "function" ? { handler: one } : one;
+    all.map(([type, entry]) => {
+      const work = typeof entry === "function" ? { handler: entry } : entry;
       if (typeof work?.handler !== "function") {
         throw usageError(
-          `${file} exports ${jsonText(one)} for task type ${type}: expected a function or { handler, … }`,
+          `${file} exports ${jsonText(entry)} for task type ${type}: expected a function or { handler, … }`,
         );
       }
       return [type, work];
@@ -117,15 +119,17 @@ function startAll(
   handlers: ReadonlyMap<string, TaskWork>,
   concurrency: number | undefined,
 ): ReadonlyMap<string, TaskWorker> {
-  const definitions = [...handlers].map(([type, { handler, concurrency: own, capacity, ...options }]) => {
-    const started = (concurrency === undefined ? { concurrency: own, capacity } : { concurrency }) as TaskWorkerOptions;
-    return { type, started, definition: q.tasks.define(type, handler, options) };
+  const definitions = [...handlers].map(([type, { handler, concurrency: moduleConcurrency, capacity, ...options }]) => {
+    const workerOptions = (
+      concurrency === undefined ? { concurrency: moduleConcurrency, capacity } : { concurrency }
+    ) as TaskWorkerOptions;
+    return { type, workerOptions, definition: q.tasks.define(type, handler, options) };
   });
   // All or none: a type that cannot be defined is told before any task is taken.
-  return new Map(definitions.map(({ type, definition, started }) => [type, definition.start(started)]));
+  return new Map(definitions.map(({ type, definition, workerOptions }) => [type, definition.start(workerOptions)]));
 }
 
-function interrupted(signal: AbortSignal): Promise<void> {
+function waitForAbort(signal: AbortSignal): Promise<void> {
   return new Promise((done) => {
     if (signal.aborted) done();
     else signal.addEventListener("abort", () => done(), { once: true });
@@ -138,8 +142,8 @@ async function drainAll(
   terminal: Terminal,
 ): Promise<void> {
   const drained = [...workers].map(async ([type, worker]) => {
-    const left = worker.running.length;
-    if (left > 0) terminal.err(`${type}: waiting for ${left} running task(s) to finish\n`);
+    const runningCount = worker.running.length;
+    if (runningCount > 0) terminal.err(`${type}: waiting for ${runningCount} running task(s) to finish\n`);
     try {
       await worker.drain({ timeoutMs });
     } catch (error) {
@@ -148,15 +152,15 @@ async function drainAll(
         `${type}: ${worker.running.length} task(s) did not finish within ${formatDuration(timeoutMs)}: returning them to the queue\n`,
       );
       // Aborted by now: they are given back, which needs the store for a moment more.
-      await Promise.race([worker.ended, new Promise((done) => setTimeout(done, GIVE_BACK_MS))]);
+      await Promise.race([worker.ended, new Promise((done) => setTimeout(done, REQUEUE_TIMEOUT_MS))]);
     }
   });
   await stayAlive(Promise.all(drained));
 }
 
-const GIVE_BACK_MS = 2_000;
+const REQUEUE_TIMEOUT_MS = 2_000;
 
-function countsOf(workers: ReadonlyMap<string, TaskWorker>, when: "running" | "ended"): string {
+function formatCounts(workers: ReadonlyMap<string, TaskWorker>, when: "running" | "ended"): string {
   return [...workers]
     .map(([type, { running, counts }]) => {
       const { done, failed, retried } = counts;

@@ -8,7 +8,7 @@ const DEFAULT_PORT = 2379;
 export function banner(plans: readonly MemberPlan[], settings: DevSettings, command: string): string {
   const count = plans.length === 1 ? "1 member" : `${plans.length} members`;
   const endpoints = plans.map((plan) => `127.0.0.1:${plan.clientPort}`).join(",");
-  const where = settings.basePort === DEFAULT_PORT ? "" : ` --endpoints ${endpoints.split(",")[0]}`;
+  const endpointsFlag = settings.basePort === DEFAULT_PORT ? "" : ` --endpoints ${endpoints.split(",")[0]}`;
   return [
     `Quorate ${QUORATE_VERSION}: ${count} on this machine`,
     "",
@@ -16,8 +16,8 @@ export function banner(plans: readonly MemberPlan[], settings: DevSettings, comm
     "",
     "When the cluster is ready, try these in another terminal:",
     "",
-    `  ${command} put greeting hello${where}`,
-    `  ${command} watch greeting --rev 1${where}`,
+    `  ${command} put greeting hello${endpointsFlag}`,
+    `  ${command} watch greeting --rev 1${endpointsFlag}`,
     `  etcdctl --endpoints=${endpoints} endpoint status --write-out=table`,
     "",
     "Press Ctrl-C to stop. Data is kept between runs.",

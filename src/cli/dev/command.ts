@@ -4,8 +4,8 @@ import { fileURLToPath } from "node:url";
 import type { Command } from "commander";
 import type { DashboardServer } from "../../dashboard/server.ts";
 import { engineNames } from "../../server/consensus/engine-names.ts";
-import { example } from "../commands/help.ts";
-import { engineName } from "../engine-name.ts";
+import { setHelp } from "../commands/help.ts";
+import { parseEngineName } from "../engine-name.ts";
 import { oneLine, usageError } from "../failure.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { type Terminal, warn } from "../terminal.ts";
@@ -36,7 +36,7 @@ export function addDev(program: Command, terminal: Terminal): void {
       2379,
     )
     .option("--data-dir <path>", "directory for the members' data and logs", ".quorate")
-    .option("--engine <name>", `consensus protocol: ${engineNames.join(", ")}`, engineName, "raft")
+    .option("--engine <name>", `consensus protocol: ${engineNames.join(", ")}`, parseEngineName, "raft")
     .option(
       "--phase2-quorum <number>",
       "paxos only: number of members that must persist a write; a smaller write quorum needs a larger election quorum (default: a majority)",
@@ -49,28 +49,28 @@ export function addDev(program: Command, terminal: Terminal): void {
       DASHBOARD_PORT,
     )
     .option("--no-dashboard", "do not serve the web dashboard");
-  example(
+  setHelp(
     command,
     "Run a local development cluster until Ctrl-C. Members that exit are restarted, and data is kept between runs.",
     ["quorate dev", "quorate dev --members 5 --base-port 12379 --data-dir /tmp/five"],
   );
   command.action(async (settings: DevOptions) => {
-    await refusePhase2Quorum(settings);
+    await validatePhase2Quorum(settings);
     if (settings.dataDir.trim() === "") throw usageError("--data-dir is empty: specify a directory, or omit the flag");
     await runDev(settings, terminal);
   });
 }
 
-async function refusePhase2Quorum({ engine, members, phase2Quorum }: DevSettings): Promise<void> {
+async function validatePhase2Quorum({ engine, members, phase2Quorum }: DevSettings): Promise<void> {
   if (phase2Quorum === undefined) return;
   const { engines } = await import("../../server/consensus/engines.ts");
-  const asked = `--phase2-quorum ${phase2Quorum}`;
+  const flagText = `--phase2-quorum ${phase2Quorum}`;
   if (engines.get(engine)?.flexibleQuorums !== true) {
     throw usageError(
-      `${asked} is not supported by --engine ${engine}, which always uses a majority: remove it, or use --engine paxos`,
+      `${flagText} is not supported by --engine ${engine}, which always uses a majority: remove it, or use --engine paxos`,
     );
   }
-  if (phase2Quorum > members) throw usageError(`${asked} exceeds --members ${members}: lower it, or add members`);
+  if (phase2Quorum > members) throw usageError(`${flagText} exceeds --members ${members}: lower it, or add members`);
 }
 
 async function runDev(settings: DevOptions, terminal: Terminal): Promise<void> {
@@ -80,7 +80,7 @@ async function runDev(settings: DevOptions, terminal: Terminal): Promise<void> {
   prepareDataDir(settings);
   const { launchMember } = await import("./process.ts");
   const { Supervisor } = await import("./supervisor.ts");
-  const { SignalGate } = await import("../shutdown-signals.ts");
+  const { ShutdownSignals } = await import("../shutdown-signals.ts");
   const { banner } = await import("./banner.ts");
 
   const script = fileURLToPath(new URL("../../../bin/quorate", import.meta.url));
@@ -90,22 +90,22 @@ async function runDev(settings: DevOptions, terminal: Terminal): Promise<void> {
   const supervisor = new Supervisor({
     plans,
     launch: (plan, events) => launchMember(plan, launch, events),
-    say: (kind, line) => terminal.out(`${line}\n`, colours[kind]),
+    print: (kind, line) => terminal.out(`${line}\n`, colours[kind]),
     now: () => performance.now(),
     after: (delayMs, run) => {
       const timer = setTimeout(run, delayMs);
       return () => clearTimeout(timer);
     },
   });
-  const signals = new SignalGate(["SIGINT", "SIGTERM", "SIGHUP"]);
-  const asked = new Promise<null>((resolve) => signals.onFirst(() => resolve(null)));
-  terminal.out(banner(plans, settings, commandShown(script)));
+  const signals = new ShutdownSignals(["SIGINT", "SIGTERM", "SIGHUP"]);
+  const stopRequested = new Promise<null>((resolve) => signals.onFirst(() => resolve(null)));
+  terminal.out(banner(plans, settings, displayCommand(script)));
   supervisor.start();
   const dashboard = settings.dashboard ? await startDashboard(plans, settings.dashboardPort, terminal) : undefined;
-  const refusal = await Promise.race([asked, supervisor.refused]);
-  if (refusal === null) terminal.out("Stopping …\n");
+  const configError = await Promise.race([stopRequested, supervisor.configError]);
+  if (configError === null) terminal.out("Stopping …\n");
   await Promise.all([dashboard?.close(), supervisor.stop()]);
-  if (refusal !== null) throw usageError(refusal);
+  if (configError !== null) throw usageError(configError);
   terminal.out("Stopped.\n");
   process.exit(0);
 }
@@ -128,7 +128,7 @@ async function startDashboard(
 }
 
 /** From a checkout the path to `bin/quorate` works; an installed package is found by npx. */
-function commandShown(script: string): string {
+function displayCommand(script: string): string {
   if (script.includes("node_modules")) return "npx quorate";
   const path = relative(process.cwd(), script);
   return path.startsWith("..") ? resolve(script) : path;

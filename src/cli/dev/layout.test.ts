@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { serveConfig } from "../serve/config.ts";
 import { collectSettings } from "../serve/sources.ts";
-import { checkPorts, type DevSettings, planMembers, prepareDataDir, serveWords } from "./layout.ts";
+import { checkPorts, type DevSettings, planMembers, prepareDataDir, serveArgs } from "./layout.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-dev-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
@@ -32,7 +32,7 @@ test("members are 100 ports apart, peers one above", () => {
 test("each member's command line is one that serve takes, and all agree on the cluster", () => {
   const plans = planMembers(settings);
   const configs = plans.map((plan) => {
-    const words = serveWords(plan, plans, settings).filter((word) => word.includes("="));
+    const words = serveArgs(plan, plans, settings).filter((word) => word.includes("="));
     const flags = new Map(words.map((word) => [word.slice(2, word.indexOf("=")), word.slice(word.indexOf("=") + 1)]));
     return serveConfig(collectSettings({ flags, env: {} }));
   });

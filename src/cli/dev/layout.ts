@@ -26,8 +26,8 @@ export const MAX_MEMBERS = 9;
 const PORT_STEP = 100;
 const HOST = "127.0.0.1";
 /** Says that a folder belongs to `quorate dev`, and with which settings its members were made. */
-const MARK_FILE = "dev.json";
-const MARK_FORMAT = 1;
+const MARKER_FILE = "dev.json";
+const MARKER_FORMAT = 1;
 
 /** @throws usageError if the ports do not fit */
 export function planMembers(settings: DevSettings): MemberPlan[] {
@@ -60,7 +60,7 @@ function peerUrl(plan: MemberPlan): string {
 }
 
 /** The command line of one member's `quorate serve`. */
-export function serveWords(
+export function serveArgs(
   plan: MemberPlan,
   all: readonly MemberPlan[],
   { engine, phase2Quorum }: Pick<DevSettings, "engine" | "phase2Quorum">,
@@ -73,7 +73,7 @@ export function serveWords(
     `--advertise-client-urls=${clientUrl(plan)}`,
     `--listen-peer-urls=${peerUrl(plan)}`,
     `--initial-advertise-peer-urls=${peerUrl(plan)}`,
-    `--initial-cluster=${all.map((one) => `${one.name}=${peerUrl(one)}`).join(",")}`,
+    `--initial-cluster=${all.map((member) => `${member.name}=${peerUrl(member)}`).join(",")}`,
     "--initial-cluster-token=quorate-dev",
     `--engine=${engine}`,
     ...(phase2Quorum === undefined ? [] : [`--phase2-quorum=${phase2Quorum}`]),
@@ -88,7 +88,7 @@ export function serveWords(
  */
 export function prepareDataDir(settings: DevSettings): void {
   const { dataDir, members, basePort, engine, phase2Quorum } = settings;
-  const mark = join(dataDir, MARK_FILE);
+  const markerPath = join(dataDir, MARKER_FILE);
   let names: string[];
   try {
     makeDirectory(resolve(dataDir));
@@ -96,8 +96,8 @@ export function prepareDataDir(settings: DevSettings): void {
   } catch (error) {
     throw usageError(`--data-dir ${JSON.stringify(dataDir)} cannot be used: ${oneLine(error)}`);
   }
-  if (names.includes(MARK_FILE)) {
-    refuseIfOther(settings, readMark(dataDir, mark));
+  if (names.includes(MARKER_FILE)) {
+    checkSettingsMatch(settings, readMarker(dataDir, markerPath));
   } else if (names.length > 0) {
     throw usageError(
       `--data-dir ${JSON.stringify(dataDir)} contains files that quorate dev did not create (${names[0]}): use an empty or new directory`,
@@ -105,9 +105,9 @@ export function prepareDataDir(settings: DevSettings): void {
   }
   try {
     // Written each time: it also proves that the folder is writable.
-    const made = { format: MARK_FORMAT, members, basePort, engine, phase2Quorum };
-    writeFileSync(`${mark}.new`, `${JSON.stringify(made)}\n`);
-    renameSync(`${mark}.new`, mark);
+    const marker = { format: MARKER_FORMAT, members, basePort, engine, phase2Quorum };
+    writeFileSync(`${markerPath}.new`, `${JSON.stringify(marker)}\n`);
+    renameSync(`${markerPath}.new`, markerPath);
   } catch (error) {
     throw usageError(`--data-dir ${JSON.stringify(dataDir)} cannot be written: ${oneLine(error)}`);
   }
@@ -123,17 +123,17 @@ function makeDirectory(path: string): void {
   mkdirSync(path);
 }
 
-interface Mark {
+interface Marker {
   readonly members: unknown;
   readonly basePort: unknown;
   readonly engine: unknown;
   readonly phase2Quorum: unknown;
 }
 
-function readMark(dataDir: string, path: string): Mark {
+function readMarker(dataDir: string, path: string): Marker {
   try {
     const parsed: unknown = JSON.parse(readFileSync(path, "utf8"));
-    if (typeof parsed === "object" && parsed !== null && "format" in parsed && parsed.format === MARK_FORMAT) {
+    if (typeof parsed === "object" && parsed !== null && "format" in parsed && parsed.format === MARKER_FORMAT) {
       return { members: undefined, basePort: undefined, engine: undefined, phase2Quorum: undefined, ...parsed };
     }
   } catch (error) {
@@ -142,22 +142,22 @@ function readMark(dataDir: string, path: string): Mark {
   throw usageError(`${path} was written by another version of quorate: use another --data-dir, or remove ${dataDir}`);
 }
 
-function withValue(flag: string, value: unknown): string {
+function formatFlag(flag: string, value: unknown): string {
   if (value === undefined) return `no ${flag}`;
   return `${flag} ${typeof value === "string" ? value : JSON.stringify(value)}`;
 }
 
-function refuseIfOther({ dataDir, members, basePort, engine, phase2Quorum }: DevSettings, mark: Mark): void {
-  const differing = [
-    ["--members", members, mark.members],
-    ["--base-port", basePort, mark.basePort],
-    ["--engine", engine, mark.engine],
-    ["--phase2-quorum", phase2Quorum, mark.phase2Quorum],
+function checkSettingsMatch({ dataDir, members, basePort, engine, phase2Quorum }: DevSettings, marker: Marker): void {
+  const comparisons = [
+    ["--members", members, marker.members],
+    ["--base-port", basePort, marker.basePort],
+    ["--engine", engine, marker.engine],
+    ["--phase2-quorum", phase2Quorum, marker.phase2Quorum],
   ] as const;
-  for (const [flag, asked, made] of differing) {
-    if (asked === made) continue;
+  for (const [flag, requested, stored] of comparisons) {
+    if (requested === stored) continue;
     throw usageError(
-      `${withValue(flag, asked)} does not match the cluster in ${JSON.stringify(dataDir)}, which was created with ${withValue(flag, made)}: use that setting, choose another --data-dir, or remove the directory`,
+      `${formatFlag(flag, requested)} does not match the cluster in ${JSON.stringify(dataDir)}, which was created with ${formatFlag(flag, stored)}: use that setting, choose another --data-dir, or remove the directory`,
     );
   }
 }
@@ -170,7 +170,7 @@ export async function checkPorts(plans: readonly MemberPlan[]): Promise<void> {
   }
 }
 
-function checkPort(port: number, whose: string): Promise<void> {
+function checkPort(port: number, description: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const probe = createServer();
     probe.once("error", (error: Error & { code?: string }) => {
@@ -178,7 +178,7 @@ function checkPort(port: number, whose: string): Promise<void> {
       const reason = taken
         ? "is in use: stop the process that is using it, or change --base-port"
         : `cannot be used: ${oneLine(error)}`;
-      reject(usageError(`port ${port} (${whose}) ${reason}`));
+      reject(usageError(`port ${port} (${description}) ${reason}`));
     });
     probe.listen({ host: HOST, port, exclusive: true }, () => probe.close(() => resolve()));
   });

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readSync, renameSync, statSync } from "node:fs";
 import { fitDataLimits } from "../../server/member/memory-budget.ts";
 import { heapOptions, MALLOC_DEFAULTS, memoryShare } from "../serve/heap.ts";
-import { type MemberPlan, serveWords } from "./layout.ts";
+import { type MemberPlan, serveArgs } from "./layout.ts";
 import { asReport, stopAll } from "./reports.ts";
 import type { MemberEvents, MemberHandle } from "./supervisor.ts";
 
@@ -20,45 +20,45 @@ export interface LaunchSettings {
 const LOG_LIMIT_BYTES = 16 * 1024 * 1024;
 
 export function launchMember(plan: MemberPlan, settings: LaunchSettings, events: MemberEvents): MemberHandle {
-  putOldLogAside(plan.logFile);
+  rotateLargeLog(plan.logFile);
   const log = openSync(plan.logFile, "a");
   const logStart = statSync(plan.logFile).size;
   const { plans } = settings;
   const { quotaBackendBytes, historyBudgetBytes } = fitDataLimits({}, memoryShare(plans.length));
-  const words = [
+  const args = [
     ...heapOptions(plans.length),
     settings.script,
-    ...serveWords(plan, plans, settings),
+    ...serveArgs(plan, plans, settings),
     `--quota-backend-bytes=${quotaBackendBytes}`,
     `--history-budget-bytes=${historyBudgetBytes}`,
   ];
-  const child = spawn(process.execPath, words, {
+  const child = spawn(process.execPath, args, {
     // A process group of its own: Ctrl-C at the terminal reaches only us, and we stop the members in good order.
     detached: true,
     stdio: ["ignore", log, log, "ipc"],
     env: { ...MALLOC_DEFAULTS, ...memberEnvironment(settings.env) },
   });
   closeSync(log);
-  let over = false;
+  let hasEnded = false;
   const end = (code: number | null, signal: NodeJS.Signals | null, reason: string | null): void => {
-    if (over) return;
-    over = true;
+    if (hasEnded) return;
+    hasEnded = true;
     events.ended({ code, signal, reason });
   };
   child.on("message", (message) => {
     const report = asReport(message);
-    if (report !== null && !over) events.report(report);
+    if (report !== null && !hasEnded) events.report(report);
   });
   child.once("error", (error) => end(null, null, `cannot run ${process.execPath}: ${error.message}`));
-  child.once("exit", (code, signal) => end(code, signal, lastWord(plan.logFile, logStart)));
+  child.once("exit", (code, signal) => end(code, signal, lastErrorMessage(plan.logFile, logStart)));
   return {
-    stop: () => askToStop(child),
+    stop: () => requestStop(child),
     kill: () => void child.kill("SIGKILL"),
   };
 }
 
 /** By message, because a signal could not say that the others stop, too; by signal if the channel is gone. */
-function askToStop(child: ChildProcess): void {
+function requestStop(child: ChildProcess): void {
   if (!child.connected) return void child.kill("SIGTERM");
   child.send(stopAll, (error) => {
     if (error !== null) child.kill("SIGTERM");
@@ -70,7 +70,7 @@ function memberEnvironment(env: Readonly<Record<string, string | undefined>>): N
   return Object.fromEntries(Object.entries(env).filter(([name]) => !/^(?:QUORATE|ETCD)_/.test(name)));
 }
 
-function putOldLogAside(path: string): void {
+function rotateLargeLog(path: string): void {
   try {
     if (statSync(path).size > LOG_LIMIT_BYTES) renameSync(path, `${path}.old`);
   } catch {
@@ -79,7 +79,7 @@ function putOldLogAside(path: string): void {
 }
 
 /** What the member said last on a line for people, from where its output began. */
-function lastWord(path: string, from: number): string | null {
+function lastErrorMessage(path: string, from: number): string | null {
   const tail = Buffer.alloc(64 * 1024);
   try {
     const size = statSync(path).size;

@@ -6,7 +6,7 @@ import type { MemberPlan } from "./layout.ts";
 import type { MemberReport } from "./reports.ts";
 
 /** How a member's process ended. `reason` is its own last word, if it had one. */
-export interface MemberEnd {
+export interface MemberExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
   readonly reason: string | null;
@@ -15,7 +15,7 @@ export interface MemberEnd {
 export interface MemberEvents {
   report(report: MemberReport): void;
   /** Exactly once, the last event. */
-  ended(end: MemberEnd): void;
+  ended(end: MemberExit): void;
 }
 
 /** A member's process. */
@@ -30,45 +30,45 @@ export interface SupervisorOptions {
   readonly plans: readonly MemberPlan[];
   launch(plan: MemberPlan, events: MemberEvents): MemberHandle;
   /** One line for the user. */
-  say(kind: "ready" | "news" | "trouble", line: string): void;
+  print(kind: "ready" | "news" | "trouble", line: string): void;
   /** Milliseconds on a clock that never jumps. */
   now(): number;
   /** Calls back once; returns the way to cancel. */
   after(delayMs: number, run: () => void): () => void;
 }
 
-const FIRST_PAUSE_MS = 500;
-const LONGEST_PAUSE_MS = 10_000;
+const INITIAL_BACKOFF_MS = 500;
+const MAX_BACKOFF_MS = 10_000;
 /** A member that ran this long is started again without delay having grown. */
-const PROVEN_MS = 30_000;
+const BACKOFF_RESET_MS = 30_000;
 /** Longer than a member allows itself to stop. */
-const STOP_LIMIT_MS = 20_000;
+const STOP_TIMEOUT_MS = 20_000;
 /** The exit code of a member that could not be started as configured. */
-const REFUSED = 2;
+const CONFIG_ERROR_EXIT_CODE = 2;
 
 type MemberState =
   | { readonly type: "starting" | "up"; readonly handle: MemberHandle; readonly since: number }
   | { readonly type: "pausing"; readonly cancel: () => void }
   | { readonly type: "ended" };
 
-interface Supervised {
+interface SupervisedMember {
   readonly plan: MemberPlan;
   state: MemberState;
   /** Hexadecimal, from its first report. */
   id: string | null;
-  everUp: boolean;
-  pauseMs: number;
+  hasStarted: boolean;
+  backoffMs: number;
 }
 
 export class Supervisor {
   readonly #options: SupervisorOptions;
-  readonly #members: Supervised[];
+  readonly #members: SupervisedMember[];
   readonly #startedAt: number;
   #ready = false;
   #leader = "0";
   #epoch = 0;
   #stopping = false;
-  readonly #refused = Promise.withResolvers<string>();
+  readonly #configError = Promise.withResolvers<string>();
   readonly #allEnded = Promise.withResolvers<void>();
 
   constructor(options: SupervisorOptions) {
@@ -78,14 +78,14 @@ export class Supervisor {
       plan,
       state: { type: "ended" },
       id: null,
-      everUp: false,
-      pauseMs: FIRST_PAUSE_MS,
+      hasStarted: false,
+      backoffMs: INITIAL_BACKOFF_MS,
     }));
   }
 
   /** Resolves with the reason if a member cannot be started as configured; starting it again would not help. */
-  get refused(): Promise<string> {
-    return this.#refused.promise;
+  get configError(): Promise<string> {
+    return this.#configError.promise;
   }
 
   start(): void {
@@ -99,10 +99,10 @@ export class Supervisor {
       if (state.type === "pausing") state.cancel();
       else if (state.type !== "ended") state.handle.stop();
     }
-    const cancel = this.#options.after(STOP_LIMIT_MS, () => {
+    const cancel = this.#options.after(STOP_TIMEOUT_MS, () => {
       for (const { plan, state } of this.#members) {
         if (state.type !== "starting" && state.type !== "up") continue;
-        this.#options.say("trouble", `${plan.name} did not stop within ${STOP_LIMIT_MS / 1000} s: killing it`);
+        this.#options.print("trouble", `${plan.name} did not stop within ${STOP_TIMEOUT_MS / 1000} s: killing it`);
         state.handle.kill();
       }
     });
@@ -111,39 +111,39 @@ export class Supervisor {
     cancel();
   }
 
-  #launch(member: Supervised): void {
+  #launch(member: SupervisedMember): void {
     const events: MemberEvents = {
-      report: (report) => this.#reported(member, report),
-      ended: (end) => this.#ended(member, end),
+      report: (report) => this.#onReport(member, report),
+      ended: (end) => this.#onExit(member, end),
     };
     const since = this.#options.now();
     member.state = { type: "starting", handle: this.#options.launch(member.plan, events), since };
   }
 
-  #reported(member: Supervised, report: MemberReport): void {
+  #onReport(member: SupervisedMember, report: MemberReport): void {
     switch (report.type) {
       case "started":
         member.id = report.memberId;
         if (member.state.type === "starting") member.state = { ...member.state, type: "up" };
-        if (member.everUp && !this.#stopping) this.#options.say("news", `${member.plan.name} has restarted`);
-        member.everUp = true;
+        if (member.hasStarted && !this.#stopping) this.#options.print("news", `${member.plan.name} has restarted`);
+        member.hasStarted = true;
         break;
       case "leadership":
         // A member that was away may tell of an older leader.
         if (report.leader === "0" || report.epoch < this.#epoch) return;
         if (report.leader === this.#leader && report.epoch === this.#epoch) break;
-        this.#moved(report.leader, report.epoch);
+        this.#updateLeader(report.leader, report.epoch);
         break;
     }
     this.#checkReady();
   }
 
-  #moved(leader: string, epoch: number): void {
+  #updateLeader(leader: string, epoch: number): void {
     const same = leader === this.#leader;
     this.#leader = leader;
     this.#epoch = epoch;
     if (!this.#ready || same || this.#stopping) return;
-    this.#options.say("news", `${this.#nameOf(leader)} is the new leader (term ${epoch})`);
+    this.#options.print("news", `${this.#nameOf(leader)} is the new leader (term ${epoch})`);
   }
 
   #checkReady(): void {
@@ -152,31 +152,31 @@ export class Supervisor {
     this.#ready = true;
     const seconds = ((this.#options.now() - this.#startedAt) / 1000).toFixed(1);
     const count = this.#members.length;
-    this.#options.say(
+    this.#options.print(
       "ready",
       `Ready after ${seconds} s: ${this.#nameOf(this.#leader)} leads ${count === 1 ? "alone" : `${count} members`}.`,
     );
   }
 
-  #ended(member: Supervised, end: MemberEnd): void {
+  #onExit(member: SupervisedMember, end: MemberExit): void {
     const { state, plan } = member;
-    const ranMs = state.type === "starting" || state.type === "up" ? this.#options.now() - state.since : 0;
+    const uptimeMs = state.type === "starting" || state.type === "up" ? this.#options.now() - state.since : 0;
     member.state = { type: "ended" };
     if (this.#stopping) {
       this.#checkAllEnded();
       return;
     }
-    if (end.code === REFUSED && !member.everUp) {
-      this.#refused.resolve(`${plan.name}: ${end.reason ?? `invalid configuration (see ${plan.logFile})`}`);
+    if (end.code === CONFIG_ERROR_EXIT_CODE && !member.hasStarted) {
+      this.#configError.resolve(`${plan.name}: ${end.reason ?? `invalid configuration (see ${plan.logFile})`}`);
       return;
     }
-    if (ranMs >= PROVEN_MS) member.pauseMs = FIRST_PAUSE_MS;
-    const pauseMs = member.pauseMs;
-    member.pauseMs = Math.min(pauseMs * 2, LONGEST_PAUSE_MS);
+    if (uptimeMs >= BACKOFF_RESET_MS) member.backoffMs = INITIAL_BACKOFF_MS;
+    const backoffMs = member.backoffMs;
+    member.backoffMs = Math.min(backoffMs * 2, MAX_BACKOFF_MS);
     const how = end.signal === null ? `exited with code ${end.code ?? "unknown"}` : `was killed by ${end.signal}`;
     const why = end.reason === null ? "" : `: ${end.reason}`;
-    this.#options.say("trouble", `${plan.name} ${how}${why}; restarting in ${pauseMs / 1000} s`);
-    const cancel = this.#options.after(pauseMs, () => this.#launch(member));
+    this.#options.print("trouble", `${plan.name} ${how}${why}; restarting in ${backoffMs / 1000} s`);
+    const cancel = this.#options.after(backoffMs, () => this.#launch(member));
     member.state = { type: "pausing", cancel };
   }
 

@@ -3,8 +3,8 @@ import { type Command, Option } from "commander";
 import type { FileListOptions, FileVerifyOptions, FileVerifyReport } from "../../client/files/types.ts";
 import { warnIgnored } from "../argument-checks.ts";
 import { addClientOptions } from "../client-options.ts";
-import { example } from "../commands/help.ts";
-import { allOf, longDuration } from "../commands/work-arguments.ts";
+import { setHelp } from "../commands/help.ts";
+import { longDuration, toArray } from "../commands/work-arguments.ts";
 import { ExitCode, usageError } from "../failure.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
@@ -29,7 +29,7 @@ Exit codes:
   73  --if-revision does not match`;
 
 export function addFiles(program: Command, terminal: Terminal): void {
-  const files = example(
+  const files = setHelp(
     program.command("files"),
     "Store large files in a directory, GlusterFS, HDFS or S3, with their metadata in the cluster. Use the same storages for every command on a file set.",
     ["quorate files put reports 2026/a.pdf ./a.pdf --storage ./blobs", "quorate files ls reports"],
@@ -49,7 +49,7 @@ function subcommand(files: Command, name: string, summary: string, { needsStorag
 }
 
 /** The flags that were given, for library options of the same name. */
-function given(command: Command, ...names: readonly string[]): object {
+function pickFlags(command: Command, ...names: readonly string[]): object {
   return Object.fromEntries(Object.entries(command.opts()).filter(([name]) => names.includes(name)));
 }
 
@@ -58,13 +58,13 @@ function addPut(files: Command, terminal: Terminal): void {
     .argument("<path>", "path in the file set")
     .argument("[source]", "local file, or - for standard input (default: standard input, if redirected)")
     .option("--if-revision <revision>", "fail unless the file has this revision; 0 means absent", wholeNumber(0));
-  example(command, "Upload a file to every storage, then create or replace its path atomically.", [
+  setHelp(command, "Upload a file to every storage, then create or replace its path atomically.", [
     "quorate files put reports 2026/a.pdf ./a.pdf --storage ./blobs",
     "pg_dump shop | quorate files put dumps shop.sql --storage ./blobs --storage s3://dumps",
   ]);
   addClientOptions(command).action((name: string, path: string, source: string | undefined) =>
     withFiles(terminal, command, name, async (context) => {
-      context.print(fileOutput(await upload(context, path, source, given(command, "ifRevision"))));
+      context.print(fileOutput(await upload(context, path, source, pickFlags(command, "ifRevision"))));
     }),
   );
 }
@@ -73,7 +73,7 @@ function addGet(files: Command, terminal: Terminal): void {
   const command = subcommand(files, "get", "download a file")
     .argument("<path>", "path in the file set")
     .argument("[dest]", "local file, or - for standard output", "-");
-  example(command, "Download a file and verify its checksums. If that fails, an existing dest is left unchanged.", [
+  setHelp(command, "Download a file and verify its checksums. If that fails, an existing dest is left unchanged.", [
     "quorate files get reports 2026/a.pdf ./a.pdf --storage ./blobs",
     "quorate files get dumps shop.sql --storage s3://dumps | less",
   ]);
@@ -92,17 +92,17 @@ function addList(files: Command, terminal: Terminal): void {
     .argument("[prefix]", "list only paths that start with this text")
     .option("--limit <count>", "maximum number of files (default: all)", wholeNumber(1))
     .option("--after <path>", "list only paths after this one");
-  example(command, "List the path, size, modification time and revision of each file, sorted by path.", [
+  setHelp(command, "List the path, size, modification time and revision of each file, sorted by path.", [
     "quorate files ls reports 2026/ -w table",
   ]);
   addClientOptions(command).action((name: string, prefix: string = "") =>
-    withFiles(terminal, command, name, (context) => list(context, { ...given(command, "limit", "after"), prefix })),
+    withFiles(terminal, command, name, (context) => list(context, { ...pickFlags(command, "limit", "after"), prefix })),
   );
 }
 
 async function list({ files, signal, format, print, terminal }: FilesContext, options: FileListOptions): Promise<void> {
   const listed = files.list({ ...options, signal });
-  if (format !== "plain") return print(listOutput(await allOf(listed)));
+  if (format !== "plain") return print(listOutput(await toArray(listed)));
   for await (const file of listed) {
     print(fileOutput(file));
     await terminal.drained?.();
@@ -113,12 +113,12 @@ function addRemove(parent: Command, terminal: Terminal): void {
   const command = subcommand(parent, "rm", "delete a file", { needsStorage: false })
     .argument("<path>", "path in the file set")
     .option("--if-revision <revision>", "fail unless the file has this revision", wholeNumber(1));
-  example(command, "Delete a file. Its contents stay in the storages until `quorate files gc` removes them.", [
+  setHelp(command, "Delete a file. Its contents stay in the storages until `quorate files gc` removes them.", [
     "quorate files rm reports 2026/a.pdf",
   ]);
   addClientOptions(command).action((name: string, path: string) =>
     withFiles(terminal, command, name, async ({ files, signal, print }) => {
-      if (!(await files.delete(path, { ...given(command, "ifRevision"), signal }))) throw noSuchFile(files, path);
+      if (!(await files.delete(path, { ...pickFlags(command, "ifRevision"), signal }))) throw noSuchFile(files, path);
       print(deletedOutput(path));
     }),
   );
@@ -128,7 +128,7 @@ function addVerify(files: Command, terminal: Terminal): void {
   const command = subcommand(files, "verify", "check every copy, and optionally repair bad ones")
     .argument("[prefix]", "check only paths that start with this text")
     .option("--repair", "rewrite damaged and missing copies from the other storages");
-  example(command, "Read every copy of every file and check its checksums. Fails if a bad copy remains.", [
+  setHelp(command, "Read every copy of every file and check its checksums. Fails if a bad copy remains.", [
     "quorate files verify reports --repair --storage /disk1/blobs --storage /disk2/blobs",
   ]);
   addClientOptions(command).action((name: string, prefix: string = "", { repair = false }: FileVerifyOptions) =>
@@ -159,7 +159,7 @@ function addGc(parent: Command, terminal: Terminal): void {
     .option("--grace <duration>", "how long to keep unreferenced contents (default: 168h)", longDuration(0))
     .option("--dry-run", "report what would be deleted, and change nothing")
     .option("--inherited", "after a restore: also collect what the original cluster wrote, if it is gone for good");
-  example(
+  setHelp(
     command,
     "Delete the contents of replaced and deleted files, and of failed uploads. Running uploads are spared. The grace period protects running downloads and the files in your backups.",
     ["quorate files gc reports --storage ./blobs", "quorate files gc reports --grace 24h --dry-run --storage ./blobs"],
@@ -167,7 +167,7 @@ function addGc(parent: Command, terminal: Terminal): void {
   addClientOptions(command).action((name: string, { grace, dryRun = false }: { grace?: number; dryRun?: boolean }) =>
     withFiles(terminal, command, name, async ({ files, signal, print }) => {
       const options = {
-        ...given(command, "inherited"),
+        ...pickFlags(command, "inherited"),
         ...(grace !== undefined && { graceMs: grace }),
         dryRun,
         signal,

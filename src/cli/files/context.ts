@@ -3,13 +3,13 @@ import type { Command } from "commander";
 import type { Files } from "../../client/files/files.ts";
 import { QuorateError } from "../../errors.ts";
 import { searchPeersIn } from "../../shared/node/peer-dependency.ts";
-import { asUsageError, type Surroundings, withQuorate } from "../client-options.ts";
+import { asUsageError, type CommandContext, withQuorate } from "../client-options.ts";
 import { ExitCode, ExitWith, exitCodeOfSignal, oneLine } from "../failure.ts";
 import { Interrupt } from "../run-under-lock/interrupt.ts";
 import type { Terminal } from "../terminal.ts";
 import { storageOf } from "./storages.ts";
 
-export interface FilesContext extends Surroundings {
+export interface FilesContext extends CommandContext {
   readonly files: Files;
   /** Aborted by Ctrl-C, so that temporary files are removed before the process exits. */
   readonly signal: AbortSignal;

@@ -1,7 +1,7 @@
 /** The results of the `files` subcommands in each output format. */
 import type { FileGcReport, FileInfo, FileVerifyReport } from "../../client/files/types.ts";
 import type { Output } from "../client-options.ts";
-import { safe } from "../commands/work-arguments.ts";
+import { escapeText } from "../commands/work-arguments.ts";
 import type { JsonObject } from "../format/json.ts";
 import { plainRows, table } from "../format/table.ts";
 import { sizeText } from "./progress.ts";
@@ -12,7 +12,7 @@ export function fileOutput(file: FileInfo): Output {
 
 export function listOutput(files: readonly FileInfo[]): Output {
   const rows = (size: (bytes: number) => string): string[][] =>
-    files.map((it) => [safe(it.path), size(it.size), new Date(it.modifiedAt).toISOString(), String(it.revision)]);
+    files.map((it) => [escapeText(it.path), size(it.size), new Date(it.modifiedAt).toISOString(), String(it.revision)]);
   return {
     plain: () => plainRows(rows(String), "\t"),
     table: () => table(["PATH", "SIZE", "MODIFIED", "REVISION"], rows(sizeText)),
@@ -21,11 +21,17 @@ export function listOutput(files: readonly FileInfo[]): Output {
 }
 
 export function deletedOutput(path: string): Output {
-  return { plain: () => "", table: () => table(["DELETED"], [[safe(path)]]), json: () => ({ path, deleted: true }) };
+  return {
+    plain: () => "",
+    table: () => table(["DELETED"], [[escapeText(path)]]),
+    json: () => ({ path, deleted: true }),
+  };
 }
 
 export function verifyOutput({ files, bytes, problems }: FileVerifyReport): Output {
-  const rows = problems.map((it) => [it.path, it.storage, it.repaired ? "repaired" : it.kind, it.message].map(safe));
+  const rows = problems.map((it) =>
+    [it.path, it.storage, it.repaired ? "repaired" : it.kind, it.message].map(escapeText),
+  );
   const repaired = problems.filter((it) => it.repaired).length;
   const summary = `files checked: ${files} (${sizeText(bytes)}), bad copies: ${problems.length}, repaired: ${repaired}\n`;
   return {
@@ -36,10 +42,10 @@ export function verifyOutput({ files, bytes, problems }: FileVerifyReport): Outp
 }
 
 export function gcOutput({ deleted, bytes, kept }: FileGcReport, dryRun: boolean): Output {
-  const verb = dryRun ? "would delete" : "deleted";
+  const action = dryRun ? "would delete" : "deleted";
   return {
-    plain: () => `${verb}: ${deleted} (${sizeText(bytes)}), unreferenced but kept: ${kept}\n`,
-    table: () => table([verb.toUpperCase(), "SIZE", "KEPT"], [[String(deleted), sizeText(bytes), String(kept)]]),
+    plain: () => `${action}: ${deleted} (${sizeText(bytes)}), unreferenced but kept: ${kept}\n`,
+    table: () => table([action.toUpperCase(), "SIZE", "KEPT"], [[String(deleted), sizeText(bytes), String(kept)]]),
     json: () => ({ deleted, bytes, kept, dryRun }),
   };
 }

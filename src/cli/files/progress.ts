@@ -1,17 +1,17 @@
 /** The progress of a transfer, shown only if standard error is a terminal. */
-import { LiveLine, progressText } from "../format/progress-line.ts";
+import { ProgressLine, progressText } from "../format/progress-line.ts";
 import type { Terminal } from "../terminal.ts";
 
 const REDRAW_MS = 100;
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 
 export class Progress implements Disposable {
-  readonly #line: LiveLine;
+  readonly #line: ProgressLine;
   readonly #startedAt = performance.now();
   #drawnAt = -Infinity;
 
   constructor(terminal: Terminal) {
-    this.#line = new LiveLine(terminal);
+    this.#line = new ProgressLine(terminal);
   }
 
   /** Draws a bar if the total is known. */

@@ -13,11 +13,11 @@ const header = {
   raftTerm: 2,
 };
 const foo: KeyValue = { key: "foo", createRevision: 2, modRevision: 5, version: 3, value: "bar\xff", lease: 0n };
-const bound: KeyValue = { key: "x", createRevision: 4, modRevision: 4, version: 1, value: "", lease: -1n };
+const leased: KeyValue = { key: "x", createRevision: 4, modRevision: 4, version: 1, value: "", lease: -1n };
 
 describe("json has etcdctl's fields", () => {
   test("a range, with 64-bit ids as bare digits", () => {
-    const result = { kvs: [foo, bound], more: false, count: 2, keysOnly: false };
+    const result = { kvs: [foo, leased], more: false, count: 2, keysOnly: false };
     assert.equal(
       stringify(rangeJson(headerJson(header), result)),
       '{"header":{"cluster_id":14841639068965178418,"member_id":10276657743932975437,"revision":5,"raft_term":2},' +
@@ -73,7 +73,7 @@ describe("json has etcdctl's fields", () => {
 
 describe("plain writes the bytes as they are", () => {
   test("keys and values", () => {
-    const result = { kvs: [foo, bound], more: false, count: 9, keysOnly: false };
+    const result = { kvs: [foo, leased], more: false, count: 9, keysOnly: false };
     assert.equal(rangePlain(result, plainDefaults), "foo\nbar\xff\nx\n\n");
     assert.equal(rangePlain(result, { ...plainDefaults, valuesOnly: true }), "bar\xff\n\n");
     assert.equal(rangePlain(result, { ...plainDefaults, keysOnly: true }), "foo\nx\n");
@@ -86,7 +86,7 @@ describe("plain writes the bytes as they are", () => {
 
   test("writes, transactions and events", () => {
     assert.equal(putPlain({ prevKv: foo }, plainDefaults), "OK\nfoo\nbar\xff\n");
-    assert.equal(deletePlain({ deleted: 2, prevKvs: [bound] }, plainDefaults), "2\nx\n\n");
+    assert.equal(deletePlain({ deleted: 2, prevKvs: [leased] }, plainDefaults), "2\nx\n\n");
     const txn: TxnResult = {
       succeeded: false,
       responses: [
@@ -95,7 +95,7 @@ describe("plain writes the bytes as they are", () => {
       ],
     };
     assert.equal(txnPlain(txn, [plainDefaults, { ...plainDefaults, keysOnly: true }]), "FAILURE\n\nOK\n\nfoo\n");
-    assert.equal(eventPlain({ type: "delete", kv: bound, prevKv: foo }, plainDefaults), "DELETE\nfoo\nbar\xff\nx\n\n");
+    assert.equal(eventPlain({ type: "delete", kv: leased, prevKv: foo }, plainDefaults), "DELETE\nfoo\nbar\xff\nx\n\n");
   });
 });
 
@@ -109,7 +109,10 @@ describe("tables are for a screen", () => {
   });
 
   test("a row for each key", () => {
-    const text = rangeTable({ kvs: [{ ...bound, value: "v" }], more: false, count: 1, keysOnly: false }, plainDefaults);
+    const text = rangeTable(
+      { kvs: [{ ...leased, value: "v" }], more: false, count: 1, keysOnly: false },
+      plainDefaults,
+    );
     assert.match(text, /│ KEY │ VALUE │ CREATED │ MODIFIED │ VERSION │ LEASE +│/);
     assert.match(text, /│ x +│ v +│ 4 +│ 4 +│ 1 +│ ffffffffffffffff │/);
   });

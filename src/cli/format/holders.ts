@@ -4,7 +4,7 @@ import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import type { Output } from "../client-options.ts";
 import { hexId, plainRows, printable, table } from "./table.ts";
 
-export interface Stander {
+export interface HolderOrWaiter {
   readonly holds: boolean;
   readonly fence: bigint;
   readonly lease: bigint;
@@ -14,21 +14,21 @@ export interface Stander {
 }
 
 /** In the order of their coming; `plain`: state, fence, lease, what there is more, label. */
-export function standingOutput(name: string, standers: readonly Stander[]): Output {
-  const more = Object.keys(standers[0]?.more ?? {});
-  const rows = standers.map((one) => [
-    one.holds ? "holds" : "waits",
-    String(one.fence),
-    hexId(one.lease),
-    ...more.map((field) => String(one.more?.[field] ?? "")),
-    printable(byteStringOfText(one.label)),
+export function holdersOutput(name: string, entries: readonly HolderOrWaiter[]): Output {
+  const more = Object.keys(entries[0]?.more ?? {});
+  const rows = entries.map((entry) => [
+    entry.holds ? "holds" : "waits",
+    String(entry.fence),
+    hexId(entry.lease),
+    ...more.map((field) => String(entry.more?.[field] ?? "")),
+    printable(byteStringOfText(entry.label)),
   ]);
   return {
     plain: () => plainRows(rows, ", "),
     table: () => table(["STATE", "FENCE", "LEASE", ...more.map((field) => field.toUpperCase()), "LABEL"], rows),
     json: () => ({
       name,
-      standing: standers.map(({ holds, fence, lease, label, more: rest = {} }) => ({
+      standing: entries.map(({ holds, fence, lease, label, more: rest = {} }) => ({
         holds,
         fence,
         lease,

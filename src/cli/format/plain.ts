@@ -50,9 +50,9 @@ export function deletePlain(result: DeleteRangeResult, options: PlainOptions): P
 }
 
 /** `each`: how the operations that were carried out asked to be shown, in order. */
-export function txnPlain(result: TxnResult, each: readonly PlainOptions[]): Plain {
+export function txnPlain(result: TxnResult, opOptions: readonly PlainOptions[]): Plain {
   const parts = result.responses.map((op, index) => {
-    const options = each[index] ?? plainDefaults;
+    const options = opOptions[index] ?? plainDefaults;
     switch (op.type) {
       case "range":
         return `\n${rangePlain(op.result, options)}`;

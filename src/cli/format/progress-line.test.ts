@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Terminal } from "../terminal.ts";
-import { LiveLine, progressText } from "./progress-line.ts";
+import { ProgressLine, progressText } from "./progress-line.ts";
 
 test("a part, or counts, is a bar; anything else is shown as it is", () => {
   assert.equal(progressText(0.5), "██████████░░░░░░░░░░  50 %");
@@ -28,7 +28,7 @@ function shown(isErrTTY: boolean, ...texts: readonly string[]): string {
     isTTY: false,
     isErrTTY,
   };
-  using line = new LiveLine(terminal);
+  using line = new ProgressLine(terminal);
   for (const text of texts) line.show(text);
   line[Symbol.dispose]();
   return written;

@@ -10,9 +10,9 @@ import { printable } from "./table.ts";
 
 const BAR_CELLS = 20;
 
-export class LiveLine implements Disposable {
+export class ProgressLine implements Disposable {
   readonly #terminal: Terminal;
-  #shown = "";
+  #current = "";
 
   constructor(terminal: Terminal) {
     this.#terminal = terminal;
@@ -26,28 +26,28 @@ export class LiveLine implements Disposable {
   /** In place of what was shown before. */
   show(text: string): void {
     const line = printable(byteStringOfText(text));
-    if (line === this.#shown) return;
-    this.#shown = line;
+    if (line === this.#current) return;
+    this.#current = line;
     if (this.isLive) this.#terminal.clearErrLine?.();
     this.#terminal.err(this.isLive ? line : `${line}\n`);
   }
 
   /** What comes next begins on an empty line. */
   [Symbol.dispose](): void {
-    if (this.isLive && this.#shown !== "") this.#terminal.clearErrLine?.();
-    this.#shown = "";
+    if (this.isLive && this.#current !== "") this.#terminal.clearErrLine?.();
+    this.#current = "";
   }
 }
 
 /** What a handler says of its progress: a bar for a part of 1, or for `{ done, total }`; else as it is. */
 export function progressText(value: unknown): string {
-  const counts = countsIn(value);
-  const part = counts === null ? value : counts.done / counts.total;
-  if (typeof part !== "number" || !(part >= 0 && part <= 1)) {
+  const counts = parseCounts(value);
+  const fraction = counts === null ? value : counts.done / counts.total;
+  if (typeof fraction !== "number" || !(fraction >= 0 && fraction <= 1)) {
     return typeof value === "string" ? value : JSON.stringify(value);
   }
-  const full = Math.round(part * BAR_CELLS);
-  const bar = `${"█".repeat(full)}${"░".repeat(BAR_CELLS - full)} ${String(Math.floor(part * 100)).padStart(3)} %`;
+  const filledCells = Math.round(fraction * BAR_CELLS);
+  const bar = `${"█".repeat(filledCells)}${"░".repeat(BAR_CELLS - filledCells)} ${String(Math.floor(fraction * 100)).padStart(3)} %`;
   if (counts === null) return bar;
   return [bar, `${counts.done} of ${counts.total}`, ...(counts.text === null ? [] : [counts.text])].join("  ");
 }
@@ -59,7 +59,7 @@ interface Counts {
   readonly text: string | null;
 }
 
-function countsIn(value: unknown): Counts | null {
+function parseCounts(value: unknown): Counts | null {
   if (typeof value !== "object" || value === null) return null;
   const { done, total, text } = value as Readonly<Record<string, unknown>>;
   if (typeof done !== "number" || typeof total !== "number" || !(done >= 0) || !(total > 0)) return null;

@@ -15,9 +15,9 @@ import { hexEscaped, type PlainOptions, plainDefaults } from "./plain.ts";
 
 /** A bordered table without colours. Control characters in cells are escaped, except line breaks and tabs. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  const made = new Table({ head: [...head], style: { head: [], border: [] } });
-  for (const row of rows) made.push(row.map((cell) => escapeControls(cell, { multiline: true })));
-  return `${made.toString()}\n`;
+  const result = new Table({ head: [...head], style: { head: [], border: [] } });
+  for (const row of rows) result.push(row.map((cell) => escapeControls(cell, { multiline: true })));
+  return `${result.toString()}\n`;
 }
 
 /** Rows of text as plain output, one line each, with control characters escaped. */
@@ -67,15 +67,15 @@ export function rangeTable(result: RangeResult, options: PlainOptions): string {
 }
 
 export function putTable(revision: number, result: PutResult, options: PlainOptions): string {
-  const done = table(["RESULT", "REVISION"], [["OK", String(revision)]]);
-  return result.prevKv === null ? done : done + table(keyValueHead, [keyValueRow(result.prevKv, options)]);
+  const summary = table(["RESULT", "REVISION"], [["OK", String(revision)]]);
+  return result.prevKv === null ? summary : summary + table(keyValueHead, [keyValueRow(result.prevKv, options)]);
 }
 
 export function deleteTable(revision: number, result: DeleteRangeResult, options: PlainOptions): string {
-  const done = table(["DELETED", "REVISION"], [[String(result.deleted), String(revision)]]);
-  if (result.prevKvs.length === 0) return done;
+  const summary = table(["DELETED", "REVISION"], [[String(result.deleted), String(revision)]]);
+  if (result.prevKvs.length === 0) return summary;
   return (
-    done +
+    summary +
     table(
       keyValueHead,
       result.prevKvs.map((kv) => keyValueRow(kv, options)),
@@ -83,9 +83,9 @@ export function deleteTable(revision: number, result: DeleteRangeResult, options
   );
 }
 
-export function txnTable(revision: number, result: TxnResult, each: readonly PlainOptions[]): string {
+export function txnTable(revision: number, result: TxnResult, opOptions: readonly PlainOptions[]): string {
   const parts = result.responses.map((op, index) => {
-    const options = each[index] ?? plainDefaults;
+    const options = opOptions[index] ?? plainDefaults;
     switch (op.type) {
       case "range":
         return rangeTable(op.result, options);

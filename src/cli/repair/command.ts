@@ -1,6 +1,6 @@
 /** `quorate repair`: rebuilds one member from the intact parts of several data directories. */
 import type { Command } from "commander";
-import { example } from "../commands/help.ts";
+import { setHelp } from "../commands/help.ts";
 import { callError } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
 
@@ -10,7 +10,7 @@ export function addRepair(program: Command, terminal: Terminal): void {
     .argument("<directories...>", "data directories of stopped members of one cluster; they are only read")
     .requiredOption("-o, --output <directory>", "data directory to create; must be missing or empty")
     .option("--skip-missing", "also apply the intact entries after a missing one (default: stop before it)");
-  example(
+  setHelp(
     command,
     "Rebuild a member from what is intact in damaged data directories. The result is the member of the first directory, " +
       "as the only member of its cluster. If acknowledged writes may be missing, lists them and exits with code 1.",
@@ -20,7 +20,7 @@ export function addRepair(program: Command, terminal: Terminal): void {
     (await import("../serve/heap.ts")).raiseHeapLimit();
     const { repair } = await import("./repair.ts");
     const { output, skipMissing = false } = flags;
-    const isComplete = await repair(directories, { output, skipMissing, say: (line) => terminal.out(`${line}\n`) });
+    const isComplete = await repair(directories, { output, skipMissing, print: (line) => terminal.out(`${line}\n`) });
     if (!isComplete) throw callError(`${output} can be started, but may lack acknowledged writes: see the report`);
   });
 }

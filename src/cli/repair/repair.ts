@@ -15,7 +15,7 @@ export interface RepairOptions {
   readonly output: string;
   readonly skipMissing: boolean;
   /** Receives the report, line by line. */
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
 }
 
 /**
@@ -23,7 +23,7 @@ export interface RepairOptions {
  * @throws QuorateError USAGE or DATA_DIR for unsuitable directories; DATA_CORRUPT if nothing can be recovered
  */
 export async function repair(directories: readonly string[], options: RepairOptions): Promise<boolean> {
-  const { output, skipMissing, say } = options;
+  const { output, skipMissing, print } = options;
   const environment = nodeEnvironment();
   const target = { directory: output, flag: "--output" };
   const inputs = distinctInputs(directories, output);
@@ -31,7 +31,7 @@ export async function repair(directories: readonly string[], options: RepairOpti
 
   const salvaged = await salvage(environment.disk, engines, inputs);
   const rebuilt = rebuild(salvaged, { skipMissing });
-  for (const line of findingLines(salvaged, rebuilt, skipMissing)) say(line);
+  for (const line of findingLines(salvaged, rebuilt, skipMissing)) print(line);
   if (rebuilt.applied === 0) {
     const skip = rebuilt.laterEntries > 0 ? "pass --skip-missing, " : "";
     throw corrupt(
@@ -44,7 +44,7 @@ export async function repair(directories: readonly string[], options: RepairOpti
   const repaired = await populate(environment.disk, target, (staging) =>
     writeMember(environment, staging, salvaged, rebuilt, safeRevision),
   );
-  for (const line of resultLines(output, repaired, rebuilt)) say(line);
+  for (const line of resultLines(output, repaired, rebuilt)) print(line);
   return rebuilt.isComplete;
 }
 

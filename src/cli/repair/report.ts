@@ -4,7 +4,7 @@ import type { Salvaged } from "../../server/member/repair/salvage.ts";
 import type { RepairedMember } from "../../server/member/repair/write-member.ts";
 import type { Member } from "../../server/state-machine/members.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
-import { counted } from "../backup/format.ts";
+import { formatCount } from "../backup/format.ts";
 import { hexId, printable } from "../format/table.ts";
 
 /** What is damaged in the inputs, and what no input has. */
@@ -36,7 +36,7 @@ export function resultLines(output: string, { identity, member }: RepairedMember
   const cluster = `${rebuilt.isComplete ? "" : "the new "}cluster ${hexId(identity.clusterId)}`;
   const urls = member.peerUrls.length === 0 ? "" : ` at ${member.peerUrls.join(",")}`;
   return [
-    `wrote ${counted(keyCount)} to ${output}: ${cluster}, revision ${revision}`,
+    `wrote ${formatCount(keyCount)} to ${output}: ${cluster}, revision ${revision}`,
     `its only member is ${nameOf(member)}${urls}: start it with that directory, and add any others with empty ones`,
   ];
 }

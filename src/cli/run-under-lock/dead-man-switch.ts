@@ -9,38 +9,38 @@ import { type ChildProcess, spawn } from "node:child_process";
  */
 export class DeadManSwitch implements Disposable {
   readonly #group: number;
-  readonly #failed: (error: Error) => void;
+  readonly #onError: (error: Error) => void;
   #sleeper: ChildProcess | null = null;
 
   /** @param failed told when there is no shell to watch over the group */
-  constructor(group: number, failed: (error: Error) => void) {
+  constructor(group: number, onError: (error: Error) => void) {
     this.#group = group;
-    this.#failed = failed;
+    this.#onError = onError;
   }
 
   /** The group has this long to live from now on, ms. */
-  arm(leftMs: number): void {
-    const before = this.#sleeper;
-    const seconds = (Math.max(0, leftMs) / 1000).toFixed(3);
+  arm(remainingMs: number): void {
+    const previous = this.#sleeper;
+    const seconds = (Math.max(0, remainingMs) / 1000).toFixed(3);
     const script = `sleep "$1" && kill -s KILL -- "-$2"`;
     const sleeper = spawn("sh", ["-c", script, "quorate-guard", seconds, String(this.#group)], {
       detached: true,
       stdio: "ignore",
     });
     sleeper.unref();
-    sleeper.once("error", this.#failed);
+    sleeper.once("error", this.#onError);
     this.#sleeper = sleeper;
     // Not before there is another one.
-    if (before !== null) end(before);
+    if (previous !== null) killWatchdog(previous);
   }
 
   [Symbol.dispose](): void {
-    if (this.#sleeper !== null) end(this.#sleeper);
+    if (this.#sleeper !== null) killWatchdog(this.#sleeper);
     this.#sleeper = null;
   }
 }
 
-function end({ pid }: ChildProcess): void {
+function killWatchdog({ pid }: ChildProcess): void {
   if (pid === undefined) return;
   try {
     process.kill(-pid, "SIGKILL");

@@ -4,34 +4,35 @@ import { MemoryWorld } from "../../client/connection/testing/memory-world.ts";
 import { Session } from "../../client/session/session.ts";
 import { Deadline } from "./deadline.ts";
 
-async function watched(graceMs: number) {
+async function setUp(graceMs: number) {
   const world = new MemoryWorld();
   const { store, process } = world.client();
-  const session = await world.play(Session.open(store, { ttlMs: 10_000 }));
-  const lefts: number[] = [];
+  const session = await world.runUntil(Session.open(store, { ttlMs: 10_000 }));
+  const remainingTimes: number[] = [];
   const near: { readonly at: number; readonly held: boolean }[] = [];
   const deadline = new Deadline({ lease: session, clock: store.clock }, graceMs, {
-    moved: (leftMs) => void lefts.push(leftMs),
-    near: () => void near.push({ at: store.clock.now(), held: session.check() }),
+    onChange: (remainingMs) => void remainingTimes.push(remainingMs),
+    onExpiring: () => void near.push({ at: store.clock.now(), held: session.check() }),
   });
-  return { world, store, process, session, deadline, lefts, near };
+  return { world, store, process, session, deadline, remainingTimes, near };
 }
 
 test("it moves with each renewal, and is told of soon after", async () => {
-  const { world, lefts, near } = await watched(3_000);
-  await world.pass(60_000);
+  const { world, remainingTimes, near } = await setUp(3_000);
+  await world.advance(60_000);
   // Three renewals in each time to live.
-  assert.ok(lefts.length >= 17 && lefts.length <= 20, `told ${lefts.length} times`);
+  assert.ok(remainingTimes.length >= 17 && remainingTimes.length <= 20, `told ${remainingTimes.length} times`);
   // Found out within a tenth of the time to live.
-  for (const left of lefts) assert.ok(left > 8_500 && left <= 10_000, `${left} ms are left`);
+  for (const remainingMs of remainingTimes)
+    assert.ok(remainingMs > 8_500 && remainingMs <= 10_000, `${remainingMs} ms are left`);
   assert.deepEqual(near, []);
 });
 
 test("it is near, once and in time, when renewals do not get through", async () => {
-  const { world, store, session, near } = await watched(3_000);
+  const { world, store, session, near } = await setUp(3_000);
   store.faults.refuse(60_000);
   const { heldUntil } = session;
-  await world.pass(30_000);
+  await world.advance(30_000);
   assert.deepEqual(
     near.map(({ at, held }) => [heldUntil - at, held]),
     [[3_000, true]],
@@ -39,12 +40,12 @@ test("it is near, once and in time, when renewals do not get through", async () 
 });
 
 test("who was paused beyond it is told as soon as it goes on", async () => {
-  const { world, process, near } = await watched(1_000);
+  const { world, process, near } = await setUp(1_000);
   process.pause();
-  await world.pass(30_000);
+  await world.advance(30_000);
   assert.deepEqual(near, []);
   process.resume();
-  await world.pass(100);
+  await world.advance(100);
   assert.deepEqual(
     near.map(({ held }) => held),
     [false],
@@ -52,9 +53,9 @@ test("who was paused beyond it is told as soon as it goes on", async () => {
 });
 
 test("nothing is told after its end", async () => {
-  const { world, store, deadline, near } = await watched(1_000);
+  const { world, store, deadline, near } = await setUp(1_000);
   deadline[Symbol.dispose]();
   store.faults.refuse(60_000);
-  await world.pass(30_000);
+  await world.advance(30_000);
   assert.deepEqual(near, []);
 });

@@ -2,13 +2,13 @@ import type { Scheduled } from "../../environment.ts";
 import type { Ownership } from "./ownership.ts";
 
 /** Looks at a session this often in one time to live: it is renewed three times in that. */
-const LOOKS_PER_TTL = 10;
+const POLLS_PER_TTL = 10;
 
 export interface DeadlineEvents {
   /** What hangs on the session is held for this long from now on, ms, whatever happens. Told at once, and when it has changed. */
-  moved(leftMs: number): void;
+  onChange(remainingMs: number): void;
   /** No renewal has come, and what is left is the time that an orderly end takes. Once. */
-  near(): void;
+  onExpiring(): void;
 }
 
 /** The moment up to which a session lives for certain: a renewal moves it, and an orderly end has to begin before. */
@@ -24,23 +24,23 @@ export class Deadline implements Disposable {
     this.#ownership = ownership;
     this.#graceMs = graceMs;
     this.#events = events;
-    this.#look();
+    this.#poll();
   }
 
   [Symbol.dispose](): void {
     this.#timer?.cancel();
   }
 
-  #look(): void {
+  #poll(): void {
     const { lease, clock } = this.#ownership;
     const { heldUntil, ttlMs } = lease;
-    const leftMs = heldUntil - clock.now();
+    const remainingMs = heldUntil - clock.now();
     if (heldUntil !== this.#until) {
       this.#until = heldUntil;
-      this.#events.moved(leftMs);
+      this.#events.onChange(remainingMs);
     }
-    const nearInMs = leftMs - this.#graceMs;
-    if (nearInMs <= 0) return this.#events.near();
-    this.#timer = clock.after(Math.min(nearInMs, ttlMs / LOOKS_PER_TTL), () => this.#look());
+    const untilGraceMs = remainingMs - this.#graceMs;
+    if (untilGraceMs <= 0) return this.#events.onExpiring();
+    this.#timer = clock.after(Math.min(untilGraceMs, ttlMs / POLLS_PER_TTL), () => this.#poll());
   }
 }

@@ -1,5 +1,5 @@
 import type { Hold } from "../../client/coordination/hold.ts";
-import { follow } from "../../client/kv/list-and-watch.ts";
+import { listAndWatch } from "../../client/kv/list-and-watch.ts";
 
 /**
  * Resolves when somebody has deleted the key of what is held, which a hold does not notice by itself: an administrator
@@ -7,9 +7,9 @@ import { follow } from "../../client/kv/list-and-watch.ts";
  *
  * @param signal gives it up: then it never resolves
  */
-export async function evicted(hold: Hold, signal: AbortSignal): Promise<void> {
+export async function waitForEviction(hold: Hold, signal: AbortSignal): Promise<void> {
   const { key, session } = hold;
-  for await (const { kvs } of follow(session.store, { key, rangeEnd: "" }, { signal })) {
+  for await (const { kvs } of listAndWatch(session.store, { key, rangeEnd: "" }, { signal })) {
     if (kvs.get(key)?.createRevision !== Number(hold.fence)) return;
   }
   return new Promise(() => undefined);

@@ -14,7 +14,7 @@ export class ForwardedSignals implements Disposable {
     this.#handlers = [
       ...FORWARDED.map((signal) => [signal, () => this.group?.signal(signal)] as const),
       // Ctrl-Z: stopped alone, this process could not end a command that has lost what it was run for.
-      ["SIGTSTP", () => stopWith(this.group, hold)] as const,
+      ["SIGTSTP", () => suspendWithGroup(this.group, hold)] as const,
     ];
     for (const [signal, handler] of this.#handlers) process.on(signal, handler);
   }
@@ -25,7 +25,7 @@ export class ForwardedSignals implements Disposable {
 }
 
 /** Stops the group and this process; both go on when this one is told to, unless what they hold was lost meanwhile. */
-function stopWith(group: ProcessGroup | null, hold: HeldLock): void {
+function suspendWithGroup(group: ProcessGroup | null, hold: HeldLock): void {
   group?.signal("SIGSTOP");
   process.kill(process.pid, "SIGSTOP");
   group?.signal(hold.held ? "SIGCONT" : "SIGKILL");

@@ -5,7 +5,7 @@ import { hasCode } from "../../client/context/operation-context.ts";
 import type { HeldLock } from "../../client/coordination/interfaces.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
-import { type Connector, type LibraryContext, type Surroundings } from "../client-options.ts";
+import { type CommandContext, type Connector, type LibraryContext } from "../client-options.ts";
 import { ExitCode, ExitWith, exitCodeOfSignal, oneLine, usageError } from "../failure.ts";
 import { hexId, table } from "../format/table.ts";
 import type { Terminal } from "../terminal.ts";
@@ -14,7 +14,7 @@ import { Interrupt } from "./interrupt.ts";
 import { type Ownership, ownershipOf } from "./ownership.ts";
 import { runWhileHeld } from "./run-while-held.ts";
 
-export interface Holding<Q, H extends HeldLock> {
+export interface HoldTarget<Q, H extends HeldLock> {
   /** As it stands on the command line. */
   readonly name: string;
   readonly connect: Connector<Q>;
@@ -22,7 +22,7 @@ export interface Holding<Q, H extends HeldLock> {
   /** Null: not free now. */
   tryAcquire?(q: Q, call: CallOptions): Promise<H | null>;
   /** Aborted when it shall be given up soon. */
-  asked?(hold: H): AbortSignal;
+  releaseRequested?(hold: H): AbortSignal;
 }
 
 /** How long a release waits for a store that does not answer, ms. */
@@ -35,33 +35,33 @@ const RELEASE_TIMEOUT_MS = 5_000;
 export async function holdAndRun<Q, H extends HeldLock>(
   terminal: Terminal,
   command: Command,
-  words: readonly string[],
+  argv: readonly string[],
   options: HoldOptions,
-  holding: Holding<Q, H>,
+  target: HoldTarget<Q, H>,
 ): Promise<never> {
   const graceMs = graceOf(options);
-  if (words.length > 0 && process.platform === "win32") {
+  if (argv.length > 0 && process.platform === "win32") {
     throw usageError("running a command is not supported on Windows, which has no POSIX process groups");
   }
   using interrupt = new Interrupt();
-  const from = performance.now();
+  const startedAt = performance.now();
   try {
-    await holding.connect(terminal, command, { ttlMs: options.ttl, signal: interrupt.signal }, async (context) => {
-      const hold = await acquire(context, options, holding, interrupt.signal);
+    await target.connect(terminal, command, { ttlMs: options.ttl, signal: interrupt.signal }, async (context) => {
+      const hold = await acquire(context, options, target, interrupt.signal);
       try {
         interrupt.signal.throwIfAborted();
-        const ownership = ownershipOf(holding.name, hold);
-        const [file, ...args] = words;
-        if (file === undefined) return await holdUntil(interrupt, ownership, context);
-        const asked = holding.asked?.(hold);
-        const env = { ...terminal.env, ...variables(ownership) };
+        const ownership = ownershipOf(target.name, hold);
+        const [file, ...args] = argv;
+        if (file === undefined) return await holdUntilInterrupted(interrupt, ownership, context);
+        const releaseRequested = target.releaseRequested?.(hold);
+        const env = { ...terminal.env, ...lockVariables(ownership) };
         const note = (line: string): void => terminal.err(`${line}\n`);
         const code = await runWhileHeld(ownership, [file, ...args], {
           env,
           // A backend may grant less than --ttl. The full grace period would then start before the first renewal.
           graceMs: graceMs * Math.min(1, ownership.lease.ttlMs / options.ttl),
           note,
-          ...(asked === undefined ? {} : { asked }),
+          ...(releaseRequested === undefined ? {} : { releaseRequested }),
         });
         throw new ExitWith(code);
       } finally {
@@ -72,7 +72,7 @@ export async function holdAndRun<Q, H extends HeldLock>(
     if (error instanceof ExitWith) throw error;
     if (interrupt.first !== null) throw new ExitWith(exitCodeOfSignal(interrupt.first));
     if (hasCode(error, "USAGE")) throw error;
-    if (isTooLate(error, options, from)) throw notInTime(holding.name, options);
+    if (isAcquireTimeout(error, options, startedAt)) throw acquireTimeoutError(target.name, options);
     throw new ExitWith(ExitCode.unavailable, `Error: ${oneLine(error)}`);
   }
   throw new ExitWith(ExitCode.ok);
@@ -81,30 +81,34 @@ export async function holdAndRun<Q, H extends HeldLock>(
 async function acquire<Q, H extends HeldLock>(
   { q }: LibraryContext<Q>,
   options: HoldOptions,
-  holding: Holding<Q, H>,
+  target: HoldTarget<Q, H>,
   signal: AbortSignal,
 ): Promise<H> {
   const { timeout } = options;
   if (timeout !== 0)
-    return await holding.acquire(q, { signal, ...(timeout === undefined ? {} : { timeoutMs: timeout }) });
-  const hold = await holding.tryAcquire?.(q, { signal });
+    return await target.acquire(q, { signal, ...(timeout === undefined ? {} : { timeoutMs: timeout }) });
+  const hold = await target.tryAcquire?.(q, { signal });
   if (hold === undefined) throw usageError("--timeout 0 is not supported by this command: use a positive duration");
-  if (hold === null) throw notInTime(holding.name, options);
+  if (hold === null) throw acquireTimeoutError(target.name, options);
   return hold;
 }
 
 /** A call within it may have been out of time, too: only the whole counts. */
-function isTooLate(error: unknown, { timeout }: HoldOptions, from: number): boolean {
-  return hasCode(error, "TIMEOUT") && timeout !== undefined && performance.now() - from >= timeout;
+function isAcquireTimeout(error: unknown, { timeout }: HoldOptions, startedAt: number): boolean {
+  return hasCode(error, "TIMEOUT") && timeout !== undefined && performance.now() - startedAt >= timeout;
 }
 
-function notInTime(name: string, { timeout = 0 }: HoldOptions): ExitWith {
+function acquireTimeoutError(name: string, { timeout = 0 }: HoldOptions): ExitWith {
   const why = timeout === 0 ? "is held by another client" : `was not acquired within ${formatDuration(timeout)}`;
-  return new ExitWith(ExitCode.notInTime, `quorate: ${JSON.stringify(name)} ${why}`);
+  return new ExitWith(ExitCode.timedOut, `quorate: ${JSON.stringify(name)} ${why}`);
 }
 
 /** Prints what is held, and waits for Ctrl-C. @throws ExitWith if it is lost before */
-async function holdUntil(interrupt: Interrupt, ownership: Ownership, { print }: Surroundings): Promise<void> {
+async function holdUntilInterrupted(
+  interrupt: Interrupt,
+  ownership: Ownership,
+  { print }: CommandContext,
+): Promise<void> {
   const { hold, name, key, leaseId, onEviction } = ownership;
   const { fence } = hold;
   print({
@@ -113,17 +117,17 @@ async function holdUntil(interrupt: Interrupt, ownership: Ownership, { print }: 
     json: () => ({ name, fence, lease: leaseId, key }),
   });
   const { promise, resolve } = Promise.withResolvers<string | null>();
-  const over = new AbortController();
+  const finished = new AbortController();
   interrupt.signal.addEventListener("abort", () => resolve(null), { once: true });
   hold.signal.addEventListener("abort", () => resolve(oneLine(hold.signal.reason)), { once: true });
-  onEviction?.(over.signal, resolve);
+  onEviction?.(finished.signal, resolve);
   // Neither signals nor leases hold a process.
-  const lost = await stayAlive(promise);
-  over.abort();
-  if (lost !== null) throw new ExitWith(ExitCode.lost, `quorate: ${lost}`);
+  const lossReason = await stayAlive(promise);
+  finished.abort();
+  if (lossReason !== null) throw new ExitWith(ExitCode.lost, `quorate: ${lossReason}`);
 }
 
-function variables({ hold, name, key, leaseId }: Ownership): Readonly<Record<string, string>> {
+function lockVariables({ hold, name, key, leaseId }: Ownership): Readonly<Record<string, string>> {
   return {
     QUORATE_LOCK_NAME: name,
     QUORATE_LOCK_KEY: key,

@@ -2,7 +2,7 @@ import { hostname } from "node:os";
 import type { Command } from "commander";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { backendsHelp, type Feature } from "../backends/table.ts";
-import { example } from "../commands/help.ts";
+import { setHelp } from "../commands/help.ts";
 import { usageError } from "../failure.ts";
 import { duration, durationOption } from "../parse-arguments.ts";
 
@@ -22,28 +22,31 @@ export interface HoldHelp {
   readonly description: string;
   readonly examples: readonly string[];
   /** Of `--timeout`; default: what holds of all that can be tried. */
-  readonly wait?: string;
+  readonly timeoutHelp?: string;
 }
 
 /** The options of verbs that hold something, maybe while they run a command, and what their help says about that. */
-export function addHoldOptions(command: Command, { feature, description, examples, wait = WAIT }: HoldHelp): Command {
+export function addHoldOptions(
+  command: Command,
+  { feature, description, examples, timeoutHelp = DEFAULT_TIMEOUT_HELP }: HoldHelp,
+): Command {
   command
     .addOption(
       durationOption("--ttl <duration>", "lease TTL: how long other clients wait if this process dies", "10s", 1_000),
     )
-    .option("--timeout <duration>", `${wait} (default: no limit)`, duration(0))
+    .option("--timeout <duration>", `${timeoutHelp} (default: no limit)`, duration(0))
     .option(
       "--grace <duration>",
       "time between SIGTERM and SIGKILL, at most half of --ttl (default: a third of --ttl)",
       duration(0),
     )
     .option("--label <text>", "label for this client in --list output", `${hostname()}:${process.pid}`);
-  return example(command, description, examples)
+  return setHelp(command, description, examples)
     .addHelpText("after", backendsHelp(feature))
     .addHelpText("after", holdHelp);
 }
 
-const WAIT = "maximum time to wait; 0 tries once without waiting";
+const DEFAULT_TIMEOUT_HELP = "maximum time to wait; 0 tries once without waiting";
 const holdHelp = `
 The command runs in its own process group, with QUORATE_FENCE (the fencing
 token), QUORATE_LOCK_NAME, QUORATE_LOCK_KEY and QUORATE_LEASE set. SIGINT,
@@ -70,7 +73,7 @@ The exit code is that of the command (128+N if signal N killed it), or:
  * A part of the time to live, in which killed processes go: signals take their time on a busy machine. Between SIGKILL and
  * the moment up to which it is held for certain.
  */
-export const RESERVE_SHARE = 0.05;
+export const KILL_MARGIN_FRACTION = 0.05;
 
 /** @throws QuorateError USAGE if the grace leaves no time to renew in */
 export function graceOf({ ttl, grace }: HoldOptions): number {

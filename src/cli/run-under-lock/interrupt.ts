@@ -5,13 +5,13 @@ const SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 export class Interrupt implements Disposable {
   readonly #controller = new AbortController();
   #first: NodeJS.Signals | null = null;
-  readonly #take = (signal: NodeJS.Signals): void => {
+  readonly #onSignal = (signal: NodeJS.Signals): void => {
     this.#first ??= signal;
     this.#controller.abort(new Error(`interrupted by ${signal}`));
   };
 
   constructor() {
-    for (const signal of SIGNALS) process.on(signal, this.#take);
+    for (const signal of SIGNALS) process.on(signal, this.#onSignal);
   }
 
   /** Null: none has come. */
@@ -24,6 +24,6 @@ export class Interrupt implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    for (const signal of SIGNALS) process.off(signal, this.#take);
+    for (const signal of SIGNALS) process.off(signal, this.#onSignal);
   }
 }

@@ -5,7 +5,7 @@ import type { BackendHold } from "../../client/drivers/hold.ts";
 import type { Clock } from "../../environment.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { textOf } from "../../shared/wire/byte-string.ts";
-import { evicted } from "./eviction.ts";
+import { waitForEviction } from "./eviction.ts";
 
 export interface Ownership {
   readonly hold: HeldLock;
@@ -33,7 +33,7 @@ export function ownershipOf(name: string, held: HeldLock): Ownership {
     lease: session,
     clock: session.store.clock,
     onEviction: (signal, report) => {
-      evicted(hold, signal).then(
+      waitForEviction(hold, signal).then(
         () => report(`the key of ${hold.what} was deleted by another client`),
         // If the store is closed or denies the watch, the lease alone decides.
         () => undefined,

@@ -5,7 +5,7 @@ import { DeadManSwitch } from "./dead-man-switch.ts";
 import { ProcessGroup } from "./process-group.ts";
 
 const env = { PATH: process.env["PATH"] };
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 async function shell(script: string): Promise<ProcessGroup> {
   const group = new ProcessGroup(["sh", "-c", script], env);
@@ -16,10 +16,10 @@ async function shell(script: string): Promise<ProcessGroup> {
 test("a group ends with its leader's exit code, and is gone with the last of it", async () => {
   const group = await shell("(trap '' HUP; exec sleep 1000) & exit 3");
   assert.equal(await group.ended, 3);
-  assert.equal(group.isGone, false);
-  assert.equal(await group.gone(50), false);
+  assert.equal(group.hasExited, false);
+  assert.equal(await group.waitForExit(50), false);
   group.signal("SIGKILL");
-  assert.equal(await group.gone(PATIENCE_MS), true);
+  assert.equal(await group.waitForExit(TIMEOUT_MS), true);
   // To nobody.
   group.signal("SIGTERM");
 });
@@ -36,27 +36,27 @@ test("what cannot be started is told apart from what is not there", async () => 
     assert.deepEqual([error.code, error.message], [127, "quorate: no-such-command: command not found"]);
     return true;
   });
-  const none = new ProcessGroup(["/"], env);
-  await assert.rejects(none.started, { code: 126 });
+  const unstarted = new ProcessGroup(["/"], env);
+  await assert.rejects(unstarted.started, { code: 126 });
   // Nobody gets it, least of all this process' own group.
-  none.signal("SIGKILL");
+  unstarted.signal("SIGKILL");
 });
 
 test("a switch that nobody resets ends the group; one that is taken back does not", async () => {
   const failed = (error: Error): never => {
     throw error;
   };
-  const forgotten = await shell("trap '' TERM; while :; do sleep 0.05; done");
-  using guard = new DeadManSwitch(forgotten.id, failed);
-  guard.arm(PATIENCE_MS * 10);
+  const victim = await shell("trap '' TERM; while :; do sleep 0.05; done");
+  using guard = new DeadManSwitch(victim.id, failed);
+  guard.arm(TIMEOUT_MS * 10);
   guard.arm(100);
-  assert.equal(await forgotten.ended, 137);
-  assert.equal(await forgotten.gone(PATIENCE_MS), true);
+  assert.equal(await victim.ended, 137);
+  assert.equal(await victim.waitForExit(TIMEOUT_MS), true);
 
-  const kept = await shell("sleep 0.6; exit 5");
+  const survivor = await shell("sleep 0.6; exit 5");
   {
-    using other = new DeadManSwitch(kept.id, failed);
+    using other = new DeadManSwitch(survivor.id, failed);
     other.arm(300);
   }
-  assert.equal(await kept.ended, 5);
+  assert.equal(await survivor.ended, 5);
 });

@@ -4,7 +4,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { ExitCode, ExitWith, exitCodeOfSignal, oneLine } from "../failure.ts";
 
 /** Milliseconds between two looks whether a group is gone: the system does not tell. */
-const LOOK_MS = 20;
+const POLL_INTERVAL_MS = 20;
 
 /**
  * A command and all that it starts, as far as that does not leave for a group of its own: what can be ended as a whole.
@@ -19,7 +19,7 @@ export class ProcessGroup {
   readonly started: Promise<void>;
   /** The exit code of the process that leads it, as a shell would say it: 128 + the signal that ended it. */
   readonly ended: Promise<number>;
-  #leads = true;
+  #isLeaderRunning = true;
 
   /** Starts it at once. */
   constructor(command: readonly [string, ...string[]], env: Readonly<Record<string, string | undefined>>) {
@@ -28,11 +28,11 @@ export class ProcessGroup {
     this.id = child.pid ?? 0;
     this.started = new Promise((resolve, reject) => {
       child.once("spawn", resolve);
-      child.once("error", (error) => reject(cannotStart(file, error)));
+      child.once("error", (error) => reject(spawnError(file, error)));
     });
     this.ended = new Promise((resolve) => {
       child.once("exit", (code, signal) => {
-        this.#leads = false;
+        this.#isLeaderRunning = false;
         resolve(code ?? exitCodeOfSignal(signal ?? "SIGKILL"));
       });
     });
@@ -50,8 +50,8 @@ export class ProcessGroup {
   }
 
   /** Whether nothing of it runs any more. */
-  get isGone(): boolean {
-    if (this.#leads) return false;
+  get hasExited(): boolean {
+    if (this.#isLeaderRunning) return false;
     try {
       process.kill(-this.id, 0);
     } catch (error) {
@@ -59,35 +59,35 @@ export class ProcessGroup {
       const { code } = error as NodeJS.ErrnoException;
       return code !== "EPERM" || process.platform !== "linux";
     }
-    return process.platform === "linux" && !hasLiving(this.id);
+    return process.platform === "linux" && !hasLiveProcess(this.id);
   }
 
   /** Resolves when nothing of it runs any more, or, with false, when that takes longer. */
-  async gone(withinMs: number): Promise<boolean> {
-    const from = performance.now();
-    while (!this.isGone) {
-      const leftMs = withinMs - (performance.now() - from);
-      if (leftMs <= 0) return false;
-      await delay(Math.min(LOOK_MS, leftMs));
+  async waitForExit(timeoutMs: number): Promise<boolean> {
+    const startedAt = performance.now();
+    while (!this.hasExited) {
+      const remainingMs = timeoutMs - (performance.now() - startedAt);
+      if (remainingMs <= 0) return false;
+      await delay(Math.min(POLL_INTERVAL_MS, remainingMs));
     }
     return true;
   }
 }
 
-function cannotStart(file: string, error: Error & { readonly code?: string }): ExitWith {
+function spawnError(file: string, error: Error & { readonly code?: string }): ExitWith {
   return error.code === "ENOENT"
     ? new ExitWith(ExitCode.notFound, `quorate: ${file}: command not found`)
     : new ExitWith(ExitCode.cannotRun, `quorate: ${file} cannot be run: ${oneLine(error)}`);
 }
 
 /** Whether a group has a process that is not dead: one that nobody has fetched yet (a zombie) can do no more harm. */
-function hasLiving(group: number): boolean {
+function hasLiveProcess(group: number): boolean {
   for (const entry of readdirSync("/proc")) {
     if (!/^\d+$/.test(entry)) continue;
     try {
       // Behind the name, which may have spaces: state, parent, group.
-      const [state = "", , groupOf] = (readFileSync(`/proc/${entry}/stat`, "utf8").split(") ").at(-1) ?? "").split(" ");
-      if (Number(groupOf) === group && !/^[ZXx]$/.test(state)) return true;
+      const [state = "", , groupId] = (readFileSync(`/proc/${entry}/stat`, "utf8").split(") ").at(-1) ?? "").split(" ");
+      if (Number(groupId) === group && !/^[ZXx]$/.test(state)) return true;
     } catch {
       // It ended meanwhile.
     }

@@ -16,7 +16,7 @@ import { ExitCode, oneLine } from "../failure.ts";
 import { DeadManSwitch } from "./dead-man-switch.ts";
 import { Deadline } from "./deadline.ts";
 import { ForwardedSignals } from "./forwarded-signals.ts";
-import { RESERVE_SHARE } from "./hold-options.ts";
+import { KILL_MARGIN_FRACTION } from "./hold-options.ts";
 import type { Ownership } from "./ownership.ts";
 import { ProcessGroup } from "./process-group.ts";
 
@@ -25,7 +25,7 @@ export interface RunOptions {
   /** From SIGTERM to SIGKILL, ms. */
   readonly graceMs: number;
   /** Aborted when it shall be given up soon, with a reason for people: SIGTERM. */
-  readonly asked?: AbortSignal;
+  readonly releaseRequested?: AbortSignal;
   /** A note for people, without the end of its line. */
   readonly note: (line: string) => void;
 }
@@ -34,7 +34,7 @@ export interface RunOptions {
 export async function runWhileHeld(
   { hold, lease, clock, onEviction }: Ownership,
   command: readonly [string, ...string[]],
-  { env, graceMs, asked, note }: RunOptions,
+  { env, graceMs, releaseRequested, note }: RunOptions,
 ): Promise<number> {
   hold.assertHeld();
   using forwarded = new ForwardedSignals(hold);
@@ -42,11 +42,11 @@ export async function runWhileHeld(
   forwarded.group = group;
   await group.started;
   const killTimers: NodeJS.Timeout[] = [];
-  const over = new AbortController();
+  const finished = new AbortController();
   let isLost = false;
   /** @param signal SIGTERM: to be followed by SIGKILL after a while */
-  const lose = (why: string, signal: "SIGTERM" | "SIGKILL"): void => {
-    if (over.signal.aborted) return;
+  const terminate = (why: string, signal: "SIGTERM" | "SIGKILL"): void => {
+    if (finished.signal.aborted) return;
     if (!isLost) note(`quorate: ${why}: terminating the command`);
     isLost = true;
     group.signal(signal);
@@ -57,40 +57,40 @@ export async function runWhileHeld(
       `quorate: cannot start the watchdog, so the command may outlive its lease if quorate is killed: ${oneLine(error)}`,
     ),
   );
-  const reserveMs = RESERVE_SHARE * lease.ttlMs;
-  using _deadline = new Deadline({ lease, clock }, graceMs + reserveMs, {
-    moved: (leftMs) => guard.arm(leftMs - reserveMs),
-    near: () =>
-      lose(`could not renew the lease of ${hold.what} (${lease.lastError?.message ?? "no response"})`, "SIGTERM"),
+  const marginMs = KILL_MARGIN_FRACTION * lease.ttlMs;
+  using _deadline = new Deadline({ lease, clock }, graceMs + marginMs, {
+    onChange: (remainingMs) => guard.arm(remainingMs - marginMs),
+    onExpiring: () =>
+      terminate(`could not renew the lease of ${hold.what} (${lease.lastError?.message ?? "no response"})`, "SIGTERM"),
   });
-  const whenOver = (signal: AbortSignal, then: (reason: string) => void): void => {
-    if (signal.aborted) then(oneLine(signal.reason));
-    else signal.addEventListener("abort", () => then(oneLine(signal.reason)), { once: true });
+  const onAbort = (signal: AbortSignal, callback: (reason: string) => void): void => {
+    if (signal.aborted) callback(oneLine(signal.reason));
+    else signal.addEventListener("abort", () => callback(oneLine(signal.reason)), { once: true });
   };
-  whenOver(hold.signal, (reason) => lose(reason, "SIGKILL"));
-  if (asked !== undefined) whenOver(asked, (reason) => lose(reason, "SIGTERM"));
-  onEviction?.(over.signal, (why) => lose(why, "SIGKILL"));
+  onAbort(hold.signal, (reason) => terminate(reason, "SIGKILL"));
+  if (releaseRequested !== undefined) onAbort(releaseRequested, (reason) => terminate(reason, "SIGTERM"));
+  onEviction?.(finished.signal, (why) => terminate(why, "SIGKILL"));
   try {
     const code = await group.ended;
-    await endRest(group, graceMs, note);
+    await terminateRemaining(group, graceMs, note);
     if (!hold.held) isLost = true;
     return isLost ? ExitCode.lost : code;
   } finally {
-    over.abort();
+    finished.abort();
     for (const timer of killTimers) clearTimeout(timer);
   }
 }
 
 /** How long killed processes may take to go before somebody is told, ms. */
-const LATE_MS = 5_000;
+const KILL_WARNING_MS = 5_000;
 
 /** Ends what a command has left behind in its group. */
-async function endRest(group: ProcessGroup, graceMs: number, note: (line: string) => void): Promise<void> {
-  if (group.isGone) return;
+async function terminateRemaining(group: ProcessGroup, graceMs: number, note: (line: string) => void): Promise<void> {
+  if (group.hasExited) return;
   group.signal("SIGTERM");
-  if (await group.gone(graceMs)) return;
+  if (await group.waitForExit(graceMs)) return;
   group.signal("SIGKILL");
-  if (await group.gone(LATE_MS)) return;
+  if (await group.waitForExit(KILL_WARNING_MS)) return;
   note(`quorate: process group ${group.id} is still running after SIGKILL: waiting for it to exit`);
-  await group.gone(Number.POSITIVE_INFINITY);
+  await group.waitForExit(Number.POSITIVE_INFINITY);
 }

@@ -48,12 +48,12 @@ function takeValue(name: string, rest: string[]): string | undefined {
 }
 
 /** Inserts `serve` into a command line that has server flags and no subcommand. */
-export function withImpliedServe(words: readonly string[], subcommands: readonly string[]): readonly string[] {
-  const { flags, operands } = parseCommandLine(words);
+export function withImpliedServe(args: readonly string[], subcommands: readonly string[]): readonly string[] {
+  const { flags, operands } = parseCommandLine(args);
   const first = flags[0]?.[0] ?? "";
-  if (first !== CONFIG_FILE_FLAG && settingName(first) === undefined) return words;
+  if (first !== CONFIG_FILE_FLAG && settingName(first) === undefined) return args;
   // Client commands can start with --data-dir too, and the subcommand may follow one of their switches.
   const hasSubcommand = flags.some(([name, value]) => settingName(name) === undefined && subcommands.includes(value));
-  if (hasSubcommand || operands.some((word) => first === "data-dir" || subcommands.includes(word))) return words;
-  return ["serve", `--${AS_ETCD}`, ...words];
+  if (hasSubcommand || operands.some((word) => first === "data-dir" || subcommands.includes(word))) return args;
+  return ["serve", `--${AS_ETCD}`, ...args];
 }

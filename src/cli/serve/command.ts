@@ -1,7 +1,7 @@
 /** The `serve` verb: its flags, and the way from them to a running member. */
 import { type Command, Option } from "commander";
 import { ETCD_VERSION, QUORATE_VERSION } from "../../server/member/version.ts";
-import { example } from "../commands/help.ts";
+import { setHelp } from "../commands/help.ts";
 import { ExitCode, ExitWith, oneLine } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
 import { type CommandLine, parseCommandLine } from "./command-line.ts";
@@ -9,7 +9,7 @@ import { CONFIG_FILE_FLAG, type Flag, flags } from "./flags.ts";
 
 export function addServe(program: Command, terminal: Terminal): void {
   const command = program.command("serve").usage("[flags]");
-  example(command, "Run one cluster member until SIGTERM or Ctrl-C. Flag names follow etcd's.", [
+  setHelp(command, "Run one cluster member until SIGTERM or Ctrl-C. Flag names follow etcd's.", [
     "quorate serve --data-dir /var/lib/quorate",
     "quorate serve --name m1 --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380 \\",
     "  --listen-peer-urls http://10.0.0.1:2380 --listen-client-urls http://10.0.0.1:2379",
@@ -22,7 +22,7 @@ export function addServe(program: Command, terminal: Terminal): void {
   command.option(`--${CONFIG_FILE_FLAG} <path>`, "YAML or JSON file of settings, keyed by flag name");
   command.addOption(new Option("--report-to-parent").hideHelp());
   // Commander only renders the help: it cannot parse Go's flag syntax.
-  command.allowExcessArguments().parseOptions = (words) => ({ operands: words, unknown: [] });
+  command.allowExcessArguments().parseOptions = (args) => ({ operands: args, unknown: [] });
   command.action(async () => {
     const line = parseCommandLine(command.args);
     if (line.switches.has("help") || line.switches.has("h")) command.outputHelp();
@@ -47,7 +47,7 @@ async function serve(line: CommandLine, terminal: Terminal): Promise<void> {
       const discovered = await discover((level, message) => options.logger?.[level]({}, message));
       return await startMember({ ...options, ...discovered, allowOtherFiles: true });
     },
-    reports: line.switches.has("report-to-parent"),
+    reportToParent: line.switches.has("report-to-parent"),
   });
 }
 
@@ -55,12 +55,12 @@ function optionOf(flag: Flag): Option {
   const value =
     flag.kind.type === "boolean"
       ? "[boolean]"
-      : `<${flag.kind.type === "choice" ? flag.kind.values.join("|") : valueWord(flag)}>`;
+      : `<${flag.kind.type === "choice" ? flag.kind.values.join("|") : valuePlaceholder(flag)}>`;
   const fallback = flag.fallback === undefined ? "" : ` (default: ${flag.fallback})`;
   return new Option(`--${flag.name} ${value}`, `${flag.help}${fallback}`);
 }
 
-function valueWord({ kind }: Flag): string {
+function valuePlaceholder({ kind }: Flag): string {
   switch (kind.type) {
     case "integer":
       return kind.unit === "bytes" || kind.unit === "milliseconds" ? kind.unit : "number";

@@ -102,15 +102,15 @@ test("aliases of values, lists and sections are resolved", () => {
 test("a file is decoded by its BOM, and refused if it is invalid or too large", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-config-"));
   t.after(() => rmSync(folder, { recursive: true }));
-  const saved = (text: string, encoding: BufferEncoding): unknown => {
+  const writeAndRead = (text: string, encoding: BufferEncoding): unknown => {
     writeFileSync(join(folder, "q.yaml"), text, encoding);
     return readConfigFile(join(folder, "q.yaml"), "--config-file");
   };
   for (const encoding of ["utf8", "utf16le"] as const) {
-    assert.deepEqual(saved("\ufeffname: é\r\n\r\n", encoding), [{ name: "name", value: "é", line: 1 }]);
+    assert.deepEqual(writeAndRead("\ufeffname: é\r\n\r\n", encoding), [{ name: "name", value: "é", line: 1 }]);
   }
-  assert.throws(() => saved("\nname: é", "latin1"), { code: "USAGE", message: /line 2: not valid UTF-8/ });
-  assert.throws(() => saved("a: 1\n".repeat(100_000), "utf8"), { code: "USAGE", message: /limit of .*64 KiB/ });
+  assert.throws(() => writeAndRead("\nname: é", "latin1"), { code: "USAGE", message: /line 2: not valid UTF-8/ });
+  assert.throws(() => writeAndRead("a: 1\n".repeat(100_000), "utf8"), { code: "USAGE", message: /limit of .*64 KiB/ });
 });
 
 test("CR alone ends a line", () => {

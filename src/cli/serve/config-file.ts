@@ -23,7 +23,7 @@ import { settingName } from "./flags.ts";
 const MAX_BYTES = 64 * 1024;
 
 /** Names below these are flags, with this before them. */
-const NESTED: ReadonlyMap<string, string> = new Map([
+const SECTION_PREFIXES: ReadonlyMap<string, string> = new Map([
   ["client-transport-security", ""],
   ["peer-transport-security", "peer-"],
   ["socket-options", "socket-"],
@@ -112,11 +112,12 @@ export function parseConfigFile(
         }
         return [];
       }
-      const below = NESTED.get(name);
-      if (below !== undefined && isMap(node)) return entriesOf(node, below);
-      const text = below !== undefined || isKnown(name) ? values.textOf(node, where) : "";
+      const sectionPrefix = SECTION_PREFIXES.get(name);
+      if (sectionPrefix !== undefined && isMap(node)) return entriesOf(node, sectionPrefix);
+      const text = sectionPrefix !== undefined || isKnown(name) ? values.textOf(node, where) : "";
       if (text === null) return [];
-      if (below !== undefined) throw usageError(`${where} is a section: write indented name: value lines below it`);
+      if (sectionPrefix !== undefined)
+        throw usageError(`${where} is a section: write indented name: value lines below it`);
       // Skipping these as unknown keys would drop a setting because of an invisible character.
       if (name.includes("\u00a0")) throw usageError(`${path}:${line}: ${explain("", "\u00a0")}`);
       return [{ name, value: text, line }];

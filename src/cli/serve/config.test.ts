@@ -6,21 +6,21 @@ import { discoveryFlags, flags, variableOf } from "./flags.ts";
 import { ignoredFlag } from "./ignored-flags.ts";
 import { collectSettings, configFilePath } from "./sources.ts";
 
-interface Given {
+interface ConfigInput {
   readonly flags?: Readonly<Record<string, string>>;
   readonly env?: Readonly<Record<string, string>>;
   /** Content of the file `q.yaml`, given by --config-file. */
   readonly file?: string;
 }
 
-function configOf({ flags: given = {}, env = {}, file }: Given): ServeConfig {
+function configOf({ flags: given = {}, env = {}, file }: ConfigInput): ServeConfig {
   const all = file === undefined ? given : { ...given, "config-file": "q.yaml" };
   const entries = file === undefined ? [] : parseConfigFile("q.yaml", file);
   return serveConfig(collectSettings({ flags: new Map(Object.entries(all)), env, file: entries }));
 }
 
 /** A value other than the default for each flag that is no number. */
-const different: Readonly<Record<string, string>> = {
+const nonDefaultValues: Readonly<Record<string, string>> = {
   name: "other",
   "data-dir": "/data",
   "listen-client-urls": "http://127.0.0.1:1",
@@ -52,7 +52,7 @@ const different: Readonly<Record<string, string>> = {
   metrics: "extensive",
 };
 
-const byKind: Readonly<Record<string, string>> = {
+const valuesByKind: Readonly<Record<string, string>> = {
   text: "x",
   path: "x",
   list: "a,b",
@@ -61,7 +61,7 @@ const byKind: Readonly<Record<string, string>> = {
   listen: "http://127.0.0.1:4",
 };
 
-const needs: Readonly<Record<string, Record<string, string>>> = {
+const requiredFlags: Readonly<Record<string, Record<string, string>>> = {
   "client-cert-auth": { "trusted-ca-file": "ca.pem" },
   "initial-cluster-state": { "initial-cluster": "default=http://localhost:2380,b=http://h:2" },
 };
@@ -92,18 +92,18 @@ describe("where settings come from", () => {
   test("every flag is read from the command line, the environment and the file", () => {
     for (const { name, kind, fallback = "0" } of flags.filter((flag) => !discoveryFlags.includes(flag))) {
       const text =
-        different[name] ??
-        byKind[kind.type] ??
+        nonDefaultValues[name] ??
+        valuesByKind[kind.type] ??
         (kind.type === "integer" ? String(Number(fallback) === kind.max ? kind.max - 1 : Number(fallback) + 1) : null);
       assert.notEqual(text, null, `${name} has no example`);
       if (text === null) continue;
       // What goes with it.
-      const also: Record<string, string> =
-        name === "auto-compaction-mode" ? { "auto-compaction-retention": "1000" } : (needs[name] ?? {});
-      const alone = configOf({ flags: { ...also, [name]: text } });
-      if (!sameAsDefault.includes(name)) assert.notDeepEqual(alone, configOf({ flags: also }), name);
-      assert.deepEqual(configOf({ flags: also, env: { [variableOf(name)]: text } }), alone, name);
-      assert.deepEqual(configOf({ flags: also, file: `${name}: ${text}` }), alone, name);
+      const extraFlags: Record<string, string> =
+        name === "auto-compaction-mode" ? { "auto-compaction-retention": "1000" } : (requiredFlags[name] ?? {});
+      const fromFlags = configOf({ flags: { ...extraFlags, [name]: text } });
+      if (!sameAsDefault.includes(name)) assert.notDeepEqual(fromFlags, configOf({ flags: extraFlags }), name);
+      assert.deepEqual(configOf({ flags: extraFlags, env: { [variableOf(name)]: text } }), fromFlags, name);
+      assert.deepEqual(configOf({ flags: extraFlags, file: `${name}: ${text}` }), fromFlags, name);
     }
   });
 
@@ -148,7 +148,7 @@ describe("where settings come from", () => {
 describe("a setting that cannot be used is refused by name, with its value and what to do", () => {
   const cluster = "m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380";
   const m1 = { name: "m1", "initial-advertise-peer-urls": "http://10.0.0.1:2380" };
-  const cases: readonly (readonly [string, Given, RegExp])[] = [
+  const cases: readonly (readonly [string, ConfigInput, RegExp])[] = [
     ["unknown flag", { flags: { "data-dirr": "x" } }, /^--data-dirr "x" is unknown: did you mean data-dir\?$/],
     ["far from any flag", { flags: { zzzzzz: "" } }, /^--zzzzzz is unknown: see quorate serve --help/],
     [
@@ -292,13 +292,13 @@ test("a cluster's members may have several peer URLs", () => {
 });
 
 test("retention is read by its mode", () => {
-  const of = (mode: string, retention: string): unknown =>
+  const compactionOf = (mode: string, retention: string): unknown =>
     configOf({ flags: { "auto-compaction-mode": mode, "auto-compaction-retention": retention } }).autoCompaction;
-  assert.deepEqual(of("periodic", "2"), { mode: "periodic", retentionMs: 7_200_000 });
-  assert.deepEqual(of("periodic", "30m"), { mode: "periodic", retentionMs: 1_800_000 });
-  assert.deepEqual(of("revision", "1000"), { mode: "revision", retention: 1000 });
-  assert.deepEqual(of("periodic", "0s"), { mode: "off" });
-  assert.deepEqual(of("revision", "0"), { mode: "off" });
+  assert.deepEqual(compactionOf("periodic", "2"), { mode: "periodic", retentionMs: 7_200_000 });
+  assert.deepEqual(compactionOf("periodic", "30m"), { mode: "periodic", retentionMs: 1_800_000 });
+  assert.deepEqual(compactionOf("revision", "1000"), { mode: "revision", retention: 1000 });
+  assert.deepEqual(compactionOf("periodic", "0s"), { mode: "off" });
+  assert.deepEqual(compactionOf("revision", "0"), { mode: "off" });
 });
 
 test("no flag is both supported and refused, and each default can be read", () => {

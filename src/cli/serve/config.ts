@@ -105,7 +105,7 @@ function phase2Quorum(read: SettingReader): number {
 }
 
 const HOUR_MS = 3_600_000;
-const LONGEST_RETENTION_MS = 10 * 365 * 24 * HOUR_MS;
+const MAX_RETENTION_MS = 10 * 365 * 24 * HOUR_MS;
 
 function autoCompaction(read: SettingReader): AutoCompaction {
   const flag = "auto-compaction-retention";
@@ -116,7 +116,7 @@ function autoCompaction(read: SettingReader): AutoCompaction {
     read.refuse(flag, "is not a valid retention period: use a number of hours or revisions, or a duration such as 30m");
   if (retentionMs === null || retentionMs <= 0) return { mode: "off" };
   if (read.text("auto-compaction-mode") === "periodic")
-    return { mode: "periodic", retentionMs: Math.min(Math.ceil(retentionMs), LONGEST_RETENTION_MS) };
+    return { mode: "periodic", retentionMs: Math.min(Math.ceil(retentionMs), MAX_RETENTION_MS) };
   if (count !== null) return { mode: "revision", retention: Math.min(count, Number.MAX_SAFE_INTEGER) };
   // etcd would keep one revision per nanosecond of the duration, so it never compacts either.
   read.warn(flag, "is ignored: --auto-compaction-mode revision needs a number of revisions, such as 1000");

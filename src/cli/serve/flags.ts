@@ -377,5 +377,5 @@ export function flagNamed(name: string): Flag | undefined {
 /** The current name of an implemented or ignored flag: etcd dropped the `experimental-` prefix from many. */
 export function settingName(name: string): string | undefined {
   const current = name.replace(/^experimental-/, "").replace("snapshot-catch-up-", "snapshot-catchup-");
-  return [current, name].find((one) => (flagNamed(one) ?? ignoredFlag(one)) !== undefined);
+  return [current, name].find((candidate) => (flagNamed(candidate) ?? ignoredFlag(candidate)) !== undefined);
 }

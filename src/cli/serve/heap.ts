@@ -9,14 +9,14 @@ import { cgroupMemoryLimit, type MemoryLimits, nodeFlags, totalMemory } from "..
 
 const MIB = 1024 * 1024;
 /** V8 would grow this to 32 with a large heap; a collection copies as much, some 3 ms a MiB on a small machine. */
-const YOUNG_MIB = 8;
+const SEMI_SPACE_MIB = 8;
 /**
  * With fewer cores a collection of the young does not share its work: it would wait for helpers that wait for a core.
  * Measured with a million keys on two busy cores: 99 of 100 such pauses below 20 ms instead of 82.
  */
-const CORES_TO_SHARE = 4;
+const MIN_CORES_FOR_PARALLEL_GC = 4;
 /** Four marking threads would leave the event loop a fifth of the CPU time, and delay heartbeats. */
-const FEW_CORES: readonly string[] = ["--no-parallel-scavenge", "--concurrent-marking-max-worker-num=1"];
+const FEW_CORES_OPTIONS: readonly string[] = ["--no-parallel-scavenge", "--concurrent-marking-max-worker-num=1"];
 /** The rest is for buffers, the system, and files in its cache. */
 const HEAP_SHARE = 0.75;
 /** Node itself and the young generation need about this much outside the old generation. */
@@ -46,8 +46,11 @@ export function memoryShare(processes: number): MemoryLimits {
  * collections of what is young in it: most of what a server makes stays, and is copied while everything waits.
  */
 export function heapOptions(processes = 1): readonly string[] {
-  const options = [`--max-old-space-size=${memoryShare(processes).heap / MIB}`, `--max-semi-space-size=${YOUNG_MIB}`];
-  return availableParallelism() < CORES_TO_SHARE ? [...options, ...FEW_CORES] : options;
+  const options = [
+    `--max-old-space-size=${memoryShare(processes).heap / MIB}`,
+    `--max-semi-space-size=${SEMI_SPACE_MIB}`,
+  ];
+  return availableParallelism() < MIN_CORES_FOR_PARALLEL_GC ? [...options, ...FEW_CORES_OPTIONS] : options;
 }
 
 /**
@@ -57,10 +60,10 @@ export function heapOptions(processes = 1): readonly string[] {
  * @param launcher a command to execute Node through, even if the limit is right
  */
 export function raiseHeapLimit(launcher: readonly string[] = []): void {
-  const chosen = nodeFlags().some((option) => /--max[-_]old[-_]space/.test(option));
+  const hasExplicitLimit = nodeFlags().some((option) => /--max[-_]old[-_]space/.test(option));
   // V8's default can also be too large for a cgroup: the kernel would kill the process before a full collection.
   const fits = cgroupMemoryLimit() > totalmem() && getHeapStatistics().heap_size_limit >= oldSpaceMib(totalmem()) * MIB;
-  const options = chosen || fits ? [] : heapOptions();
+  const options = hasExplicitLimit || fits ? [] : heapOptions();
   if (process.platform === "win32" || options.length + launcher.length === 0) return;
   const node = [process.execPath, ...options, "--disable-warning=ExperimentalWarning", ...process.execArgv];
   const env = { ...MALLOC_DEFAULTS, ...process.env };

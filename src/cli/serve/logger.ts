@@ -19,7 +19,7 @@ export function createLogger(options: LoggerOptions): Logger {
   let lineLevel: LogLevel = "info";
   // JSON too: it leaves DEL, C1 and bidirectional controls unescaped.
   const sink = {
-    write: (line: string) => write(`${escapeControls(isJson ? line.trimEnd() : readable(line))}\n`, lineLevel),
+    write: (line: string) => write(`${escapeControls(isJson ? line.trimEnd() : toConsoleFormat(line))}\n`, lineLevel),
   };
   const logger = pino(
     {
@@ -66,7 +66,7 @@ function plainValue(value: unknown): unknown {
 }
 
 /** `2026-01-31T10:00:00.000Z INFO  became leader term=3`. */
-function readable(line: string): string {
+function toConsoleFormat(line: string): string {
   const { time, level, msg, ...fields } = JSON.parse(line) as Readonly<Record<string, unknown>> &
     Readonly<Record<"time" | "level" | "msg", string>>;
   const details = Object.entries(fields).map(

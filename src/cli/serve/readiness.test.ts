@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { type JoiningReplica, joined } from "./readiness.ts";
+import { type JoiningReplica, waitUntilJoined } from "./readiness.ts";
 
 test("a member is ready once it has synced what was committed when it joined", async () => {
   const engine = { leader: 1n, commit: 5, durableIndex: 0 };
@@ -16,7 +16,7 @@ test("a member is ready once it has synced what was committed when it joined", a
       return () => listeners.delete(listener);
     },
   } as unknown as JoiningReplica;
-  const ready = joined(replica, { name: "m", advertiseClientUrls: [] }).then(() => true);
+  const ready = waitUntilJoined(replica, { name: "m", advertiseClientUrls: [] }).then(() => true);
   assert.equal(await Promise.race([ready, setImmediate(false)]), false);
   Object.assign(engine, { commit: 9, durableIndex: 5 });
   for (const listener of listeners) listener();

@@ -8,7 +8,7 @@ const RETRY_MS = 100;
 const SYNC_POLL_MS = 10;
 
 /** Stays pending while there is no quorum. */
-export async function joined(
+export async function waitUntilJoined(
   replica: JoiningReplica,
   { name, advertiseClientUrls }: Pick<MemberOptions, "name" | "advertiseClientUrls">,
 ): Promise<void> {

@@ -13,13 +13,13 @@ import { QUORATE_VERSION } from "../../server/member/version.ts";
 import { addressText, readAddress } from "../../shared/wire/urls.ts";
 import { isStopAll, type ReportToParent } from "../dev/reports.ts";
 import { ExitCode, oneLine } from "../failure.ts";
-import { SignalGate } from "../shutdown-signals.ts";
+import { ShutdownSignals } from "../shutdown-signals.ts";
 import type { Terminal } from "../terminal.ts";
 import { compileSooner } from "./compiler.ts";
 import type { LogLevel, ServeConfig } from "./config.ts";
 import { openLogOutputs } from "./log-outputs.ts";
 import { createLogger } from "./logger.ts";
-import { type JoiningReplica, joined } from "./readiness.ts";
+import { type JoiningReplica, waitUntilJoined } from "./readiness.ts";
 import { logReady, logSettings } from "./startup-log.ts";
 
 /** What `startMember` gives, as far as it is needed here. */
@@ -30,22 +30,22 @@ export type ServedMember = Pick<
   readonly replica: JoiningReplica;
 };
 
-export interface ServeSurroundings {
+export interface ServeContext {
   readonly terminal: Terminal;
   readonly startMember: (options: MemberOptions) => Promise<ServedMember>;
   /** Whether to tell the parent process (`quorate dev`) how it goes, and to stop when it says so or is gone. */
-  readonly reports: boolean;
+  readonly reportToParent: boolean;
   /** Messages about the configuration. They are logged at every log level. */
   readonly notices?: readonly (readonly [level: LogLevel, message: string])[];
 }
 
 /** Longer than a member needs to hand leadership over and to write what is left. */
-const STOP_LIMIT_MS = 15_000;
+const STOP_TIMEOUT_MS = 15_000;
 
 /** Never returns normally while the member runs: the process ends in here. */
 export async function runServe(
   config: ServeConfig,
-  { terminal, startMember, reports, notices = [] }: ServeSurroundings,
+  { terminal, startMember, reportToParent, notices = [] }: ServeContext,
 ): Promise<never> {
   const {
     logLevel,
@@ -61,9 +61,9 @@ export async function runServe(
     const unfiltered = createLogger({ level: "info", format: logFormat, write });
     for (const [level, message] of notices) unfiltered[level]({}, message);
   }
-  const tooLittleMemory = reports ? null : memoryWarning(config, cgroupMemoryLimit());
+  const tooLittleMemory = reportToParent ? null : memoryWarning(config, cgroupMemoryLimit());
   if (tooLittleMemory !== null) logger.warn({}, tooLittleMemory);
-  const signals = new SignalGate(["SIGTERM", "SIGINT"]);
+  const signals = new ShutdownSignals(["SIGTERM", "SIGINT"]);
   const fail = (code: ExitCode, line: string): never => {
     terminal.err(`quorate: ${line}\n`);
     process.exit(code);
@@ -75,11 +75,11 @@ export async function runServe(
 
   // Before there is a member there is nothing to hand over or to write.
   signals.onFirst(() => process.exit(ExitCode.ok));
-  let clusterStops = (): void => process.exit(ExitCode.ok);
-  if (reports) {
-    process.once("disconnect", () => clusterStops());
+  let onClusterShutdown = (): void => process.exit(ExitCode.ok);
+  if (reportToParent) {
+    process.once("disconnect", () => onClusterShutdown());
     process.on("message", (message) => {
-      if (isStopAll(message)) clusterStops();
+      if (isStopAll(message)) onClusterShutdown();
     });
   }
   let member: ServedMember;
@@ -88,14 +88,14 @@ export async function runServe(
   } catch (error) {
     // An operator who logs elsewhere may never see standard error.
     if (config.logOutputs?.some((name) => name !== "default" && name !== "stderr"))
-      logger.error({}, startFault(error, config));
-    return fail(isConfigurationFault(error) ? ExitCode.usage : ExitCode.failed, startFault(error, config));
+      logger.error({}, formatStartError(error, config));
+    return fail(isConfigurationError(error) ? ExitCode.usage : ExitCode.failed, formatStartError(error, config));
   }
 
   logSettings(logger, config);
   compileSooner();
   const send: ReportToParent = (report) => {
-    if (reports && process.connected) process.send?.(report);
+    if (reportToParent && process.connected) process.send?.(report);
   };
   logger.info(
     {
@@ -108,55 +108,55 @@ export async function runServe(
     `member ${config.name} is ready for clients`,
   );
   send({ type: "started", memberId: member.memberId.toString(16) });
-  const tellLeadership = (): void => {
+  const reportLeadership = (): void => {
     const { leader, epoch } = member.replica.status().engine;
     send({ type: "leadership", leader: leader.toString(16), epoch });
   };
-  member.replica.onStatusChange(tellLeadership);
-  tellLeadership();
-  void joined(member.replica, config).then(async () => {
+  member.replica.onStatusChange(reportLeadership);
+  reportLeadership();
+  void waitUntilJoined(member.replica, config).then(async () => {
     logReady(logger, config);
-    if (process.env["NOTIFY_SOCKET"] && !reports) await (await import("./systemd.ts")).notifyReady(logger);
+    if (process.env["NOTIFY_SOCKET"] && !reportToParent) await (await import("./systemd.ts")).notifyReady(logger);
   });
 
-  const stopAsked = new Promise<{ readonly on: string; readonly handOver: boolean }>((resolve) => {
+  const stopRequested = new Promise<{ readonly on: string; readonly handOver: boolean }>((resolve) => {
     signals.onFirst((signal) => resolve({ on: signal, handOver: true }));
-    clusterStops = () => resolve({ on: "shutdown of quorate dev", handOver: false });
+    onClusterShutdown = () => resolve({ on: "shutdown of quorate dev", handOver: false });
   });
-  const outcome = await Promise.race([stopAsked, member.failed]);
+  const outcome = await Promise.race([stopRequested, member.failed]);
   if (isError(outcome)) {
     logger.error({ stack: outcome.stack }, oneLine(outcome));
     return fail(ExitCode.failed, `member ${config.name} stopped: ${oneLine(outcome)}`);
   }
   logger.info({}, `stopping on ${outcome.on}`);
-  return process.exit(await stopWithin(member, { handOver: outcome.handOver }, logger));
+  return process.exit(await stopWithTimeout(member, { handOver: outcome.handOver }, logger));
 }
 
-async function stopWithin(member: ServedMember, how: StopOptions, logger: Logger): Promise<ExitCode> {
-  const limit = setTimeout(() => {
-    logger.error({}, `shutdown timed out after ${STOP_LIMIT_MS / 1000} s: exiting; acknowledged writes are safe`);
+async function stopWithTimeout(member: ServedMember, options: StopOptions, logger: Logger): Promise<ExitCode> {
+  const timer = setTimeout(() => {
+    logger.error({}, `shutdown timed out after ${STOP_TIMEOUT_MS / 1000} s: exiting; acknowledged writes are safe`);
     process.exit(ExitCode.failed);
-  }, STOP_LIMIT_MS);
+  }, STOP_TIMEOUT_MS);
   try {
-    await member.stop(how);
+    await member.stop(options);
     logger.info({}, "stopped");
     return ExitCode.ok;
   } catch (error) {
     logger.error({ error }, `could not stop cleanly: ${oneLine(error)}`);
     return ExitCode.failed;
   } finally {
-    clearTimeout(limit);
+    clearTimeout(timer);
   }
 }
 
 /** Whether the user can do something about it, rather than we. */
-function isConfigurationFault(error: unknown): boolean {
+function isConfigurationError(error: unknown): boolean {
   if (error instanceof InvariantViolation) return false;
   return error instanceof QuorateError || (isError(error) && "code" in error);
 }
 
 /** An address that cannot be listened on is named by its flag. */
-function startFault(error: unknown, config: ServeConfig): string {
+function formatStartError(error: unknown, config: ServeConfig): string {
   const line = oneLine(error);
   const port = systemErrorPort(error);
   if (port === null) return line;

@@ -33,13 +33,13 @@ export class SettingReader {
     return given ?? { text: flagOf(name).fallback ?? "", source: `--${name}` };
   }
 
-  refuse(name: string, what: string): void {
+  refuse(name: string, problem: string): void {
     this.#invalid.add(name);
-    this.report.problem(`${this.#shown(name)} ${what}`);
+    this.report.problem(`${this.#shown(name)} ${problem}`);
   }
 
-  warn(name: string, what: string): void {
-    this.report.notify("warn", `${this.#shown(name)} ${what}`);
+  warn(name: string, problem: string): void {
+    this.report.notify("warn", `${this.#shown(name)} ${problem}`);
   }
 
   /** The value in the type that the flag's kind implies. */

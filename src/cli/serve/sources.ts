@@ -41,12 +41,16 @@ export function collectSettings(sources: SettingSources, report: Report = failFa
     if (written === CONFIG_FILE_FLAG) continue;
     const name = settingName(written);
     if (name !== undefined) setLast(given, name, { text, source: `--${written}`, forEtcd }, report);
-    else report.problem(`--${written}${text === "" ? "" : ` ${JSON.stringify(text)}`} is unknown: ${nearest(written)}`);
+    else
+      report.problem(
+        `--${written}${text === "" ? "" : ` ${JSON.stringify(text)}`} is unknown: ${suggestName(written)}`,
+      );
   }
   for (const [variable, text] of Object.entries(sources.env)) {
     if (!variable.startsWith("QUORATE_") || text === undefined || text === "" || isForeign(variable)) continue;
     const name = settingName(nameOf(variable));
-    if (name === undefined) report.problem(`environment variable ${variable} is unknown: ${nearest(nameOf(variable))}`);
+    if (name === undefined)
+      report.problem(`environment variable ${variable} is unknown: ${suggestName(nameOf(variable))}`);
     else if (!given.has(name)) given.set(name, { text, source: variable });
   }
   return new Map([...fileSettings(sources.file ?? [], `${configFilePath(sources)}:`, forEtcd, report), ...given]);
@@ -63,7 +67,7 @@ export function fileSettings(
   for (const { name: key, value, line } of entries) {
     const source = `${prefix}${line}: ${key}`;
     const name = settingName(key);
-    if (name === undefined) report.notify("warn", `${source} is unknown and ignored: ${nearest(key)}`);
+    if (name === undefined) report.notify("warn", `${source} is unknown and ignored: ${suggestName(key)}`);
     else setLast(settings, name, { text: value, source, inFile: true, forEtcd }, report);
   }
   return settings;
@@ -100,13 +104,13 @@ export function isServiceLink(variable: string): boolean {
 }
 
 /** What to do about an unknown name: the closest one that exists, if one is close. */
-function nearest(name: string): string {
-  const known = flags.map((flag) => flag.name).filter((one) => name.length <= 2 * one.length);
+function suggestName(name: string): string {
+  const known = flags.map((flag) => flag.name).filter((candidate) => name.length <= 2 * candidate.length);
   const best = known
-    .map((one) => ({ one, distance: editDistance(name, one) }))
+    .map((candidate) => ({ candidate, distance: editDistance(name, candidate) }))
     .sort((a, b) => a.distance - b.distance)[0];
   const close = best !== undefined && best.distance <= Math.max(2, name.length / 4);
-  return close ? `did you mean ${best.one}?` : "see quorate serve --help for all settings";
+  return close ? `did you mean ${best.candidate}?` : "see quorate serve --help for all settings";
 }
 
 function editDistance(a: string, b: string): number {

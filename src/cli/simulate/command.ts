@@ -4,8 +4,8 @@ import { type Command, InvalidArgumentError } from "commander";
 import { engineNames } from "../../server/consensus/engine-names.ts";
 import { type FaultKind, faultKinds } from "../../simulator/cluster/faults/fault.ts";
 import { clientFaultKinds } from "../../simulator/cluster/plan/recipe-plan.ts";
-import { example } from "../commands/help.ts";
-import { engineName } from "../engine-name.ts";
+import { setHelp } from "../commands/help.ts";
+import { parseEngineName } from "../engine-name.ts";
 import { callError, usageError } from "../failure.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
@@ -29,7 +29,7 @@ interface Settings {
   readonly threePhase?: boolean;
 }
 
-const MOST_SEEDS = 10_000_000;
+const MAX_SEEDS = 10_000_000;
 
 function minutes(text: string): number {
   const value = Number(text);
@@ -47,14 +47,14 @@ function faultList(text: string): FaultKind[] {
   });
 }
 
-function places(text: string): number[] {
+function indexList(text: string): number[] {
   return text === "none" ? [] : text.split(",").map(wholeNumber(0, 1_000_000));
 }
 
 export function addSimulate(program: Command, terminal: Terminal): void {
   const command = program
     .command("simulate")
-    .option("--engine <name>", `consensus protocol: ${engineNames.join(", ")} (default: raft)`, engineName)
+    .option("--engine <name>", `consensus protocol: ${engineNames.join(", ")} (default: raft)`, parseEngineName)
     .option(
       "--phase2-quorum <number>",
       "paxos only: number of members that must persist a write (default: chosen by the seed)",
@@ -68,7 +68,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     .option(
       "--seeds <number>",
       "number of consecutive seeds (default: 100, or 1 with --seed)",
-      wholeNumber(1, MOST_SEEDS),
+      wholeNumber(1, MAX_SEEDS),
     )
     .option("--members <number>", "initial cluster size (default: chosen by the seed)", wholeNumber(1, 9))
     .option("--recipes", "run the coordination workload: locks, elections, counters and similar")
@@ -77,12 +77,16 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     .option("--three-phase", "run the three-phase commit workload, with partitions between participants")
     .option("--minutes <number>", "virtual minutes of fault injection per run (default: chosen by the seed)", minutes)
     .option("--faults <list>", "comma-separated fault types to inject, or none", faultList)
-    .option("--keep <list>", "inject only the seed's faults with these indexes, to replay a minimized failure", places)
+    .option(
+      "--keep <list>",
+      "inject only the seed's faults with these indexes, to replay a minimized failure",
+      indexList,
+    )
     .option("--jobs <number>", "number of worker threads", wholeNumber(1, 1_024), availableParallelism())
     .option("--trace <file>", "write the event trace of the first failed run, or else the first run, to this file")
     .option("--no-shrink", "do not minimize the set of faults after a failure")
     .option("--list-faults", "list the fault types");
-  example(
+  setHelp(
     command,
     "Run deterministic simulations of a cluster with fault injection, and check its guarantees. The same seed and options reproduce a run. The default workload uses key-value clients. Exits with code 1 if a check fails.",
     [
@@ -99,7 +103,8 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     if (settings.listFaults === true) {
       const width = Math.max(...Object.keys(faultKinds).map(({ length }) => length));
       const list = (kinds: object): void => {
-        for (const [kind, what] of Object.entries(kinds)) terminal.out(`${kind.padEnd(width)}  ${what}\n`);
+        for (const [kind, description] of Object.entries(kinds))
+          terminal.out(`${kind.padEnd(width)}  ${description}\n`);
       };
       list(faultKinds);
       terminal.out(
@@ -111,8 +116,8 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     if (settings.keep !== undefined && (settings.seed === undefined || (settings.seeds ?? 1) > 1)) {
       throw usageError("--keep applies to a single seed: use --seed without --seeds");
     }
-    const kinds = [settings.recipes, settings.work, settings.transactions, settings.threePhase];
-    if (kinds.filter((one) => one === true).length > 1) {
+    const workloadFlags = [settings.recipes, settings.work, settings.transactions, settings.threePhase];
+    if (workloadFlags.filter((flag) => flag === true).length > 1) {
       throw usageError("--recipes, --work, --transactions and --three-phase are mutually exclusive: use only one");
     }
     const { engines } = await import("../../server/consensus/engines.ts");
@@ -123,8 +128,8 @@ export function addSimulate(program: Command, terminal: Terminal): void {
       );
     }
     const { simulate } = await import("./simulate.ts");
-    const clean = await simulate(toRun(settings), terminal);
-    if (!clean) throw callError("the simulation found a violated guarantee");
+    const passed = await simulate(toRun(settings), terminal);
+    if (!passed) throw callError("the simulation found a violated guarantee");
   });
 }
 
@@ -135,7 +140,7 @@ function toRun(settings: Settings): Run {
     members,
     faults,
     keep,
-    minutes: long,
+    minutes: durationMinutes,
     recipes,
     work,
     transactions,
@@ -145,11 +150,11 @@ function toRun(settings: Settings): Run {
   return {
     first: settings.seed ?? Math.floor(Math.random() * 2 ** 31),
     count,
-    given: {
+    sharedOptions: {
       ...(engine === undefined ? {} : { engine }),
       ...(phase2Quorum === undefined ? {} : { phase2Quorum }),
       ...(members === undefined ? {} : { members }),
-      ...(long === undefined ? {} : { durationMs: long * 60_000 }),
+      ...(durationMinutes === undefined ? {} : { durationMs: durationMinutes * 60_000 }),
       ...(faults === undefined ? {} : { faults }),
       ...(keep === undefined ? {} : { keep }),
       ...(recipes === undefined ? {} : { recipes }),

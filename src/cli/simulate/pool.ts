@@ -16,10 +16,10 @@ export interface PoolOptions {
 
 /** Resolves when `next` has no more and all runs under way are over. @throws what a thread died of */
 export async function runPool({ jobs, next, done }: PoolOptions): Promise<void> {
-  await Promise.all(Array.from({ length: jobs }, () => work(next, done)));
+  await Promise.all(Array.from({ length: jobs }, () => runWorker(next, done)));
 }
 
-function work(next: () => SeedOptions | null, done: (summary: SeedSummary) => void): Promise<void> {
+function runWorker(next: () => SeedOptions | null, done: (summary: SeedSummary) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     const worker = new Worker(WORKER);
     let running: SeedOptions | null = null;

@@ -5,7 +5,7 @@ export interface Run {
   readonly first: number;
   readonly count: number;
   /** What is equal in all runs. */
-  readonly given: Omit<SeedOptions, "seed">;
+  readonly sharedOptions: Omit<SeedOptions, "seed">;
   readonly jobs: number;
   readonly traceFile: string | null;
   readonly shrink: boolean;

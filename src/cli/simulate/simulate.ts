@@ -15,7 +15,7 @@ import { type SeedSummary, Totals } from "./summary.ts";
 const LINES_SHOWN = 60;
 const LINES_KEPT = 1_000_000;
 /** Failures after which nothing new is begun. */
-const MOST_FAILURES = 5;
+const MAX_FAILURES = 5;
 const PROGRESS_MS = 500;
 /** The longest time, in real milliseconds, spent on a smaller failure. */
 const SHRINK_MS = 60_000;
@@ -33,8 +33,8 @@ export async function simulate(run: Run, terminal: Terminal): Promise<boolean> {
   await runPool({
     jobs: run.jobs,
     next: () => {
-      if (next >= run.first + run.count || totals.failures.length >= MOST_FAILURES) return null;
-      return { ...run.given, seed: next++ };
+      if (next >= run.first + run.count || totals.failures.length >= MAX_FAILURES) return null;
+      return { ...run.sharedOptions, seed: next++ };
     },
     done: (summary) => {
       totals.add(summary);
@@ -46,7 +46,7 @@ export async function simulate(run: Run, terminal: Terminal): Promise<boolean> {
   report(totals, performance.now() - startedAt, terminal);
   const [failure] = totals.failures;
   if (failure !== undefined) await explain(failure, run, terminal);
-  else if (run.traceFile !== null) await trace({ ...run.given, seed: run.first }, run.traceFile, terminal);
+  else if (run.traceFile !== null) await trace({ ...run.sharedOptions, seed: run.first }, run.traceFile, terminal);
   return failure === undefined;
 }
 
@@ -100,7 +100,7 @@ function report(totals: Totals, realMs: number, terminal: Terminal): void {
 }
 
 async function explain(failure: SeedSummary, run: Run, terminal: Terminal): Promise<void> {
-  const options: SeedOptions = { ...run.given, seed: failure.seed, keepLines: LINES_KEPT };
+  const options: SeedOptions = { ...run.sharedOptions, seed: failure.seed, keepLines: LINES_KEPT };
   let shown = await runSeed(options);
   let replay = options;
   if (shown.traceHash !== failure.traceHash) {
@@ -115,12 +115,12 @@ async function explain(failure: SeedSummary, run: Run, terminal: Terminal): Prom
     shown = smaller.result;
     replay = smaller.options;
   }
-  tell(shown, terminal);
+  printFailure(shown, terminal);
   terminal.out(`\nreplay it with\n  ${commandFor(replay)}\n`);
   if (run.traceFile !== null) writeTrace(shown, run.traceFile, terminal);
 }
 
-function tell(result: SeedResult, terminal: Terminal): void {
+function printFailure(result: SeedResult, terminal: Terminal): void {
   const { plan, failure, trace: lines } = result;
   terminal.out(`\nseed ${plan.seed}: ${plan.cluster.members} members, ${JSON.stringify(plan.cluster)}\n`);
   const faults = [...plan.faults.map(describeFault), ...(plan.recipes?.faults.map(describeClientFault) ?? [])];
@@ -153,16 +153,16 @@ export function commandFor({
   transactions,
   threePhase,
 }: SeedOptions): string {
-  const words = ["quorate simulate", `--seed ${seed}`];
-  if (recipes === true) words.push("--recipes");
-  if (work === true) words.push("--work");
-  if (transactions === true) words.push("--transactions");
-  if (threePhase === true) words.push("--three-phase");
-  if (engine !== undefined) words.push(`--engine ${engine}`);
-  if (phase2Quorum !== undefined) words.push(`--phase2-quorum ${phase2Quorum}`);
-  if (members !== undefined) words.push(`--members ${members}`);
-  if (durationMs !== undefined) words.push(`--minutes ${durationMs / 60_000}`);
-  if (faults !== undefined) words.push(`--faults ${faults.join(",") || "none"}`);
-  if (keep !== undefined) words.push(`--keep ${keep.join(",") || "none"}`);
-  return words.join(" ");
+  const args = ["quorate simulate", `--seed ${seed}`];
+  if (recipes === true) args.push("--recipes");
+  if (work === true) args.push("--work");
+  if (transactions === true) args.push("--transactions");
+  if (threePhase === true) args.push("--three-phase");
+  if (engine !== undefined) args.push(`--engine ${engine}`);
+  if (phase2Quorum !== undefined) args.push(`--phase2-quorum ${phase2Quorum}`);
+  if (members !== undefined) args.push(`--members ${members}`);
+  if (durationMs !== undefined) args.push(`--minutes ${durationMs / 60_000}`);
+  if (faults !== undefined) args.push(`--faults ${faults.join(",") || "none"}`);
+  if (keep !== undefined) args.push(`--keep ${keep.join(",") || "none"}`);
+  return args.join(" ");
 }

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { outputsOf, pairsIn } from "./arguments.ts";
+import { compileOutputs, parsePairs } from "./arguments.ts";
 
 test("which template becomes which file", () => {
   const pair = (source: string, destination: string) => ({ source, destination });
-  assert.deepEqual(pairsIn(["a", "b"]), [pair("a", "b")]);
-  assert.deepEqual(pairsIn(["a:b"]), [pair("a", "b")]);
-  assert.deepEqual(pairsIn(["a:b", "c:d"]), [pair("a", "b"), pair("c", "d")]);
-  assert.deepEqual(pairsIn(["a", "C:/x"]), [pair("a", "C:/x")]);
+  assert.deepEqual(parsePairs(["a", "b"]), [pair("a", "b")]);
+  assert.deepEqual(parsePairs(["a:b"]), [pair("a", "b")]);
+  assert.deepEqual(parsePairs(["a:b", "c:d"]), [pair("a", "b"), pair("c", "d")]);
+  assert.deepEqual(parsePairs(["a", "C:/x"]), [pair("a", "C:/x")]);
   const refused: readonly (readonly [readonly string[], RegExp])[] = [
     [["a"], /"a" is not a source and destination: use SOURCE DEST/],
     [["a", "b", "c"], /"a" is not a source and destination/],
@@ -16,6 +16,6 @@ test("which template becomes which file", () => {
     [["a:b", "c:./b"], /\.\/b is the destination of two templates/],
     [["a", "./a"], /a would overwrite itself/],
   ];
-  for (const [words, said] of refused) assert.throws(() => pairsIn(words), said, words.join(" "));
-  assert.throws(() => outputsOf([pair("/no/such.eta", "b")]), /\/no\/such\.eta: does not exist/);
+  for (const [args, message] of refused) assert.throws(() => parsePairs(args), message, args.join(" "));
+  assert.throws(() => compileOutputs([pair("/no/such.eta", "b")]), /\/no\/such\.eta: does not exist/);
 });

@@ -3,10 +3,10 @@ import { existsSync, realpathSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { oneLine, usageError } from "../failure.ts";
 import { compileTemplate, readTemplate } from "./compile.ts";
-import { WORDS } from "./functions.ts";
+import { FUNCTION_NAMES } from "./functions.ts";
 import type { Output } from "./renderer.ts";
 
-export interface Pair {
+export interface TemplatePair {
   readonly source: string;
   readonly destination: string;
 }
@@ -15,12 +15,12 @@ export interface Pair {
  * `SOURCE DEST`, or `SOURCE:DEST` as often as wanted.
  * @throws usageError
  */
-export function pairsIn(words: readonly string[]): readonly Pair[] {
-  const [source = "", destination = "", ...more] = words;
+export function parsePairs(args: readonly string[]): readonly TemplatePair[] {
+  const [source = "", destination = "", ...more] = args;
   const pairs =
-    words.length === 2 && more.length === 0 && !words.every((word) => word.includes(":"))
+    args.length === 2 && more.length === 0 && !args.every((arg) => arg.includes(":"))
       ? [{ source, destination }]
-      : words.map(pairIn);
+      : args.map(parsePair);
   const seen = new Set<string>();
   for (const pair of pairs) {
     const path = fileOf(pair.destination);
@@ -41,21 +41,21 @@ function fileOf(path: string): string {
   return existsSync(path) && statSync(path).isFile() ? realpathSync(path) : resolve(path);
 }
 
-function pairIn(word: string): Pair {
-  const [source = "", destination = "", ...more] = word.split(":");
+function parsePair(arg: string): TemplatePair {
+  const [source = "", destination = "", ...more] = arg.split(":");
   if (source === "" || destination === "" || more.length > 0) {
     throw usageError(
-      `${JSON.stringify(word)} is not a source and destination: use SOURCE DEST, or one or more SOURCE:DEST`,
+      `${JSON.stringify(arg)} is not a source and destination: use SOURCE DEST, or one or more SOURCE:DEST`,
     );
   }
   return { source, destination };
 }
 
 /** @throws usageError if a template cannot be read, or is none */
-export function outputsOf(pairs: readonly Pair[]): readonly Output[] {
+export function compileOutputs(pairs: readonly TemplatePair[]): readonly Output[] {
   return pairs.map(({ source, destination }) => {
     try {
-      return { template: compileTemplate(source, readTemplate(source), WORDS), destination };
+      return { template: compileTemplate(source, readTemplate(source), FUNCTION_NAMES), destination };
     } catch (error) {
       throw usageError(oneLine(error));
     }

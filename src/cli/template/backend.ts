@@ -1,7 +1,7 @@
 /** What `template` reads from: a Quorate or etcd cluster, or Consul. */
 import type { Quorate } from "../../client/api/quorate.ts";
 import type { ConsulServices } from "../../client/backends/consul/services/services.ts";
-import { follow } from "../../client/kv/list-and-watch.ts";
+import { listAndWatch } from "../../client/kv/list-and-watch.ts";
 import { prefixRange } from "../../client/kv/requests.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../shared/wire/kv.ts";
@@ -24,7 +24,7 @@ export async function* watchPairs(
 ): AsyncGenerator<Pairs> {
   if ("store" in q) {
     const key = byteStringOfText(name);
-    for await (const { kvs } of follow(q.store, isPrefix ? prefixRange(key) : { key, rangeEnd: "" }, { signal }))
+    for await (const { kvs } of listAndWatch(q.store, isPrefix ? prefixRange(key) : { key, rangeEnd: "" }, { signal }))
       yield kvs;
     return;
   }

@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { compileTemplate, TemplateError } from "./compile.ts";
 
-const words = { list: () => ["a", "b"], env: (name: string) => name, nothing: () => undefined };
-const render = (text: string): string => compileTemplate("web.eta", text, Object.keys(words)).render(words);
+const functions = { list: () => ["a", "b"], env: (name: string) => name, nothing: () => undefined };
+const render = (text: string): string => compileTemplate("web.eta", text, Object.keys(functions)).render(functions);
 
-function complaint(text: string): string {
+function renderError(text: string): string {
   try {
     render(text);
   } catch (error) {
@@ -26,7 +26,7 @@ describe("templates", () => {
       "<% // note\nfor (const one of list()) {\n-%>\n\n<%= one %>\n\n<%- } _%>\n \nend <%= `x\ny`.length\n%>\n";
     assert.equal(render(template), "\na\n\nb\nend 3\n");
     assert.equal(render(template.replaceAll("\n", "\r\n")), "\r\na\r\n\r\nb\r\nend 3\r\n");
-    assert.match(complaint("a\r\nb\r\n<%= nothing() %>\r\n"), /^web.eta:3: /);
+    assert.match(renderError("a\r\nb\r\n<%= nothing() %>\r\n"), /^web.eta:3: /);
   });
 
   test("print what they are told, as it is, and keep their lines", () => {
@@ -41,14 +41,14 @@ describe("templates", () => {
   });
 
   test("say in which line what is wrong, and what to do", () => {
-    assert.match(complaint("a\nb\n<%= missing() %>"), /^web\.eta:3: missing is not defined$/);
-    assert.match(complaint("a\n<%= nothing() %>"), /^web\.eta:2: cannot print undefined: add \?\? "…"/);
-    assert.match(complaint("<%= list() %>"), /^web\.eta:1: cannot print an array: print individual values/);
-    assert.match(complaint("<%= ({}) %>"), /^web\.eta:1: cannot print an object: print individual values/);
-    assert.match(complaint("a\nb <%= list("), /^web\.eta:2: unclosed tag: close it/);
-    assert.match(complaint("a\n<% if (true) { %>\nb"), /^web\.eta:\d: /);
-    assert.match(complaint("a\n\n<% const 1x; %>\nb\n<%= list() %>"), /^web\.eta:3: Invalid or unexpected token$/);
-    assert.match(complaint("a\n<%= list(; %>\n<%= 1 %>"), /^web\.eta:2: Unexpected token ';'$/);
+    assert.match(renderError("a\nb\n<%= missing() %>"), /^web\.eta:3: missing is not defined$/);
+    assert.match(renderError("a\n<%= nothing() %>"), /^web\.eta:2: cannot print undefined: add \?\? "…"/);
+    assert.match(renderError("<%= list() %>"), /^web\.eta:1: cannot print an array: print individual values/);
+    assert.match(renderError("<%= ({}) %>"), /^web\.eta:1: cannot print an object: print individual values/);
+    assert.match(renderError("a\nb <%= list("), /^web\.eta:2: unclosed tag: close it/);
+    assert.match(renderError("a\n<% if (true) { %>\nb"), /^web\.eta:\d: /);
+    assert.match(renderError("a\n\n<% const 1x; %>\nb\n<%= list() %>"), /^web\.eta:3: Invalid or unexpected token$/);
+    assert.match(renderError("a\n<%= list(; %>\n<%= 1 %>"), /^web\.eta:2: Unexpected token ';'$/);
   });
 
   test("include others of their folder, which say by themselves what is wrong", () => {
@@ -58,8 +58,8 @@ describe("templates", () => {
     writeFileSync(join(folder, "ill.eta"), "\n<%= nothing() %>");
     writeFileSync(join(folder, "none.eta"), "\n<%= list(");
     const make = (text: string) => compileTemplate(join(folder, "whole.eta"), text, ["list", "nothing", "n"]);
-    assert.equal(make('<%~ include("part.eta", { n: 1 }) %>').render({ ...words, n: 0 }), "part b");
-    const at = (name: string) => () => make(`\n\n<%~ include("${name}") %>`).render(words);
+    assert.equal(make('<%~ include("part.eta", { n: 1 }) %>').render({ ...functions, n: 0 }), "part b");
+    const at = (name: string) => () => make(`\n\n<%~ include("${name}") %>`).render(functions);
     assert.throws(at("ill.eta"), (error: Error) =>
       error.message.startsWith(`${join(folder, "ill.eta")}:2: cannot print`),
     );

@@ -27,13 +27,13 @@ const KEEP_CARRIAGE_RETURNS = {
 };
 
 /** What templates can call: each is a name in them. */
-export type Vocabulary = Readonly<Record<string, unknown>>;
+export type TemplateFunctions = Readonly<Record<string, unknown>>;
 
 export interface Template {
   /** Of its file, as it was given. */
   readonly source: string;
   /** @throws TemplateError */
-  render(words: Vocabulary): string;
+  render(functions: TemplateFunctions): string;
 }
 
 /** What is wrong with a template: one line that names file and line. */
@@ -62,7 +62,7 @@ export function compileTemplate(source: string, text: string, names: readonly st
     // Notes which line it is at.
     debug: true,
     autoFilter: true,
-    filterFunction: printed,
+    filterFunction: toOutputText,
     plugins: [KEEP_CARRIAGE_RETURNS],
     // `var`, so that a template may declare the same names itself.
     functionHeader: `var {${names.join(",")}}=it;`,
@@ -72,7 +72,7 @@ export function compileTemplate(source: string, text: string, names: readonly st
     return readTemplate(path);
   };
   const fail = (error: unknown): never => {
-    throw new TemplateError(explain(eta, source, text, error), { cause: error });
+    throw new TemplateError(formatError(eta, source, text, error), { cause: error });
   };
   let render: ReturnType<typeof eta.compile>;
   try {
@@ -82,9 +82,9 @@ export function compileTemplate(source: string, text: string, names: readonly st
   }
   return {
     source,
-    render(words) {
+    render(functions) {
       try {
-        return eta.render(render, words, { filepath });
+        return eta.render(render, functions, { filepath });
       } catch (error) {
         return fail(error);
       }
@@ -93,7 +93,7 @@ export function compileTemplate(source: string, text: string, names: readonly st
 }
 
 /** What stands for a value in the file. */
-export function printed(value: unknown): string {
+export function toOutputText(value: unknown): string {
   if (value === undefined || value === null) {
     throw new TypeError(`cannot print ${String(value)}: add ?? "…" to provide a default`);
   }
@@ -104,23 +104,24 @@ export function printed(value: unknown): string {
   return typeof value === "string" ? value : `${value as number | boolean | bigint}`;
 }
 
-function explain(eta: Eta, source: string, text: string, error: unknown): string {
+function formatError(eta: Eta, source: string, text: string, error: unknown): string {
   // Of a file that includes another, and so on: the innermost says where.
-  let at = error;
-  while (at instanceof EtaRuntimeError && at.cause instanceof EtaRuntimeError) at = at.cause;
-  if (at instanceof EtaRuntimeError) {
-    const [, place = source] = /^(.+:\d+)\n/.exec(at.message) ?? [];
-    const { cause } = at;
-    if (cause instanceof EtaParseError) return `${place}: in an included template: ${firstLine(cause.message)}`;
-    return `${place.replace(resolve(source), source)}: ${firstLine(isError(cause) ? cause.message : String(cause))}`;
+  let innermost = error;
+  while (innermost instanceof EtaRuntimeError && innermost.cause instanceof EtaRuntimeError)
+    innermost = innermost.cause;
+  if (innermost instanceof EtaRuntimeError) {
+    const [, location = source] = /^(.+:\d+)\n/.exec(innermost.message) ?? [];
+    const { cause } = innermost;
+    if (cause instanceof EtaParseError) return `${location}: in an included template: ${firstLine(cause.message)}`;
+    return `${location.replace(resolve(source), source)}: ${firstLine(isError(cause) ? cause.message : String(cause))}`;
   }
-  if (at instanceof EtaParseError) {
-    const [, what, line] = /^(.+?) at line (\d+) col \d+:/.exec(at.message) ?? [];
-    if (what !== undefined) return `${source}:${line}: ${what}: close it, or print it as text`;
-    const place = syntaxErrorIn(eta.compileToString(text, {}));
-    if (place !== null) return `${source}:${place.line}: ${place.message}`;
+  if (innermost instanceof EtaParseError) {
+    const [, problem, line] = /^(.+?) at line (\d+) col \d+:/.exec(innermost.message) ?? [];
+    if (problem !== undefined) return `${source}:${line}: ${problem}: close it, or print it as text`;
+    const location = findSyntaxError(eta.compileToString(text, {}));
+    if (location !== null) return `${source}:${location.line}: ${location.message}`;
   }
-  return `${source}: ${firstLine(isError(at) ? at.message : String(at))}`;
+  return `${source}: ${firstLine(isError(innermost) ? innermost.message : String(innermost))}`;
 }
 
 function firstLine(message: string): string {
@@ -128,14 +129,14 @@ function firstLine(message: string): string {
 }
 
 /** Where a program that was made of a template is none: the line of the template that the program's line was made of. */
-function syntaxErrorIn(program: string): { readonly line: number; readonly message: string } | null {
+function findSyntaxError(code: string): { readonly line: number; readonly message: string } | null {
   try {
-    new Script(`(function (it, options) {\n${program}\n})`, { filename: "template" });
+    new Script(`(function (it, options) {\n${code}\n})`, { filename: "template" });
     return null;
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     const [, number = "1"] = /^template:(\d+)/.exec(error.stack ?? "") ?? [];
-    const before = program
+    const before = code
       .split("\n")
       .slice(0, Number(number) - 1)
       .join("\n");

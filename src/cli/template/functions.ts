@@ -2,7 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import { isIP } from "node:net";
 import type { Instance, InstanceFilter } from "../../client/discovery/registry/instance.ts";
-import { isUsableAddress, isWanted } from "../../client/discovery/registry/instance.ts";
+import { isUsableAddress, matchesFilter } from "../../client/discovery/registry/instance.ts";
 import { stateFilter } from "../../client/discovery/registry/option-rules.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import { describe } from "../../shared/arguments/describe.ts";
@@ -10,7 +10,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { bytesOf, textOf } from "../../shared/wire/byte-string.ts";
 import { usageError } from "../failure.ts";
 import type { Pair } from "./backend.ts";
-import { printed, type Vocabulary } from "./compile.ts";
+import { type TemplateFunctions, toOutputText } from "./compile.ts";
 import { identifier, quoteHaproxy, quoteNginx } from "./escape.ts";
 import type { Sources } from "./sources.ts";
 
@@ -29,7 +29,15 @@ export interface TemplateKey {
 }
 
 /** Names of all that templates can call. */
-export const WORDS: readonly string[] = ["services", "key", "keys", "env", "identifier", "quoteNginx", "quoteHaproxy"];
+export const FUNCTION_NAMES: readonly string[] = [
+  "services",
+  "key",
+  "keys",
+  "env",
+  "identifier",
+  "quoteNginx",
+  "quoteHaproxy",
+];
 
 interface TemplateFilter extends InstanceFilter {
   /** Skips instances whose host name does not resolve on this machine. */
@@ -44,41 +52,41 @@ const FILTER: Spec<TemplateFilter> = {
 };
 
 /** Ends a rendering whose text would be of no use, because something is not known yet. */
-class NotKnownYet extends Error {}
+class NotLoadedError extends Error {}
 
 /**
  * @param variables of the environment
  * @param skipped receives a note for each instance that `services` leaves out because it would break the file
  */
-export function vocabulary(
+export function createTemplateFunctions(
   sources: Sources,
   variables: Readonly<Record<string, string | undefined>>,
-  skipped: (line: string) => void,
-): Vocabulary {
+  onSkipped: (line: string) => void,
+): TemplateFunctions {
   return {
-    identifier: (value: unknown): string => identifier(printed(value)),
-    quoteNginx: (value: unknown): string => quoteNginx(printed(value)),
-    quoteHaproxy: (value: unknown): string => quoteHaproxy(printed(value)),
+    identifier: (value: unknown): string => identifier(toOutputText(value)),
+    quoteNginx: (value: unknown): string => quoteNginx(toOutputText(value)),
+    quoteHaproxy: (value: unknown): string => quoteHaproxy(toOutputText(value)),
     services: (name: unknown, options?: TemplateFilter): readonly TemplateInstance[] => {
       const filter = checkOptions("services", options, FILTER);
-      return known(sources.instances(text("services", name))).flatMap((instance) => {
-        if (!isWanted(instance, filter)) return [];
-        const defect = defectOf(instance, filter, sources);
-        if (defect === null) return [{ ...instance, endpoint: endpointOf(instance) }];
-        skipped(`instance ${describe(instance.id)} of service ${describe(name)} is skipped: ${defect}`);
+      return requireLoaded(sources.instances(requireString("services", name))).flatMap((instance) => {
+        if (!matchesFilter(instance, filter)) return [];
+        const reason = skipReason(instance, filter, sources);
+        if (reason === null) return [{ ...instance, endpoint: endpointOf(instance) }];
+        onSkipped(`instance ${describe(instance.id)} of service ${describe(name)} is skipped: ${reason}`);
         return [];
       });
     },
-    key: (name: unknown, otherwise?: string): string => {
-      const key = text("key", name);
-      const [found] = known(sources.key(key)).values();
+    key: (name: unknown, defaultValue?: string): string => {
+      const key = requireString("key", name);
+      const [found] = requireLoaded(sources.key(key)).values();
       if (found !== undefined) return valueText(found);
-      if (otherwise !== undefined) return otherwise;
+      if (defaultValue !== undefined) return defaultValue;
       throw usageError(`key ${JSON.stringify(key)} not found: create it, or pass a default, as in key(…, "…")`);
     },
     keys: (name: unknown): readonly TemplateKey[] => {
-      const prefix = text("keys", name);
-      return [...known(sources.prefix(prefix)).values()]
+      const prefix = requireString("keys", name);
+      return [...requireLoaded(sources.prefix(prefix)).values()]
         .map((kv) => ({ key: textOf(kv.key), kv }))
         .sort((a, b) => (a.key < b.key ? -1 : 1))
         .map(({ key, kv }) => ({
@@ -90,15 +98,15 @@ export function vocabulary(
           },
         }));
     },
-    env: (name: unknown, otherwise?: string): string => {
-      const found = variables[text("env", name)] ?? otherwise;
+    env: (name: unknown, defaultValue?: string): string => {
+      const found = variables[requireString("env", name)] ?? defaultValue;
       if (found !== undefined) return found;
       throw usageError(`environment variable ${String(name)} is not set: set it, or pass a default, as in env(…, "…")`);
     },
   };
 }
 
-function defectOf({ id, address }: Instance, { resolvable }: TemplateFilter, sources: Sources): string | null {
+function skipReason({ id, address }: Instance, { resolvable }: TemplateFilter, sources: Sources): string | null {
   // This also protects templates that print an ID in a comment without `identifier`.
   if (/\p{Cc}/u.test(id)) return "its ID contains a control character; register it with another ID";
   if (!isUsableAddress(address))
@@ -114,14 +122,14 @@ function valueText({ key, value }: Pair): string {
   throw usageError(`the value of key ${describe(textOf(key))} is not valid UTF-8: store it as UTF-8 or base64`);
 }
 
-function known<T>(state: T | null): T {
-  if (state === null) throw new NotKnownYet("not known yet");
+function requireLoaded<T>(state: T | null): T {
+  if (state === null) throw new NotLoadedError("not known yet");
   return state;
 }
 
-function text(word: string, name: unknown): string {
+function requireString(functionName: string, name: unknown): string {
   if (typeof name === "string") return name;
-  throw usageError(`${word}(${String(name)}): the argument must be a string, as in ${word}("…")`);
+  throw usageError(`${functionName}(${String(name)}): the argument must be a string, as in ${functionName}("…")`);
 }
 
 function endpointOf({ address, port }: Instance): string {

@@ -4,26 +4,26 @@
  */
 import { access, rm, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { targetOf } from "../replace-file.ts";
+import { resolveTarget } from "../replace-file.ts";
 
 /** Before the file is replaced: to run the command once too often does no harm. */
-export async function owe(destination: string): Promise<void> {
-  await writeFile(await noteOf(destination), "");
+export async function markReloadPending(destination: string): Promise<void> {
+  await writeFile(await markerPath(destination), "");
 }
 
-export async function isOwed(destination: string): Promise<boolean> {
-  const note = await noteOf(destination);
-  return await access(note).then(
+export async function isReloadPending(destination: string): Promise<boolean> {
+  const marker = await markerPath(destination);
+  return await access(marker).then(
     () => true,
     () => false,
   );
 }
 
-export async function settle(destination: string): Promise<void> {
-  await rm(await noteOf(destination), { force: true });
+export async function clearPendingReload(destination: string): Promise<void> {
+  await rm(await markerPath(destination), { force: true });
 }
 
-async function noteOf(destination: string): Promise<string> {
-  const target = await targetOf(destination);
+async function markerPath(destination: string): Promise<string> {
+  const target = await resolveTarget(destination);
   return join(dirname(target), `.quorate-${basename(target)}.owed`);
 }

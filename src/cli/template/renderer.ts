@@ -14,15 +14,15 @@
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { Backoff } from "../../client/connection/backoff.ts";
-import { Bell } from "../../client/discovery/registry/notifier.ts";
+import { Notifier } from "../../client/discovery/registry/notifier.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
 import { oneLine } from "../failure.ts";
 import { updateFile } from "../replace-file.ts";
 import type { Library } from "./backend.ts";
 import type { Template } from "./compile.ts";
-import { vocabulary } from "./functions.ts";
-import { isOwed, owe, settle } from "./pending-reload.ts";
-import { quoted, runShell } from "./shell-command.ts";
+import { createTemplateFunctions } from "./functions.ts";
+import { clearPendingReload, isReloadPending, markReloadPending } from "./pending-reload.ts";
+import { runShell, shellQuote } from "./shell-command.ts";
 import { Sources } from "./sources.ts";
 
 /** A template, and the file that is made of it. */
@@ -43,18 +43,18 @@ export interface RendererOptions {
   readonly timeoutMs: number;
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Told of each file that was replaced. */
-  readonly replaced: (destination: string) => void;
+  readonly onReplaced: (destination: string) => void;
   /** A note for people, without the end of its line. */
   readonly note: (line: string) => void;
 }
 
-const DEBOUNCES = 10;
-const [FIRST_RETRY_MS, LAST_RETRY_MS] = [1_000, 60_000];
+const MAX_DEBOUNCE_PERIODS = 10;
+const [FIRST_RETRY_MS, MAX_RETRY_MS] = [1_000, 60_000];
 
 export class Renderer implements Disposable {
   readonly #options: RendererOptions;
   readonly #sources: Sources;
-  readonly #bell = new Bell();
+  readonly #notifier = new Notifier();
   readonly #backoff: Backoff;
   /** Grows with each change of what templates were told. */
   #changes = 0;
@@ -62,20 +62,20 @@ export class Renderer implements Disposable {
   #rendered = 0;
   #failure: { readonly error: unknown } | null = null;
   /** Files were replaced, and the command has not succeeded since; null: who was here before has not been asked. */
-  #isCommandOwed: boolean | null = null;
+  #isReloadPending: boolean | null = null;
   /** What was said last of each file and of the command; the same is not said again. */
-  readonly #said = new Map<string, string>();
+  readonly #lastErrors = new Map<string, string>();
   /** Notes about the instances that the last rendering skipped. */
   #skipped: ReadonlySet<string> = new Set();
 
   constructor(q: Library, options: RendererOptions) {
     this.#options = options;
-    this.#backoff = new Backoff(nodeRandom(), FIRST_RETRY_MS, LAST_RETRY_MS);
+    this.#backoff = new Backoff(nodeRandom(), FIRST_RETRY_MS, MAX_RETRY_MS);
     this.#sources = new Sources(q, {
-      changed: () => this.#changed(),
+      changed: () => this.#onChange(),
       failed: (error) => {
         this.#failure ??= { error };
-        this.#changed();
+        this.#onChange();
       },
     });
   }
@@ -86,18 +86,18 @@ export class Renderer implements Disposable {
    * @throws what the store refuses
    */
   async once(signal: AbortSignal): Promise<boolean> {
-    return (await this.#round(signal)) === "done";
+    return (await this.#update(signal)) === "done";
   }
 
   /** Goes on until `signal` is aborted. @throws what the store refuses */
   async forever(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      const outcome = await this.#round(signal);
+      const outcome = await this.#update(signal);
       if (outcome === "done") this.#backoff.reset();
       if (this.#changes === this.#rendered) {
-        await untilAborted(this.#bell.next, signal, outcome === "owed" ? this.#backoff.next() : null);
+        await waitForEvent(this.#notifier.next, signal, outcome === "owed" ? this.#backoff.next() : null);
       }
-      await this.#rest(signal);
+      await this.#debounce(signal);
     }
   }
 
@@ -105,24 +105,24 @@ export class Renderer implements Disposable {
     this.#sources[Symbol.dispose]();
   }
 
-  #changed(): void {
+  #onChange(): void {
     this.#changes++;
-    this.#bell.ring();
+    this.#notifier.notifyAll();
   }
 
   /** @returns "owed": something failed that may succeed later; "wrong": only a change can mend it */
-  async #round(signal: AbortSignal): Promise<"done" | "owed" | "wrong"> {
+  async #update(signal: AbortSignal): Promise<"done" | "owed" | "wrong"> {
     const texts = await this.#render(signal);
     if (texts === null) return "owed";
-    this.#isCommandOwed ??= await this.#isLeft();
-    let isOwed = false;
-    let isWrong = false;
+    this.#isReloadPending ??= await this.#hasReloadMarker();
+    let needsRetry = false;
+    let hasRenderError = false;
     for (const [{ destination }, text] of texts) {
-      if (text === null) isWrong = true;
-      else if (!(await this.#write(destination, text))) isOwed = true;
+      if (text === null) hasRenderError = true;
+      else if (!(await this.#write(destination, text))) needsRetry = true;
     }
-    if (this.#isCommandOwed && !(await this.#command())) isOwed = true;
-    return isOwed ? "owed" : isWrong ? "wrong" : "done";
+    if (this.#isReloadPending && !(await this.#runReloadCommand())) needsRetry = true;
+    return needsRetry ? "owed" : hasRenderError ? "wrong" : "done";
   }
 
   /** All texts, null for one that cannot be made; null: aborted before all was known. */
@@ -130,32 +130,35 @@ export class Renderer implements Disposable {
     for (;;) {
       if (this.#failure !== null) throw this.#failure.error;
       if (signal.aborted) return null;
-      const next = this.#bell.next;
-      this.#sources.begin();
+      const next = this.#notifier.next;
+      this.#sources.beginRender();
       const skipped = new Set<string>();
-      const words = vocabulary(this.#sources, this.#options.env, (line) => skipped.add(line));
+      const functions = createTemplateFunctions(this.#sources, this.#options.env, (line) => skipped.add(line));
       const texts = new Map<Output, string | null>();
       const errors = new Map<string, string>();
       for (const output of this.#options.outputs) {
         try {
-          texts.set(output, output.template.render(words));
+          texts.set(output, output.template.render(functions));
         } catch (error) {
           texts.set(output, null);
           errors.set(output.destination, oneLine(error));
         }
       }
       if (this.#sources.isComplete) {
-        this.#sources.settle();
+        this.#sources.dropUnused();
         this.#rendered = this.#changes;
         for (const line of skipped) if (!this.#skipped.has(line)) this.#options.note(line);
         this.#skipped = skipped;
         for (const { destination } of this.#options.outputs) {
           const error = errors.get(destination);
-          this.#say(`template of ${destination}`, error === undefined ? null : `${error}; ${destination} is unchanged`);
+          this.#reportError(
+            `template of ${destination}`,
+            error === undefined ? null : `${error}; ${destination} is unchanged`,
+          );
         }
         return texts;
       }
-      await untilAborted(next, signal);
+      await waitForEvent(next, signal);
     }
   }
 
@@ -163,74 +166,76 @@ export class Renderer implements Disposable {
     const { check, exec, env, timeoutMs } = this.#options;
     const verify = async (temporary: string): Promise<void> => {
       const reason =
-        check === null ? null : await runShell(check.replaceAll("{}", quoted(temporary)), { env, timeoutMs });
+        check === null ? null : await runShell(check.replaceAll("{}", shellQuote(temporary)), { env, timeoutMs });
       if (reason !== null) throw new Error(`--check rejected the rendered file (${reason})`);
-      if (exec !== null) await owe(destination);
+      if (exec !== null) await markReloadPending(destination);
     };
     try {
       if (await updateFile(destination, text, verify)) {
-        this.#isCommandOwed = exec !== null;
-        this.#options.replaced(destination);
+        this.#isReloadPending = exec !== null;
+        this.#options.onReplaced(destination);
       }
-      this.#say(destination, null);
+      this.#reportError(destination, null);
       return true;
     } catch (error) {
-      this.#say(destination, `${oneLine(error)}; ${destination} is unchanged`);
+      this.#reportError(destination, `${oneLine(error)}; ${destination} is unchanged`);
       return false;
     }
   }
 
   /** Whether another process has replaced files, and ended before the command had succeeded. */
-  async #isLeft(): Promise<boolean> {
+  async #hasReloadMarker(): Promise<boolean> {
     const { exec, outputs } = this.#options;
     if (exec === null) return false;
-    return (await Promise.all(outputs.map(({ destination }) => isOwed(destination)))).includes(true);
+    return (await Promise.all(outputs.map(({ destination }) => isReloadPending(destination)))).includes(true);
   }
 
-  async #command(): Promise<boolean> {
+  async #runReloadCommand(): Promise<boolean> {
     const { exec, env, outputs, timeoutMs } = this.#options;
     if (exec === null) return true;
     const reason = await runShell(exec, { env, timeoutMs }).catch(oneLine);
-    this.#isCommandOwed = reason !== null;
+    this.#isReloadPending = reason !== null;
     // What cannot be taken away lets the next process run it once more.
-    if (reason === null) await Promise.allSettled(outputs.map(({ destination }) => settle(destination)));
-    this.#say("command", reason === null ? null : `${exec}: ${reason}; will retry`);
+    if (reason === null) await Promise.allSettled(outputs.map(({ destination }) => clearPendingReload(destination)));
+    this.#reportError("command", reason === null ? null : `${exec}: ${reason}; will retry`);
     return reason === null;
   }
 
-  #say(of: string, line: string | null): void {
+  #reportError(subject: string, line: string | null): void {
     if (line === null) {
-      this.#said.delete(of);
+      this.#lastErrors.delete(subject);
       return;
     }
-    if (this.#said.get(of) === line) return;
-    this.#said.set(of, line);
+    if (this.#lastErrors.get(subject) === line) return;
+    this.#lastErrors.set(subject, line);
     this.#options.note(line);
   }
 
   /** Until nothing has changed for a while. */
-  async #rest(signal: AbortSignal): Promise<void> {
+  async #debounce(signal: AbortSignal): Promise<void> {
     const { debounceMs } = this.#options;
-    const latest = performance.now() + DEBOUNCES * debounceMs;
+    const deadline = performance.now() + MAX_DEBOUNCE_PERIODS * debounceMs;
     for (let seen = -1; seen !== this.#changes && !signal.aborted; ) {
       seen = this.#changes;
-      await delay(Math.max(0, Math.min(debounceMs, latest - performance.now())), undefined, { signal }).catch(
+      await delay(Math.max(0, Math.min(debounceMs, deadline - performance.now())), undefined, { signal }).catch(
         () => undefined,
       );
-      if (performance.now() >= latest) return;
+      if (performance.now() >= deadline) return;
     }
   }
 }
 
 /** Until something has happened, `ms` have passed, or `signal` is aborted. */
-async function untilAborted(happened: Promise<void>, signal: AbortSignal, ms: number | null = null): Promise<void> {
-  const over = new AbortController();
-  const ends = AbortSignal.any([signal, over.signal]);
+async function waitForEvent(event: Promise<void>, signal: AbortSignal, ms: number | null = null): Promise<void> {
+  const finished = new AbortController();
+  const combinedSignal = AbortSignal.any([signal, finished.signal]);
   try {
-    const aborted = new Promise<void>((resolve) => ends.addEventListener("abort", () => resolve(), { once: true }));
-    const late = ms === null ? [] : [delay(ms, undefined, { signal: ends }).catch(() => undefined)];
-    if (!signal.aborted) await Promise.race([happened, aborted, ...late]);
+    const aborted = new Promise<void>((resolve) =>
+      combinedSignal.addEventListener("abort", () => resolve(), { once: true }),
+    );
+    const timeouts = ms === null ? [] : [delay(ms, undefined, { signal: combinedSignal }).catch(() => undefined)];
+    if (!signal.aborted) await Promise.race([event, aborted, ...timeouts]);
   } finally {
-    over.abort();
+    finished.abort();
   }
 }

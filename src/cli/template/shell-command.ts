@@ -14,13 +14,13 @@ export async function runShell(
 ): Promise<string | null> {
   const group = new ProcessGroup(["sh", "-c", line], env);
   await group.started;
-  const { promise: late, resolve } = Promise.withResolvers<null>();
+  const { promise: timedOut, resolve } = Promise.withResolvers<null>();
   const timer = setTimeout(() => resolve(null), timeoutMs);
   try {
-    const code = await Promise.race([group.ended, late]);
+    const code = await Promise.race([group.ended, timedOut]);
     if (code !== null) return code === 0 ? null : `exit code ${code}`;
     group.signal("SIGTERM");
-    if (!(await group.gone(GRACE_MS))) group.signal("SIGKILL");
+    if (!(await group.waitForExit(GRACE_MS))) group.signal("SIGKILL");
     await group.ended;
     return `timed out after ${formatDuration(timeoutMs)} and was terminated: increase --timeout if it needs longer`;
   } finally {
@@ -29,7 +29,7 @@ export async function runShell(
 }
 
 /** A word of shell that means exactly this text; one that needs no quotes has none, so that it may stand between others'. */
-export function quoted(text: string): string {
+export function shellQuote(text: string): string {
   if (/^[\w./-]+$/.test(text)) return text;
   return `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -13,8 +13,8 @@ import { watchHostName } from "./host-names.ts";
 interface Source {
   /** Null: not known yet. */
   state: unknown;
-  isWanted: boolean;
-  readonly over: AbortController;
+  isUsed: boolean;
+  readonly controller: AbortController;
 }
 
 export interface SourceEvents {
@@ -35,39 +35,39 @@ export class Sources implements Disposable {
   }
 
   /** Templates are about to ask for what they need. */
-  begin(): void {
-    for (const source of this.#sources.values()) source.isWanted = false;
+  beginRender(): void {
+    for (const source of this.#sources.values()) source.isUsed = false;
   }
 
   /** Whether all that they have asked for since is known. */
   get isComplete(): boolean {
-    for (const { isWanted, state } of this.#sources.values()) if (isWanted && state === null) return false;
+    for (const { isUsed, state } of this.#sources.values()) if (isUsed && state === null) return false;
     return true;
   }
 
   /** They have asked for all: what they did not ask for is watched no longer. */
-  settle(): void {
+  dropUnused(): void {
     for (const [name, source] of this.#sources) {
-      if (source.isWanted) continue;
-      source.over.abort();
+      if (source.isUsed) continue;
+      source.controller.abort();
       this.#sources.delete(name);
     }
   }
 
   /** All instances of a service, in whatever state; null: not known yet. @throws QuorateError if the name is none */
   instances(service: string): readonly Instance[] | null {
-    return this.#ask(`service ${service}`, async (source) => {
-      const { signal } = source.over;
+    return this.#read(`service ${service}`, async (source) => {
+      const { signal } = source.controller;
       for await (const { instances } of this.#q.services.watch(service, { states: "all" }, { signal })) {
-        this.#tell(source, instances);
+        this.#setState(source, instances);
       }
     });
   }
 
   /** Whether a host name resolves on this machine; null: not known yet. */
   resolves(host: string): boolean | null {
-    return this.#ask(`host ${host}`, (source) =>
-      watchHostName(host, source.over.signal, (resolves) => this.#tell(source, resolves)),
+    return this.#read(`host ${host}`, (source) =>
+      watchHostName(host, source.controller.signal, (resolves) => this.#setState(source, resolves)),
     );
   }
 
@@ -82,33 +82,34 @@ export class Sources implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.begin();
-    this.settle();
+    this.beginRender();
+    this.dropUnused();
   }
 
   #pairs(name: string, isPrefix: boolean): Pairs | null {
-    return this.#ask(`${isPrefix ? "prefix" : "key"} ${name}`, async (source) => {
-      for await (const pairs of watchPairs(this.#q, name, isPrefix, source.over.signal)) this.#tell(source, pairs);
+    return this.#read(`${isPrefix ? "prefix" : "key"} ${name}`, async (source) => {
+      for await (const pairs of watchPairs(this.#q, name, isPrefix, source.controller.signal))
+        this.#setState(source, pairs);
     });
   }
 
   /** @param watch tells the source its states, until it is over */
-  #ask<T>(name: string, watch: (source: Source) => Promise<void>): T | null {
-    const known = this.#sources.get(name);
-    if (known !== undefined) {
-      known.isWanted = true;
-      return known.state as T | null;
+  #read<T>(name: string, watch: (source: Source) => Promise<void>): T | null {
+    const existing = this.#sources.get(name);
+    if (existing !== undefined) {
+      existing.isUsed = true;
+      return existing.state as T | null;
     }
-    const source: Source = { state: null, isWanted: true, over: new AbortController() };
+    const source: Source = { state: null, isUsed: true, controller: new AbortController() };
     this.#sources.set(name, source);
     watch(source).catch((error: unknown) => {
-      if (!source.over.signal.aborted) this.#events.failed(error);
+      if (!source.controller.signal.aborted) this.#events.failed(error);
     });
     return null;
   }
 
-  #tell(source: Source, state: unknown): void {
+  #setState(source: Source, state: unknown): void {
     source.state = state;
-    if (!source.over.signal.aborted) this.#events.changed();
+    if (!source.controller.signal.aborted) this.#events.changed();
   }
 }

@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { parseHost } from "../../dashboard/origin.ts";
 import { openQuorate } from "../client-options.ts";
 import { addClientOptions, connectionOf, storeOptions } from "../client-settings.ts";
-import { example } from "../commands/help.ts";
+import { setHelp } from "../commands/help.ts";
 import { usageError } from "../failure.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { Interrupt } from "../run-under-lock/interrupt.ts";
@@ -29,7 +29,7 @@ export function addUi(program: Command, terminal: Terminal): void {
     )
     .option("--read-only", "refuse every change")
     .option("--allowed-hosts <list>", "comma-separated DNS names of the dashboard, besides localhost");
-  example(
+  setHelp(
     addClientOptions(command),
     "Serve the web dashboard for a Quorate or etcd cluster until Ctrl-C. If the cluster has authentication enabled, visitors log in, unless --user sets one user for all of them.",
     ["quorate ui", "quorate ui --endpoints 10.0.0.1:2379 --port 8080 --read-only"],

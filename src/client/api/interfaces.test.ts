@@ -16,10 +16,10 @@ test("Quorate satisfies the neutral interfaces and its stated takeover time", as
   const world = new MemoryWorld();
   const { store, process } = world.client();
   const q: Complete = new Quorate(store, { sessionTtlMs: 3_500 });
-  const first = await world.play(q.lock("a").acquire());
+  const first = await world.runUntil(q.lock("a").acquire());
   process.kill();
   const next = new Quorate(world.client().store).lock("a").acquire({ timeoutMs: q.capabilities.takeoverMs });
-  assert.ok((await world.play(next)).fence > first.fence);
+  assert.ok((await world.runUntil(next)).fence > first.fence);
 });
 
 test("connect names the entry point for another backend's URL", async () => {

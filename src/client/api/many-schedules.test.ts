@@ -10,7 +10,7 @@ test("many schedules are loaded, fired and checked in batches, and each fires on
   const q = new Quorate(store);
   const minute = new Date(store.clock.wallClock() + 120_000).getUTCMinutes();
   const schedule = { cron: `${minute} * * * *`, task: "digest" };
-  await world.play(Promise.all(Array.from({ length: 450 }, (_, at) => q.schedules.put(`user-${at}`, schedule))));
+  await world.runUntil(Promise.all(Array.from({ length: 450 }, (_, at) => q.schedules.put(`user-${at}`, schedule))));
   const evaluationsAt = new Map<number, number>();
   const nextRun = Reflect.get(Cron.prototype, "nextRun");
   mock.method(Cron.prototype, "nextRun", function (this: Cron, after: Date) {
@@ -19,10 +19,10 @@ test("many schedules are loaded, fired and checked in batches, and each fires on
   });
   const stop = new AbortController();
   const running = q.schedules.run({ signal: stop.signal });
-  await world.pass(240_000);
+  await world.advance(240_000);
   stop.abort();
-  await world.play(running);
-  assert.equal((await world.play(q.tasks.type("digest").length())).waiting, 450);
-  const most = Math.max(...evaluationsAt.values());
-  assert.ok(most > 0 && most <= 300, `${most} patterns were evaluated without yielding`);
+  await world.runUntil(running);
+  assert.equal((await world.runUntil(q.tasks.type("digest").length())).waiting, 450);
+  const maxEvaluations = Math.max(...evaluationsAt.values());
+  assert.ok(maxEvaluations > 0 && maxEvaluations <= 300, `${maxEvaluations} patterns were evaluated without yielding`);
 });

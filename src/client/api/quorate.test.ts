@@ -6,7 +6,7 @@ import { get, put } from "../kv/conditions.ts";
 import { Kv } from "../kv/kv.ts";
 import { Quorate } from "./quorate.ts";
 
-function connected() {
+function setUp() {
   const world = new Participants();
   const client = () => {
     const { store, process } = world.client();
@@ -16,69 +16,69 @@ function connected() {
 }
 
 test("a guarded write is made by the holder, and refused when another has it, however late it comes", async () => {
-  const { world, client } = connected();
+  const { world, client } = setUp();
   const [one, two] = [client(), client()];
-  const first = await world.play(one.q.lock("a").acquire());
-  await world.play(one.q.guard(first).put("paid", "1"));
+  const first = await world.runUntil(one.q.lock("a").acquire());
+  await world.runUntil(one.q.guard(first).put("paid", "1"));
   // The check on this side passes, and then the process stops while the write is under way.
   one.store.faults.latencyMs = () => 20_000;
   const stale = new Outcome(one.q.guard(first).put("paid", "stale"));
   one.process.pause();
-  const second = await world.play(two.q.lock("a").acquire());
-  await world.play(two.q.guard(second).put("paid", "2"));
-  await world.pass(60_000);
+  const second = await world.runUntil(two.q.lock("a").acquire());
+  await world.runUntil(two.q.guard(second).put("paid", "2"));
+  await world.advance(60_000);
   one.process.resume();
-  await world.pass(60_000);
+  await world.advance(60_000);
   assert.notEqual(stale.code, undefined);
-  assert.equal((await world.play(two.q.kv.get("paid")))?.value, "2");
+  assert.equal((await world.runUntil(two.q.kv.get("paid")))?.value, "2");
   await assert.rejects(one.q.guard(first).put("paid", "later"), { code: "SESSION_LOST" });
 });
 
 test("what is guarded by a key that somebody deleted is refused with FENCED", async () => {
-  const { world, client } = connected();
+  const { world, client } = setUp();
   const { q } = client();
-  const lock = await world.play(q.lock("a").acquire());
-  const multi = await world.play(q.multiLock(["b", "c"]).acquire());
-  await world.play(q.guard(lock, multi).put("k", "1"));
-  await world.play(q.kv.delete({ prefix: "lock/c//" }));
+  const lock = await world.runUntil(q.lock("a").acquire());
+  const multi = await world.runUntil(q.multiLock(["b", "c"]).acquire());
+  await world.runUntil(q.guard(lock, multi).put("k", "1"));
+  await world.runUntil(q.kv.delete({ prefix: "lock/c//" }));
   assert.ok(lock.held && multi.held);
-  await assert.rejects(world.play(q.guard(lock, multi).put("k", "2")), {
+  await assert.rejects(world.runUntil(q.guard(lock, multi).put("k", "2")), {
     code: "FENCED",
     message: /lock "a" and .*lock "c"/,
   });
-  assert.equal(await world.play(q.guard(lock).delete({ prefix: "k" })), 1);
+  assert.equal(await world.runUntil(q.guard(lock).delete({ prefix: "k" })), 1);
   assert.throws(() => q.guard(), { code: "INVALID_ARGUMENT" });
 });
 
 test("a guarded transaction tells its own conditions from the guard's", async () => {
-  const { world, client } = connected();
+  const { world, client } = setUp();
   const { q } = client();
-  const lock = await world.play(q.lock("a").acquire());
+  const lock = await world.runUntil(q.lock("a").acquire());
   const transaction = q.kv.of(json<number>()).if({ key: "n", exists: false }).then(put("n", 1)).else(get("n"));
-  assert.equal((await world.play(q.guard(lock).commit(transaction))).succeeded, true);
-  const again = await world.play(q.guard(lock).commit(transaction));
+  assert.equal((await world.runUntil(q.guard(lock).commit(transaction))).succeeded, true);
+  const again = await world.runUntil(q.guard(lock).commit(transaction));
   assert.equal(again.succeeded, false);
   const [result] = again.results;
   assert.ok(result?.did === "get" && result.entry?.value === 1);
-  await world.play(lock.release());
+  await world.runUntil(lock.release());
   await assert.rejects(q.guard(lock).commit(transaction), { code: "RELEASED" });
 });
 
 test("recipes of one program share a session; closing gives all up and leaves nothing behind", async () => {
-  const { world, client } = connected();
+  const { world, client } = setUp();
   const { q, store } = client();
-  const lock = await world.play(q.lock("a").acquire());
-  await world.play(q.semaphore("s", { permits: 1 }).acquire());
-  await world.play(q.group("g").join("me"));
-  await world.play(q.counter("c").add());
+  const lock = await world.runUntil(q.lock("a").acquire());
+  await world.runUntil(q.semaphore("s", { permits: 1 }).acquire());
+  await world.runUntil(q.group("g").join("me"));
+  await world.runUntil(q.counter("c").add());
   assert.equal(world.server.keyspace.leases.size, 2);
   const states: string[] = [];
   const status = (async () => {
     for await (const state of q.status()) states.push(state.is);
   })();
-  await world.pass(10);
-  await world.play(q.close());
-  await world.play(status);
+  await world.advance(10);
+  await world.runUntil(q.close());
+  await world.runUntil(status);
   assert.deepEqual(states, ["connected", "closed"]);
   assert.equal(world.server.keyspace.leases.size, 0);
   assert.ok(lock.signal.aborted);
@@ -88,33 +88,33 @@ test("recipes of one program share a session; closing gives all up and leaves no
 });
 
 test("every recipe is there under its name", async () => {
-  const { world, client } = connected();
+  const { world, client } = setUp();
   const { q } = client();
-  const session = await world.play(q.session({ ttlMs: 60_000 }));
-  await world.play(q.lock("l", { session, reentrant: true }).run(async () => undefined));
-  await world.play(q.readWriteLock("w").read.run(async () => undefined));
-  await world.play(q.election("e").run(async () => undefined));
-  await world.play((await world.play(q.rankedElection("r").campaign({ number: 1 }))).resign());
-  await world.play(q.highRateCounter("c").add(2));
-  await world.play(q.shardedCounter("s").add(2));
-  await world.play(q.atomicValue("v").set("x"));
-  await world.play(q.latch("t").set(1));
-  await world.play(q.barrier("b").close());
-  await world.play((await world.play(q.doubleBarrier("d", { parties: 1 }).enter())).leave());
-  await world.play(q.blockIds("i").next());
-  await world.play(q.snowflakeIds("f").next());
-  await world.play(q.rateLimiter("x", { limit: 1, windowMs: 1_000 }).tryAcquire());
-  assert.equal(await world.play(q.counter("c").get()), 2n);
-  assert.equal((await world.play(Kv.on(q.store).get("barrier/b//closed")))?.value, "");
-  await world.play(session.close());
+  const session = await world.runUntil(q.session({ ttlMs: 60_000 }));
+  await world.runUntil(q.lock("l", { session, reentrant: true }).run(async () => undefined));
+  await world.runUntil(q.readWriteLock("w").read.run(async () => undefined));
+  await world.runUntil(q.election("e").run(async () => undefined));
+  await world.runUntil((await world.runUntil(q.rankedElection("r").campaign({ number: 1 }))).resign());
+  await world.runUntil(q.highRateCounter("c").add(2));
+  await world.runUntil(q.shardedCounter("s").add(2));
+  await world.runUntil(q.atomicValue("v").set("x"));
+  await world.runUntil(q.latch("t").set(1));
+  await world.runUntil(q.barrier("b").close());
+  await world.runUntil((await world.runUntil(q.doubleBarrier("d", { parties: 1 }).enter())).leave());
+  await world.runUntil(q.blockIds("i").next());
+  await world.runUntil(q.snowflakeIds("f").next());
+  await world.runUntil(q.rateLimiter("x", { limit: 1, windowMs: 1_000 }).tryAcquire());
+  assert.equal(await world.runUntil(q.counter("c").get()), 2n);
+  assert.equal((await world.runUntil(Kv.on(q.store).get("barrier/b//closed")))?.value, "");
+  await world.runUntil(session.close());
 });
 
 test("who waits in vain is told what for", async () => {
-  const { world, client } = connected();
+  const { world, client } = setUp();
   const [one, { q }] = [client().q, client()];
   const held = [one.lock("a").acquire(), one.rankedElection("a").campaign({ number: 1 })];
   const closed = [one.barrier("a").close(), one.latch("a").set(1)];
-  await world.play(Promise.all([...held, ...closed]));
+  await world.runUntil(Promise.all([...held, ...closed]));
   const options = { timeoutMs: 100 };
   const waits: Record<string, Promise<unknown>> = {
     'lock "a"': q.lock("a", { reentrant: true }).acquire(options),
@@ -124,36 +124,36 @@ test("who waits in vain is told what for", async () => {
     'latch "a"': q.latch("a").wait(options),
     'double barrier "a"': q.doubleBarrier("a", { parties: 2 }).enter(options),
   };
-  for (const [what, wait] of Object.entries(waits)) {
-    await assert.rejects(world.play(wait), {
+  for (const [description, wait] of Object.entries(waits)) {
+    await assert.rejects(world.runUntil(wait), {
       code: "TIMEOUT",
-      message: new RegExp(`^${what}: timed out after 100 ms`),
+      message: new RegExp(`^${description}: timed out after 100 ms`),
     });
   }
 });
 
 test("who is told of changes may stop while there are none", async () => {
-  const { world, client } = connected();
+  const { world, client } = setUp();
   const { q } = client();
-  const told: Readonly<Record<string, AsyncGenerator<unknown, void, undefined>>> = {
+  const generators: Readonly<Record<string, AsyncGenerator<unknown, void, undefined>>> = {
     changes: q.kv.watch("a"),
     leaders: q.election("a").observe(),
     members: q.group("a").watch(),
   };
-  for (const [what, generator] of Object.entries(told)) {
-    if (what !== "changes") await world.play(generator.next());
+  for (const [description, generator] of Object.entries(generators)) {
+    if (description !== "changes") await world.runUntil(generator.next());
     const waiting = generator.next();
-    await world.pass(10);
-    await world.play(generator.return());
-    assert.equal((await waiting).done, true, what);
+    await world.advance(10);
+    await world.runUntil(generator.return());
+    assert.equal((await waiting).done, true, description);
   }
 });
 
 test("time that is over is told as such, not as a signal that the caller never gave", async () => {
-  const { world, client } = connected();
+  const { world, client } = setUp();
   const { q, store } = client();
   const limiter = q.rateLimiter("r", { limit: 5, windowMs: 60_000 });
-  await world.play(limiter.tryAcquire());
+  await world.runUntil(limiter.tryAcquire());
   // The window is read, and then no member can be reached.
   let messages = 0;
   store.faults.latencyMs = () => {
@@ -161,8 +161,8 @@ test("time that is over is told as such, not as a signal that the caller never g
     if (messages === 2) store.faults.refuse(60_000);
     return 0.5;
   };
-  await assert.rejects(world.play(limiter.tryAcquire({ timeoutMs: 1.2 })), { code: "TIMEOUT" });
-  await assert.rejects(world.play(q.counter("c").add(1, { timeoutMs: 100 })), { code: "TIMEOUT" });
+  await assert.rejects(world.runUntil(limiter.tryAcquire({ timeoutMs: 1.2 })), { code: "TIMEOUT" });
+  await assert.rejects(world.runUntil(q.counter("c").add(1, { timeoutMs: 100 })), { code: "TIMEOUT" });
   const writing = q.kv.transaction(async (tx) => tx.put("a", "1"), { timeoutMs: 0.2 });
-  await assert.rejects(world.play(writing), { code: "TIMEOUT" });
+  await assert.rejects(world.runUntil(writing), { code: "TIMEOUT" });
 });

@@ -57,7 +57,7 @@ import {
   Transactions,
   type TransactionsOptions,
 } from "../transactions/transactions.ts";
-import { namesOf } from "../work/list-names.ts";
+import { listNames } from "../work/list-names.ts";
 import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
 import { Schedules } from "../work/schedules/schedules.ts";
 import { Tasks } from "../work/tasks/tasks.ts";
@@ -88,7 +88,7 @@ const highRateCounters = new SharedState<HighRateCounter>();
 const holdList: Rule = is.arrayOf(
   rule(
     "a lock, permit or leadership returned by acquire() or campaign()",
-    (one) => "fence" in Object(one) || "locks" in Object(one),
+    (value) => "fence" in Object(value) || "locks" in Object(value),
   ),
 );
 
@@ -236,8 +236,11 @@ export class Quorate implements AsyncDisposable {
   /** Returns a durable queue: one consumer at a time holds a message until it is acknowledged. Strings by default. */
   queue(name: string, options?: QueueOptions): Queue<Encoded, string>;
   queue<In, Out>(name: string, options: QueueOptions & { readonly codec: Codec<In, Out> }): Queue<In, Out>;
-  queue(name: string, given: QueueOptions & { readonly codec?: Codec<Encoded, string> } = {}): Queue<Encoded, string> {
-    const { codec = plain, ...options } = checkOptions("queue", given, { ...QUEUE, codec: is.codec });
+  queue(
+    name: string,
+    queueOptions: QueueOptions & { readonly codec?: Codec<Encoded, string> } = {},
+  ): Queue<Encoded, string> {
+    const { codec = plain, ...options } = checkOptions("queue", queueOptions, { ...QUEUE, codec: is.codec });
     return new Queue(this.#session, this.#writers, name, codec, options);
   }
 
@@ -259,19 +262,26 @@ export class Quorate implements AsyncDisposable {
   /** Returns a durable topic: each message goes to one member of every consumer group. Strings by default. */
   topic(name: string, options?: TopicOptions): Topic<Encoded, string>;
   topic<In, Out>(name: string, options: TopicOptions & { readonly codec: Codec<In, Out> }): Topic<In, Out>;
-  topic(name: string, given: TopicOptions & { readonly codec?: Codec<Encoded, string> } = {}): Topic<Encoded, string> {
-    const { codec = plain, ...options } = checkOptions("topic", given, { ...TOPIC, codec: is.codec });
+  topic(
+    name: string,
+    topicOptions: TopicOptions & { readonly codec?: Codec<Encoded, string> } = {},
+  ): Topic<Encoded, string> {
+    const { codec = plain, ...options } = checkOptions("topic", topicOptions, { ...TOPIC, codec: is.codec });
     return new Topic(this.#session, this.#writers, name, codec, options);
   }
 
   /** Returns the sorted names of the queues that have been used. Takes one request per name. */
   async queueNames(options?: CallOptions): Promise<string[]> {
-    return (await Array.fromAsync(namesOf(this.store, "queue", checkOptions("q.queueNames", options, is.CALL)))).sort();
+    return (
+      await Array.fromAsync(listNames(this.store, "queue", checkOptions("q.queueNames", options, is.CALL)))
+    ).sort();
   }
 
   /** Returns the sorted names of the topics that have been used. Takes one request per name. */
   async topicNames(options?: CallOptions): Promise<string[]> {
-    return (await Array.fromAsync(namesOf(this.store, "topic", checkOptions("q.topicNames", options, is.CALL)))).sort();
+    return (
+      await Array.fromAsync(listNames(this.store, "topic", checkOptions("q.topicNames", options, is.CALL)))
+    ).sort();
   }
 
   /** Returns a set of files, whose contents are in a file system or object store and whose metadata is in the cluster. */
@@ -287,7 +297,7 @@ export class Quorate implements AsyncDisposable {
   /** Returns a guard that writes only while all of `held` are held. @throws QuorateError `INVALID_ARGUMENT` if empty */
   guard(...held: readonly (Hold | MultiHold)[]): Guard {
     holdList(held, "q.guard", "held");
-    const holds = held.flatMap((one) => ("locks" in one ? [...one.locks.values()] : [one]));
+    const holds = held.flatMap((hold) => ("locks" in hold ? [...hold.locks.values()] : [hold]));
     return new Guard(this.store, holds, plain);
   }
 

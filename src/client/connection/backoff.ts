@@ -3,21 +3,21 @@ import type { Random } from "../../environment.ts";
 /** Pauses between attempts: each about twice the last, up to a limit, with chance so that many clients do not march in step. */
 export class Backoff {
   readonly #random: Random;
-  readonly #firstMs: number;
-  readonly #longestMs: number;
+  readonly #initialMs: number;
+  readonly #maxMs: number;
   #failures = 0;
 
-  constructor(random: Random, firstMs = 10, longestMs = 1_000) {
+  constructor(random: Random, initialMs = 10, maxMs = 1_000) {
     this.#random = random;
-    this.#firstMs = firstMs;
-    this.#longestMs = longestMs;
+    this.#initialMs = initialMs;
+    this.#maxMs = maxMs;
   }
 
   /** The next pause, ms: between half and all of first, 2 first, 4 first, ... */
   next(): number {
-    const wholeMs = Math.min(this.#longestMs, this.#firstMs * 2 ** Math.min(this.#failures, 30));
+    const delayMs = Math.min(this.#maxMs, this.#initialMs * 2 ** Math.min(this.#failures, 30));
     this.#failures++;
-    return wholeMs * (0.5 + this.#random.uint32() / 2 ** 33);
+    return delayMs * (0.5 + this.#random.uint32() / 2 ** 33);
   }
 
   /** Something worked. */

@@ -6,7 +6,7 @@ import { nodeRandom } from "../../shared/node/random.ts";
 import { type Endpoint, parseEndpoints } from "./grpc/endpoint.ts";
 import { grpcDialler } from "./grpc/grpc-dialler.ts";
 import { GRPC, type GrpcOptions } from "./grpc/options.ts";
-import { attentiveClock } from "./io-first-clock.ts";
+import { ioFirstClock } from "./io-first-clock.ts";
 import { nodeDiagnostics } from "./node-diagnostics.ts";
 import { credentials, LIMITS, type RemoteLimits, type UserCredentials } from "./remote/options.ts";
 import { RemoteStore } from "./remote/remote-store.ts";
@@ -61,7 +61,7 @@ export async function connectStore(
         false,
       );
     },
-    clock: attentiveClock(nodeClock, () => true),
+    clock: ioFirstClock(nodeClock, () => true),
     random: nodeRandom(),
     diagnostics: nodeDiagnostics,
     busy: holdProcess(),

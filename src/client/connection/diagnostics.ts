@@ -101,7 +101,7 @@ export interface ObservedStore extends Store {
 }
 
 /** Tells `message` if somebody listens. */
-export function tell<Name extends keyof DiagnosticMessages>(
+export function publishDiagnostic<Name extends keyof DiagnosticMessages>(
   { diagnostics }: ObservedStore,
   name: Name,
   message: () => DiagnosticMessages[Name],

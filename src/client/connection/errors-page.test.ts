@@ -6,27 +6,29 @@ import { GrpcStatus } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import { remoteError } from "./errors.ts";
 
-interface Found {
+interface CodeUsage {
   readonly code: string;
   /** In upper snake case, as the page has it; null: the source does not say it beside the code. */
   readonly status: string | null;
   readonly retryable: boolean | null;
-  readonly where: string;
+  readonly file: string;
 }
 
 const root = new URL("../../../", import.meta.url);
 
 /** `deadlineExceeded` → `DEADLINE_EXCEEDED`. */
-function upper(name: string): string {
+function toUpperSnakeCase(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase();
 }
 
-const statusNames = new Map(Object.entries(GrpcStatus).map(([name, status]) => [status as number, upper(name)]));
+const statusNames = new Map(
+  Object.entries(GrpcStatus).map(([name, status]) => [status as number, toUpperSnakeCase(name)]),
+);
 
 /** A code as the first argument of what makes an error, and what follows up to the end of the call. */
-const MADE =
+const ERROR_CALL =
   /\b(?:QuorateError|CallFailure|callFailure|make|refuse|error|fail)?\(\s*"(?<code>[A-Z][A-Z0-9_]+)",\s*(?:GrpcStatus\.(?<status>\w+))?/g;
-const MAKERS = /\b(?:QuorateError|CallFailure|refuse)\($/;
+const ERROR_CONSTRUCTORS = /\b(?:QuorateError|CallFailure|refuse)\($/;
 
 /** The call that begins with the parenthesis at `from`, up to the one that closes it. */
 function callAt(source: string, from: number): string {
@@ -38,36 +40,36 @@ function callAt(source: string, from: number): string {
   return source.slice(from);
 }
 
-function foundIn(where: string): Found[] {
-  const source = readFileSync(new URL(where, root), "utf8");
-  return [...source.matchAll(MADE)].flatMap((match): Found[] => {
+function findUsagesIn(file: string): CodeUsage[] {
+  const source = readFileSync(new URL(file, root), "utf8");
+  return [...source.matchAll(ERROR_CALL)].flatMap((match): CodeUsage[] => {
     const { code = "", status } = match.groups ?? {};
     const from = match.index + match[0].indexOf("(");
     // Codes of other kinds (of system errors, of frames) have no status behind them.
-    if (status === undefined && !MAKERS.test(source.slice(Math.max(0, from - 20), from + 1))) return [];
-    if (status === undefined) return [{ code, status: null, retryable: null, where }];
-    const [, said] = /retryable: (true|false)/.exec(callAt(source, from)) ?? [];
-    const retryable = said === undefined ? status === "unavailable" : said === "true";
-    return [{ code, status: upper(status), retryable, where }];
+    if (status === undefined && !ERROR_CONSTRUCTORS.test(source.slice(Math.max(0, from - 20), from + 1))) return [];
+    if (status === undefined) return [{ code, status: null, retryable: null, file }];
+    const [, explicitRetryable] = /retryable: (true|false)/.exec(callAt(source, from)) ?? [];
+    const retryable = explicitRetryable === undefined ? status === "unavailable" : explicitRetryable === "true";
+    return [{ code, status: toUpperSnakeCase(status), retryable, file }];
   });
 }
 
 /** All that the sources make, tests and simulated machines left out. */
-function allFound(): Found[] {
+function findAllUsages(): CodeUsage[] {
   const files = globSync("src/**/*.ts", { cwd: root }).filter(
     (path) => !/\.test\.ts$|\/testing\/|^src\/simulator\/(?:cluster|virtual)\/|etcd-errors\.ts$/.test(path),
   );
-  const etcd = Object.values(etcdErrors).map((make): Found => {
+  const etcd = Object.values(etcdErrors).map((make): CodeUsage => {
     const { code, status, retryable } = make();
-    return { code, status: statusNames.get(status) ?? "", retryable, where: "etcd-errors.ts" };
+    return { code, status: statusNames.get(status) ?? "", retryable, file: "etcd-errors.ts" };
   });
   const byStatus = Object.values(GrpcStatus)
     .filter((status) => status !== GrpcStatus.ok)
-    .map((status): Found => {
+    .map((status): CodeUsage => {
       const { code, retryable } = remoteError(status, "a text that is none of etcd's");
-      return { code, status: statusNames.get(status) ?? "", retryable, where: "statuses" };
+      return { code, status: statusNames.get(status) ?? "", retryable, file: "statuses" };
     });
-  return [...files.flatMap(foundIn), ...etcd, ...byStatus];
+  return [...files.flatMap(findUsagesIn), ...etcd, ...byStatus];
 }
 
 interface Row {
@@ -76,7 +78,7 @@ interface Row {
   readonly advice: string;
 }
 
-function rowsOfPage(): Map<string, Row> {
+function readDocumentedRows(): Map<string, Row> {
   const page = readFileSync(new URL("docs/errors.md", root), "utf8");
   const rows = [...page.matchAll(/^\| `([A-Z0-9_]+)` \| ([^|]+) \| ([^|]+) \| ([^|]+) \|$/gm)];
   const codes = rows.map(([, code]) => code);
@@ -94,20 +96,20 @@ const RETIRED = ["SAGA_OUTPUT"];
 
 test("KnownErrorCode lists exactly the codes of the sources", () => {
   const listed = readFileSync(new URL("src/error-codes.ts", root), "utf8").match(/(?<=^ {2}\| ")\w+/gm);
-  assert.deepEqual(new Set(listed), new Set([...allFound().map(({ code }) => code), ...RETIRED]));
+  assert.deepEqual(new Set(listed), new Set([...findAllUsages().map(({ code }) => code), ...RETIRED]));
 });
 
 describe("the page of errors", () => {
-  const found = allFound();
-  const rows = rowsOfPage();
+  const usages = findAllUsages();
+  const rows = readDocumentedRows();
 
   test("has every code of the sources", () => {
-    const missing = found.filter(({ code }) => !rows.has(code)).map(({ code, where }) => `${code} (${where})`);
+    const missing = usages.filter(({ code }) => !rows.has(code)).map(({ code, file }) => `${code} (${file})`);
     assert.deepEqual(missing, []);
   });
 
   test("has no code that is not in the sources", () => {
-    const codes = new Set([...found.map(({ code }) => code), ...RETIRED]);
+    const codes = new Set([...usages.map(({ code }) => code), ...RETIRED]);
     assert.deepEqual(
       [...rows.keys()].filter((code) => !codes.has(code)),
       [],
@@ -116,11 +118,11 @@ describe("the page of errors", () => {
 
   test("says each status and each answer to whether it may be tried again, and no other", () => {
     for (const [code, { statuses, retryable, advice }] of rows) {
-      const made = found.filter((one) => one.code === code && one.status !== null);
-      if (made.length === 0) continue;
-      assert.deepEqual(new Set<string | null>(statuses), new Set(made.map(({ status }) => status)), code);
-      const answers = new Set(made.map((one) => (one.retryable === true ? "yes" : "no")));
-      assert.deepEqual(new Set(retryable.match(/\b(?:yes|no)\b/g)), answers, code);
+      const usagesOfCode = usages.filter((usage) => usage.code === code && usage.status !== null);
+      if (usagesOfCode.length === 0) continue;
+      assert.deepEqual(new Set<string | null>(statuses), new Set(usagesOfCode.map(({ status }) => status)), code);
+      const retryableValues = new Set(usagesOfCode.map((usage) => (usage.retryable === true ? "yes" : "no")));
+      assert.deepEqual(new Set(retryable.match(/\b(?:yes|no)\b/g)), retryableValues, code);
       assert.ok(advice.length > 10, code);
     }
   });

@@ -5,7 +5,7 @@ import { GrpcStatus, type QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import { CallFailure } from "./channel.ts";
 import { remoteError, storeErrors } from "./errors.ts";
-import { verdictOf } from "./remote/classify-failure.ts";
+import { classifyFailure } from "./remote/classify-failure.ts";
 
 describe("what a member answers", () => {
   test("has etcd's own code by its text, whatever its status", () => {
@@ -24,10 +24,10 @@ describe("what a member answers", () => {
   });
 
   test("leaves a write open exactly where the server may have proposed it", () => {
-    const open = Object.entries(etcdErrors)
-      .filter(([, make]) => verdictOf(CallFailure.answered(make().status, make().message)).effectOpen)
+    const unknownOutcome = Object.entries(etcdErrors)
+      .filter(([, make]) => classifyFailure(CallFailure.answered(make().status, make().message)).mayTakeEffect)
       .map(([name]) => name);
-    assert.deepEqual(open, [
+    assert.deepEqual(unknownOutcome, [
       "noSpace",
       "notEnoughStartedMembers",
       "leaderChanged",
@@ -54,7 +54,7 @@ test("the table of codes names every error that a store makes, and says truly wh
     ]),
   );
   const cause = new Error("cause");
-  const made: QuorateError[] = [
+  const errors: QuorateError[] = [
     storeErrors.outcomeUnknown("x", cause),
     storeErrors.timeout("x", 1, null),
     storeErrors.aborted("x", cause),
@@ -67,10 +67,10 @@ test("the table of codes names every error that a store makes, and says truly wh
     storeErrors.watchCanceled("x"),
     storeErrors.invalidArgument("x"),
   ];
-  assert.equal(made.length, Object.keys(storeErrors).length);
-  for (const { code, retryable } of made) assert.equal(rows.get(code), retryable ? "yes" : "no", code);
+  assert.equal(errors.length, Object.keys(storeErrors).length);
+  for (const { code, retryable } of errors) assert.equal(rows.get(code), retryable ? "yes" : "no", code);
   assert.deepEqual(
     new Set(rows.keys()),
-    new Set([...made.map(({ code }) => code), "REQUEST_TOO_LARGE", "RESPONSE_TOO_LARGE"]),
+    new Set([...errors.map(({ code }) => code), "REQUEST_TOO_LARGE", "RESPONSE_TOO_LARGE"]),
   );
 });

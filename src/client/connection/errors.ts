@@ -37,28 +37,30 @@ export const storeErrors = {
   timeout: requestTimeout as typeof requestTimeout,
   aborted: requestAborted as typeof requestAborted,
   /** `reason`: why it is; null: as it was told. */
-  closed: (what: string, reason: Error | null = null): QuorateError =>
+  closed: (description: string, reason: Error | null = null): QuorateError =>
     new QuorateError(
       "CLOSED",
       GrpcStatus.cancelled,
-      `${what}: the store is closed${reason === null ? "" : `: ${reason.message}`}`,
+      `${description}: the store is closed${reason === null ? "" : `: ${reason.message}`}`,
       reason === null ? {} : { cause: reason },
     ),
-  unavailable: (what: string, endpoints: readonly EndpointReport[]): QuorateError => {
-    const said = endpoints.map(({ endpoint, error }) => {
-      const why = error?.message ?? "no response yet";
-      return why.startsWith(endpoint) ? why : `${endpoint}: ${why}`;
+  unavailable: (description: string, endpoints: readonly EndpointReport[]): QuorateError => {
+    const details = endpoints.map(({ endpoint, error }) => {
+      const reason = error?.message ?? "no response yet";
+      return reason.startsWith(endpoint) ? reason : `${endpoint}: ${reason}`;
     });
     const cause = endpoints.find(({ error }) => error !== null)?.error;
     return new QuorateError(
       "UNAVAILABLE",
       GrpcStatus.unavailable,
-      `${what}: no member can be reached: ${said.join("; ")}`,
+      `${description}: no member can be reached: ${details.join("; ")}`,
       cause === undefined ? {} : { cause },
     );
   },
-  noLeader: (what: string, cause: Error): QuorateError =>
-    new QuorateError("NO_LEADER", GrpcStatus.unavailable, `${what}: no reachable member has a leader`, { cause }),
+  noLeader: (description: string, cause: Error): QuorateError =>
+    new QuorateError("NO_LEADER", GrpcStatus.unavailable, `${description}: no reachable member has a leader`, {
+      cause,
+    }),
   /** For a watch: `needed` is the first revision it has not told of. */
   compacted: (needed: number, compactRevision: number): QuorateError =>
     new QuorateError(
@@ -102,7 +104,7 @@ export interface RemoteError {
 export function remoteError(status: number, text: string): RemoteError {
   const known = BY_TEXT.get(text);
   const name = STATUS_NAMES.get(status);
-  const trusted = (name === undefined ? GrpcStatus.unknown : status) as GrpcStatus;
-  if (known !== undefined) return { code: known.code, status: trusted, retryable: known.retryable };
-  return { code: name ?? "UNKNOWN", status: trusted, retryable: trusted === GrpcStatus.unavailable };
+  const validStatus = (name === undefined ? GrpcStatus.unknown : status) as GrpcStatus;
+  if (known !== undefined) return { code: known.code, status: validStatus, retryable: known.retryable };
+  return { code: name ?? "UNKNOWN", status: validStatus, retryable: validStatus === GrpcStatus.unavailable };
 }

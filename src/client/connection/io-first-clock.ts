@@ -10,7 +10,7 @@ import type { Clock, Scheduled } from "../../environment.ts";
  * @param hear takes what has come; whether there was anything. Where the host reads by itself, as it does sockets, the answer
  *   is that there may be: it reads before what is to run `soon`
  */
-export function attentiveClock(clock: Clock, hear: () => boolean): Clock {
+export function ioFirstClock(clock: Clock, pollInput: () => boolean): Clock {
   return {
     now: () => clock.now(),
     wallClock: () => clock.wallClock(),
@@ -18,13 +18,13 @@ export function attentiveClock(clock: Clock, hear: () => boolean): Clock {
     afterEvent: (run) => clock.afterEvent(run),
     after(delayMs: number, run: () => void, held?: boolean): Scheduled {
       let isCancelled = false;
-      const due = (): void => {
-        if (!hear()) return run();
+      const onDue = (): void => {
+        if (!pollInput()) return run();
         clock.soon(() => {
           if (!isCancelled) run();
         });
       };
-      const timer = clock.after(delayMs, due, held);
+      const timer = clock.after(delayMs, onDue, held);
       return {
         cancel: () => {
           isCancelled = true;

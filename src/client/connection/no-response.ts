@@ -5,21 +5,21 @@
 import { GrpcStatus, isError } from "../../errors.ts";
 import { CallFailure } from "./channel.ts";
 
-export function unavailable(endpoint: string, why: string, mayHaveArrived: boolean, cause?: unknown): CallFailure {
-  return new CallFailure("UNAVAILABLE", GrpcStatus.unavailable, `${endpoint}: ${why}`, { cause, mayHaveArrived });
+export function unavailable(endpoint: string, reason: string, mayHaveArrived: boolean, cause?: unknown): CallFailure {
+  return new CallFailure("UNAVAILABLE", GrpcStatus.unavailable, `${endpoint}: ${reason}`, { cause, mayHaveArrived });
 }
 
-export function givenUp(endpoint: string, mayHaveArrived: boolean): CallFailure {
+export function callCancelled(endpoint: string, mayHaveArrived: boolean): CallFailure {
   return new CallFailure("CANCELLED", GrpcStatus.cancelled, `${endpoint}: the call was cancelled`, { mayHaveArrived });
 }
 
-export function overdue(endpoint: string, mayHaveArrived: boolean): CallFailure {
+export function deadlineExceeded(endpoint: string, mayHaveArrived: boolean): CallFailure {
   return new CallFailure("DEADLINE_EXCEEDED", GrpcStatus.deadlineExceeded, `${endpoint} did not respond in time`, {
     mayHaveArrived,
   });
 }
 
-export function unreadable(endpoint: string, path: string, cause: unknown): CallFailure {
+export function malformedResponse(endpoint: string, path: string, cause: unknown): CallFailure {
   const message = `${endpoint} sent a malformed response to ${path}: ${String(cause)}`;
   return new CallFailure("MALFORMED_RESPONSE", GrpcStatus.dataLoss, message, { cause, mayHaveArrived: true });
 }

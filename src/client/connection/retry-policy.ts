@@ -18,7 +18,7 @@ export interface RetryPolicy {
 }
 
 /** Where the number of attempts is not part of the policy. */
-const ATTEMPTS = "set attempts in the options of the queue, consumer group or task type";
+const ATTEMPTS_HINT = "set attempts in the options of the queue, consumer group or task type";
 
 export const RETRY: Spec<RetryPolicy> = {
   baseMs: delay,
@@ -29,7 +29,7 @@ export const RETRY: Spec<RetryPolicy> = {
 
 const POLICY = nested<RetryPolicy>({
   ...RETRY,
-  [MISPLACED]: { attempts: ATTEMPTS, maxattempts: ATTEMPTS, retries: ATTEMPTS },
+  [MISPLACED]: { attempts: ATTEMPTS_HINT, maxattempts: ATTEMPTS_HINT, retries: ATTEMPTS_HINT },
 });
 
 /** Rejects `retry: false` and `retry: 0`, which would not turn retries off. */
@@ -42,6 +42,6 @@ export function retryDelayMs(
   random: Random,
 ): number {
   // Of no pause at all the most endless growth makes none.
-  const whole = Math.min(maxMs, baseMs * Math.min(factor ** (attempt - 1), Number.MAX_VALUE));
-  return whole / 2 + ((whole / 2) * random.uint32()) / 2 ** 32;
+  const delayMs = Math.min(maxMs, baseMs * Math.min(factor ** (attempt - 1), Number.MAX_VALUE));
+  return delayMs / 2 + ((delayMs / 2) * random.uint32()) / 2 ** 32;
 }

@@ -6,14 +6,14 @@
  */
 export function stoppable<T>(
   signal: AbortSignal | undefined,
-  begin: (signal: AbortSignal) => AsyncGenerator<T, void, undefined>,
+  create: (signal: AbortSignal) => AsyncGenerator<T, void, undefined>,
 ): AsyncGenerator<T, void, undefined> {
-  const end = new AbortController();
-  const generator = begin(signal === undefined ? end.signal : AbortSignal.any([signal, end.signal]));
-  const finish = generator.return.bind(generator);
+  const controller = new AbortController();
+  const generator = create(signal === undefined ? controller.signal : AbortSignal.any([signal, controller.signal]));
+  const originalReturn = generator.return.bind(generator);
   generator.return = (value) => {
-    end.abort();
-    return finish(value);
+    controller.abort();
+    return originalReturn(value);
   };
   return generator;
 }

@@ -22,7 +22,7 @@ test("a context ends on its timeout or its signal, whichever comes first", async
     return error.code === "ABORTED" && error.cause.message === "enough";
   });
   await assert.rejects(signalled.race(Promise.resolve(1)), { code: "ABORTED" });
-  using named = new OperationContext(clock, { timeoutMs: 100, what: 'lock "a"' });
+  using named = new OperationContext(clock, { timeoutMs: 100, label: 'lock "a"' });
   await assert.rejects(time.runUntil(named.race(never)), { message: /^lock "a": timed out after 100 ms/ });
   assert.throws(() => new OperationContext(clock, { timeoutMs: -1 }), {
     code: "INVALID_ARGUMENT",
@@ -60,11 +60,11 @@ test("a context ends with its parent, immediately if the parent has already ende
   const { clock } = time;
   const controller = new AbortController();
   using outerCtx = new OperationContext(clock, { signal: controller.signal });
-  using part = new OperationContext(clock, {}, outerCtx);
-  const pending = [part.race(never), part.race(never)];
+  using child = new OperationContext(clock, {}, outerCtx);
+  const pending = [child.race(never), child.race(never)];
   controller.abort();
-  for (const one of pending) await assert.rejects(time.runUntil(one), { code: "ABORTED" });
-  assert.equal(part.signal.reason, outerCtx.signal.reason);
+  for (const promise of pending) await assert.rejects(time.runUntil(promise), { code: "ABORTED" });
+  assert.equal(child.signal.reason, outerCtx.signal.reason);
   using late = new OperationContext(clock, {}, outerCtx);
   assert.throws(() => late.throwIfDone(), { code: "ABORTED" });
 });
@@ -81,7 +81,7 @@ test("raceWrite reports OUTCOME_UNKNOWN once the write is sent, and sends nothin
 
 test("with a timeout of 0, beforeBlocking in a child context ends the whole operation", () => {
   const { clock } = virtualTime();
-  using parent = new OperationContext(clock, tryOnceIfZeroTimeout({ timeoutMs: 0, what: "lock" }));
+  using parent = new OperationContext(clock, tryOnceIfZeroTimeout({ timeoutMs: 0, label: "lock" }));
   using child = new OperationContext(clock, {}, parent);
   assert.equal(child.isDone, false);
   assert.throws(() => child.beforeBlocking(), { code: "TIMEOUT", message: /^lock: timed out after 0 ms/ });

@@ -23,7 +23,7 @@ export interface EndSignal {
 
 export interface ContextOptions extends CallOptions {
   /** Names the operation in error messages: `lock "invoice/42"`. */
-  readonly what?: string | undefined;
+  readonly label?: string | undefined;
   /** Makes `beforeBlocking` throw. */
   readonly nonBlocking?: boolean;
 }
@@ -74,11 +74,11 @@ export class OperationContext implements EndSignal, Disposable {
    */
   constructor(
     clock: Clock,
-    { signal, timeoutMs, what, nonBlocking }: ContextOptions = {},
+    { signal, timeoutMs, label, nonBlocking }: ContextOptions = {},
     ...parents: readonly EndSignal[]
   ) {
     this.#clock = clock;
-    this.#what = what;
+    this.#what = label;
     if (timeoutMs !== undefined) timeoutMs = is.timeout(timeoutMs, this.what, "timeoutMs");
     const inherited = parents[0] instanceof OperationContext ? parents[0].#nonBlocking : null;
     this.#nonBlocking = nonBlocking === true ? this : inherited;
@@ -172,14 +172,14 @@ export class OperationContext implements EndSignal, Disposable {
   }
 
   /** `race` for a write. `TIMEOUT` and `ABORTED` mean "no effect", so once it is sent they become `OUTCOME_UNKNOWN`. */
-  async raceWrite<T>(what: string, send: () => Promise<T>): Promise<T> {
+  async raceWrite<T>(description: string, send: () => Promise<T>): Promise<T> {
     this.throwIfDone();
     const sent = send();
     try {
       return await this.race(sent);
     } catch (error) {
       if (!this.isDone || hasCode(error, "OUTCOME_UNKNOWN")) throw error;
-      throw outcomeUnknown(what, error as Error);
+      throw outcomeUnknown(description, error as Error);
     }
   }
 

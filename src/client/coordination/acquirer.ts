@@ -4,55 +4,59 @@ import type { CallOptions } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
 import { isAbsent, prefixRange } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
-import type { Place } from "./hold.ts";
-import { type Line, nearest } from "./wait-queue.ts";
-import { admit } from "./with-session.ts";
+import type { WaiterKey } from "./hold.ts";
+import { predecessorsOp, type WaitQueue } from "./wait-queue.ts";
+import { withSession } from "./with-session.ts";
 
-export interface EntranceOptions {
-  readonly line: Line;
+export interface AcquirerOptions {
+  readonly waitQueue: WaitQueue;
   /** Keys of those who come in here begin with it. */
   readonly prefix: ByteString;
   /** Keys of those whom they wait for begin with it. */
-  readonly blocking: ByteString;
+  readonly blockingPrefix: ByteString;
   /** What others see of who comes in. */
   readonly label: string;
 }
 
 /** Where one comes in when all who came before and stand in the way are gone. */
-export class Entrance {
-  readonly line: Line;
+export class Acquirer {
+  readonly waitQueue: WaitQueue;
   readonly #source: SessionSource;
   readonly #prefix: ByteString;
-  readonly #blocking: ByteString;
+  readonly #blockingPrefix: ByteString;
   readonly #value: ByteString;
 
-  constructor(source: SessionSource, { line, prefix, blocking, label }: EntranceOptions) {
-    this.line = line;
+  constructor(source: SessionSource, { waitQueue, prefix, blockingPrefix, label }: AcquirerOptions) {
+    this.waitQueue = waitQueue;
     this.#source = source;
     this.#prefix = prefix;
-    this.#blocking = blocking;
+    this.#blockingPrefix = blockingPrefix;
     this.#value = byteStringOfText(label);
   }
 
   /** Waits for its turn. */
-  enter(options?: CallOptions): Promise<Place> {
-    return admit(this.#source, { ...options, what: this.line.what }, (session, ctx) => this.enterIn(session, ctx));
+  acquire(options?: CallOptions): Promise<WaiterKey> {
+    return withSession(this.#source, { ...options, label: this.waitQueue.description }, (session, ctx) =>
+      this.acquireInSession(session, ctx),
+    );
   }
 
   /** Comes in if nobody stands in the way now; else null, without a trace. */
-  tryEnter(options?: CallOptions): Promise<Place | null> {
-    return admit(this.#source, { ...options, what: this.line.what }, (session, ctx) => this.tryEnterIn(session, ctx));
+  tryAcquire(options?: CallOptions): Promise<WaiterKey | null> {
+    return withSession(this.#source, { ...options, label: this.waitQueue.description }, (session, ctx) =>
+      this.tryAcquireInSession(session, ctx),
+    );
   }
 
-  async tryEnterIn(session: Session, ctx: OperationContext): Promise<Place | null> {
-    const { key, rangeEnd } = prefixRange(this.#blocking);
-    const joining = { prefix: this.#prefix, value: this.#value, compare: [isAbsent(key, rangeEnd)] };
-    return await this.line.tryJoin(session, ctx, joining);
+  async tryAcquireInSession(session: Session, ctx: OperationContext): Promise<WaiterKey | null> {
+    const { key, rangeEnd } = prefixRange(this.#blockingPrefix);
+    const joinOptions = { prefix: this.#prefix, value: this.#value, compare: [isAbsent(key, rangeEnd)] };
+    return await this.waitQueue.tryJoin(session, ctx, joinOptions);
   }
 
-  async enterIn(session: Session, ctx: OperationContext): Promise<Place> {
-    const reads = [nearest(this.#blocking)];
-    const place = await this.line.join(session, ctx, { prefix: this.#prefix, value: this.#value, reads });
-    return await this.line.turn(place, this.#blocking, ctx);
+  async acquireInSession(session: Session, ctx: OperationContext): Promise<WaiterKey> {
+    const reads = [predecessorsOp(this.#blockingPrefix)];
+    const waiter = await this.waitQueue.join(session, ctx, { prefix: this.#prefix, value: this.#value, reads });
+    return await this.waitQueue.waitForHead(waiter, this.#blockingPrefix, ctx);
   }
 }

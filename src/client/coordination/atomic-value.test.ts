@@ -10,17 +10,17 @@ test("a change from A to B and back is noticed, where a comparison of values mis
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const [mine, theirs] = [new AtomicValue(one.source, "v", plain), new AtomicValue(two.source, "v", plain)];
-  await world.play(mine.set("A"));
-  const seen = await world.play(mine.get());
-  await world.play(theirs.set("B"));
-  await world.play(theirs.set("A"));
+  await world.runUntil(mine.set("A"));
+  const seen = await world.runUntil(mine.get());
+  await world.runUntil(theirs.set("B"));
+  await world.runUntil(theirs.set("A"));
 
   // By value nothing seems to have happened.
   const byValue = Kv.on(one.store).if({ key: "value/v//value", value: "A" }).then(put("by-value", "fooled"));
-  assert.equal((await world.play(byValue.commit())).succeeded, true);
+  assert.equal((await world.runUntil(byValue.commit())).succeeded, true);
   // By revision it did.
-  assert.equal(await world.play(mine.compareAndSet(seen.revision, "C")), null);
-  assert.equal((await world.play(theirs.get())).value, "A");
+  assert.equal(await world.runUntil(mine.compareAndSet(seen.revision, "C")), null);
+  assert.equal((await world.runUntil(theirs.get())).value, "A");
 });
 
 test("one of many who set from the same revision wins", async () => {
@@ -30,7 +30,7 @@ test("one of many who set from the same revision wins", async () => {
     if (n === 2) store.faults.nextWrites("applied");
     return new AtomicValue(source, "v", json<number>()).compareAndSet(0, n);
   });
-  const revisions = await world.play(Promise.all(attempts));
+  const revisions = await world.runUntil(Promise.all(attempts));
   assert.equal(revisions.filter((revision) => revision !== null).length, 1);
 });
 
@@ -43,8 +43,8 @@ test("an update sees each other update, and is made once", async () => {
     if (n % 2 === 0) store.faults.nextWrites("applied", "applied");
     await value.update((list) => [...(list ?? []), n]);
   });
-  await world.play(Promise.all(updates));
-  const { value } = await world.play(new AtomicValue(world.join().source, "list", json<number[]>()).get());
+  await world.runUntil(Promise.all(updates));
+  const { value } = await world.runUntil(new AtomicValue(world.join().source, "list", json<number[]>()).get());
   assert.deepEqual(value?.toSorted(), [1, 2, 3, 4]);
 });
 
@@ -59,8 +59,8 @@ test("an update that refuses does so for what the value is, not for what it was 
     if ((balance ?? 0) < amount) throw new Error(`there is only ${balance}`);
     return (balance ?? 0) - amount;
   };
-  await world.play(mine.set(5));
-  await world.play(theirs.set(100));
-  assert.equal(await world.play(mine.update(spend(10))), 90);
-  await assert.rejects(world.play(mine.update(spend(91))), /there is only 90/);
+  await world.runUntil(mine.set(5));
+  await world.runUntil(theirs.set(100));
+  assert.equal(await world.runUntil(mine.update(spend(10))), 90);
+  await assert.rejects(world.runUntil(mine.update(spend(91))), /there is only 90/);
 });

@@ -14,9 +14,9 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { type Codec, decodeWith, encodeWith } from "../kv/codec.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import type { SessionSource } from "../session/session.ts";
-import { Register } from "./exactly-once-key.ts";
+import { ExactlyOnceKey } from "./exactly-once-key.ts";
 
 /** A value and its revision. The value is null if it is not set. */
 export interface Versioned<T> {
@@ -33,7 +33,7 @@ export interface Versioned<T> {
  */
 export class AtomicValue<In, Out = In> {
   readonly name: string;
-  readonly #register: Register;
+  readonly #valueKey: ExactlyOnceKey;
   readonly #codec: Codec<In, Out>;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
@@ -41,12 +41,17 @@ export class AtomicValue<In, Out = In> {
     is.codec(codec, "atomicValue", "codec");
     this.name = name;
     this.#codec = codec;
-    this.#register = new Register(source, namePrefix("value", name), "value", described("atomic value", name));
+    this.#valueKey = new ExactlyOnceKey(
+      source,
+      namePrefix("value", name),
+      "value",
+      describeNamed("atomic value", name),
+    );
   }
 
   async get(options?: ReadOptions): Promise<Versioned<Out>> {
     options = checkOptions("atomicValue.get", options, is.READ);
-    const { value, revision } = await this.#register.read(options);
+    const { value, revision } = await this.#valueKey.read(options);
     return { value: value === null ? null : decodeWith(this.#codec, value), revision };
   }
 
@@ -57,14 +62,14 @@ export class AtomicValue<In, Out = In> {
   async compareAndSet(revision: number, value: In, options?: CallOptions): Promise<number | null> {
     revision = is.revision(revision, "atomicValue.compareAndSet", "revision");
     options = checkOptions("atomicValue.compareAndSet", options, is.CALL);
-    return await this.#register.compareAndSet(revision, encodeWith(this.#codec, value), options);
+    return await this.#valueKey.compareAndSet(revision, encodeWith(this.#codec, value), options);
   }
 
   /** Atomically replaces the value with the result of `next`, and returns it. `next` may be called more than once. */
   async update(next: (value: Out | null) => In, options?: CallOptions): Promise<In> {
     is.callback(next, "atomicValue.update", "next");
     options = checkOptions("atomicValue.update", options, is.CALL);
-    return await this.#register.change((value) => {
+    return await this.#valueKey.update((value) => {
       const result = next(value === null ? null : decodeWith(this.#codec, value));
       return { value: encodeWith(this.#codec, result), result };
     }, options);

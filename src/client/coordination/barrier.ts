@@ -15,10 +15,10 @@ import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions, Store } from "../connection/store.ts";
 import { OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
-import { follow } from "../kv/list-and-watch.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { listAndWatch } from "../kv/list-and-watch.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import { isAbsent, putOp, rangeRequest } from "../kv/requests.ts";
-import { closedSharing } from "../session/errors.ts";
+import { clientClosed } from "../session/errors.ts";
 import type { Session } from "../session/session.ts";
 import { ACQUIRE } from "./option-rules.ts";
 
@@ -54,8 +54,8 @@ export class Barrier {
   }
 
   /** Closes the barrier. Returns false if it was already closed. Safe to retry. */
-  async close(given: CloseOptions = {}): Promise<boolean> {
-    const { session, label = "", ...options } = checkOptions("barrier.close", given, CLOSE);
+  async close(closeOptions: CloseOptions = {}): Promise<boolean> {
+    const { session, label = "", ...options } = checkOptions("barrier.close", closeOptions, CLOSE);
     session?.assertHeld();
     const request = {
       compare: [isAbsent(this.#key)],
@@ -77,13 +77,13 @@ export class Barrier {
     options = checkOptions("barrier.wait", options, is.CALL);
     using ctx = new OperationContext(this.#store.clock, {
       ...tryOnceIfZeroTimeout(options),
-      what: described("barrier", this.name),
+      label: describeNamed("barrier", this.name),
     });
-    for await (const { kvs } of follow(this.#store, { key: this.#key, rangeEnd: "" }, { signal: ctx.signal })) {
+    for await (const { kvs } of listAndWatch(this.#store, { key: this.#key, rangeEnd: "" }, { signal: ctx.signal })) {
       if (!kvs.has(this.#key)) return;
       ctx.beforeBlocking();
     }
     ctx.throwIfDone();
-    throw closedSharing();
+    throw clientClosed();
   }
 }

@@ -9,29 +9,29 @@ test("a barrier holds up who waits until it is opened", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const barrier = new Barrier(one.store, "b");
-  await world.play(new Barrier(two.store, "b").wait());
-  assert.equal(await world.play(barrier.close({ label: "me" })), true);
-  assert.equal(await world.play(barrier.close()), false);
+  await world.runUntil(new Barrier(two.store, "b").wait());
+  assert.equal(await world.runUntil(barrier.close({ label: "me" })), true);
+  assert.equal(await world.runUntil(barrier.close()), false);
   const waiting = new Outcome(new Barrier(two.store, "b").wait().then(() => "through"));
-  await world.pass(1_000);
+  await world.advance(1_000);
   two.store.faults.cutWatches();
-  await world.pass(1_000);
-  assert.ok(waiting.pending && (await world.play(barrier.isClosed())));
-  assert.equal(await world.play(barrier.open()), true);
-  await world.pass(100);
+  await world.advance(1_000);
+  assert.ok(waiting.pending && (await world.runUntil(barrier.isClosed())));
+  assert.equal(await world.runUntil(barrier.open()), true);
+  await world.advance(100);
   assert.equal(waiting.value, "through");
-  await world.play(barrier.close());
-  await assert.rejects(world.play(barrier.wait({ timeoutMs: 100 })), { code: "TIMEOUT" });
+  await world.runUntil(barrier.close());
+  await assert.rejects(world.runUntil(barrier.wait({ timeoutMs: 100 })), { code: "TIMEOUT" });
 });
 
 test("a barrier that was closed with a session opens with its end", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const session = await world.play(one.source.current());
-  await world.play(new Barrier(one.store, "b").close({ session }));
+  const session = await world.runUntil(one.source.current());
+  await world.runUntil(new Barrier(one.store, "b").close({ session }));
   const waiting = new Outcome(new Barrier(two.store, "b").wait().then(() => "through"));
   one.process.kill();
-  await world.pass(8_000);
+  await world.advance(8_000);
   assert.equal(waiting.value, "through");
 });
 
@@ -40,40 +40,40 @@ test("a latch opens when it was counted down, each time once", async () => {
   const [one, two] = [world.join(), world.join()];
   const latch = new Latch(one.source, "l");
   const waiting = new Outcome(new Latch(two.source, "l").wait().then(() => "open"));
-  await assert.rejects(world.play(latch.countDown()), { code: "NOT_CREATED" });
-  await world.play(latch.set(3));
-  await world.play(new Latch(two.source, "l").set(3));
-  await assert.rejects(world.play(latch.set(4)), { code: "MISMATCH" });
+  await assert.rejects(world.runUntil(latch.countDown()), { code: "NOT_CREATED" });
+  await world.runUntil(latch.set(3));
+  await world.runUntil(new Latch(two.source, "l").set(3));
+  await assert.rejects(world.runUntil(latch.set(4)), { code: "MISMATCH" });
   one.store.faults.nextWrites("applied");
-  assert.equal(await world.play(latch.countDown()), 2);
+  assert.equal(await world.runUntil(latch.countDown()), 2);
   one.store.faults.nextWrites("lost");
-  assert.equal(await world.play(latch.countDown()), 1);
-  assert.equal(await world.play(latch.count()), 1);
+  assert.equal(await world.runUntil(latch.countDown()), 1);
+  assert.equal(await world.runUntil(latch.count()), 1);
   assert.ok(waiting.pending);
-  assert.equal(await world.play(new Latch(two.source, "l").countDown()), 0);
-  await world.pass(100);
+  assert.equal(await world.runUntil(new Latch(two.source, "l").countDown()), 0);
+  await world.advance(100);
   assert.equal(waiting.value, "open");
-  assert.equal(await world.play(latch.countDown()), 0);
+  assert.equal(await world.runUntil(latch.countDown()), 0);
 });
 
 test("a latch that was set by another since it was looked at can be counted down", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const latch = new Latch(one.source, "l");
-  await assert.rejects(world.play(latch.count()), { code: "NOT_CREATED" });
-  await world.play(new Latch(two.source, "l").set(2));
-  assert.equal(await world.play(latch.countDown()), 1);
+  await assert.rejects(world.runUntil(latch.count()), { code: "NOT_CREATED" });
+  await world.runUntil(new Latch(two.source, "l").set(2));
+  assert.equal(await world.runUntil(latch.countDown()), 1);
 });
 
 test("each who counts a latch down may set it before, also when others have begun", async () => {
   const world = new Participants();
   const latches = [1, 2, 3].map(() => new Latch(world.join().source, "l"));
   for (const [at, latch] of latches.entries()) {
-    await world.play(latch.set(3));
-    assert.equal(await world.play(latch.countDown()), 2 - at);
-    await assert.rejects(world.play(latch.set(4)), { code: "MISMATCH" });
+    await world.runUntil(latch.set(3));
+    assert.equal(await world.runUntil(latch.countDown()), 2 - at);
+    await assert.rejects(world.runUntil(latch.set(4)), { code: "MISMATCH" });
   }
-  await world.play(new Latch(world.join().source, "l").set(3));
+  await world.runUntil(new Latch(world.join().source, "l").set(3));
 });
 
 test("so many begin together and end together, round after round", async () => {
@@ -93,11 +93,18 @@ test("so many begin together and end together, round after round", async () => {
       log.push(`${round} over`);
     }
   });
-  await world.play(Promise.all(parties));
+  await world.runUntil(Promise.all(parties));
   for (let round = 1; round <= 3; round++) {
-    const at = (what: string): number[] => log.flatMap((entry, index) => (entry === `${round} ${what}` ? [index] : []));
-    assert.ok(Math.max(...at("comes")) < Math.min(...at("begins")), `round ${round} began before all had come`);
-    assert.ok(Math.max(...at("ends")) < Math.min(...at("over")), `round ${round} was over before all had ended`);
+    const indexesOf = (event: string): number[] =>
+      log.flatMap((entry, index) => (entry === `${round} ${event}` ? [index] : []));
+    assert.ok(
+      Math.max(...indexesOf("comes")) < Math.min(...indexesOf("begins")),
+      `round ${round} began before all had come`,
+    );
+    assert.ok(
+      Math.max(...indexesOf("ends")) < Math.min(...indexesOf("over")),
+      `round ${round} was over before all had ended`,
+    );
   }
   assert.deepEqual(world.keys("double-barrier/"), []);
 });
@@ -106,15 +113,15 @@ test("who leaves slowly does not wait for the next round", async () => {
   const world = new Participants();
   const clients = [world.join(), world.join(), world.join(), world.join()] as const;
   const enter = ({ source }: (typeof clients)[0]) => new DoubleBarrier(source, "d", { parties: 2 }).enter();
-  const [slow, quick] = await world.play(Promise.all([enter(clients[0]), enter(clients[1])]));
+  const [slow, quick] = await world.runUntil(Promise.all([enter(clients[0]), enter(clients[1])]));
   const next = [new Outcome(enter(clients[2])), new Outcome(enter(clients[3]))];
-  await world.pass(100);
+  await world.advance(100);
   clients[0].store.faults.latencyMs = () => 200;
   const left = new Outcome(slow.leave().then(() => "over"));
-  await world.play(quick.leave());
-  await world.pass(100);
+  await world.runUntil(quick.leave());
+  await world.advance(100);
   assert.ok(next.every(({ value }) => value?.held) && left.pending);
-  await world.pass(1_000);
+  await world.advance(1_000);
   assert.equal(left.value, "over");
 });
 
@@ -123,20 +130,20 @@ test("a double barrier is not held up by who died in it", async () => {
   const [one, two, three] = [world.join(), world.join(), world.join()];
   const enter = (source = one.source) => new DoubleBarrier(source, "d", { parties: 2 }).enter();
   const first = new Outcome(enter());
-  await world.pass(100);
+  await world.advance(100);
   assert.ok(first.pending);
-  await world.play(enter(two.source));
-  await world.pass(100);
+  await world.runUntil(enter(two.source));
+  await world.advance(100);
   const late = new Outcome(enter(three.source));
   two.process.kill();
   const left = new Outcome(first.value?.leave().then(() => "over") ?? Promise.resolve("never began"));
-  await world.pass(1_000);
+  await world.advance(1_000);
   assert.ok(left.pending && late.pending);
-  await world.pass(8_000);
+  await world.advance(8_000);
   assert.equal(left.value, "over");
   assert.ok(late.pending, "it is alone in the next round");
   const last = new Outcome(enter(one.source));
-  await world.pass(1_000);
+  await world.advance(1_000);
   assert.ok(late.value?.held && last.value?.held);
   assert.throws(() => new DoubleBarrier(one.source, "d", { parties: 0 }), { code: "INVALID_ARGUMENT" });
 });

@@ -14,11 +14,11 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import { clusterContext } from "../session/cluster-context.ts";
 import type { SessionSource } from "../session/session.ts";
-import { numberOf } from "./counter.ts";
-import { Register } from "./exactly-once-key.ts";
+import { parseCounterValue } from "./counter.ts";
+import { ExactlyOnceKey } from "./exactly-once-key.ts";
 
 /** Options for `BlockIds`. */
 export interface BlockIdsOptions {
@@ -32,22 +32,22 @@ const BLOCK_IDS: Spec<BlockIdsOptions> = { blockSize: is.integer(1) };
 export class BlockIds {
   readonly name: string;
   readonly #source: SessionSource;
-  readonly #register: Register;
-  readonly #what: string;
+  readonly #valueKey: ExactlyOnceKey;
+  readonly #description: string;
   readonly #blockSize: bigint;
   #next = 0n;
   #end = 0n;
   #generation = 0;
-  #taking: Promise<void> | null = null;
+  #reservation: Promise<void> | null = null;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name or `blockSize` is invalid */
   constructor(source: SessionSource, name: string, options: BlockIdsOptions = {}) {
     const { blockSize = 1_000 } = checkOptions("blockIds", options, BLOCK_IDS);
     this.name = name;
     this.#source = source;
-    this.#what = described("ids", name);
+    this.#description = describeNamed("ids", name);
     this.#blockSize = BigInt(blockSize);
-    this.#register = new Register(source, namePrefix("ids", name), "next", this.#what);
+    this.#valueKey = new ExactlyOnceKey(source, namePrefix("ids", name), "next", this.#description);
   }
 
   /** Returns the next ID. IDs start at 1. */
@@ -56,23 +56,23 @@ export class BlockIds {
     // A restored counter may hand the same block to another client.
     if (this.#generation !== clusterGeneration(this.#source.store)) this.#next = this.#end;
     if (this.#next === this.#end) {
-      using ctx = clusterContext(this.#source.store, { ...options, what: this.#what });
+      using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });
       // Whoever asks waits for as long as it wants, the taking goes on for all.
       while (this.#next === this.#end) {
-        this.#taking ??= this.#take().finally(() => {
-          this.#taking = null;
+        this.#reservation ??= this.#reserveBlock().finally(() => {
+          this.#reservation = null;
         });
-        await ctx.race(this.#taking);
+        await ctx.race(this.#reservation);
       }
     }
     this.#next += 1n;
     return this.#next;
   }
 
-  async #take(): Promise<void> {
-    this.#end = await this.#register.change(
+  async #reserveBlock(): Promise<void> {
+    this.#end = await this.#valueKey.update(
       (value) => {
-        const end = numberOf(value, this.#what) + this.#blockSize;
+        const end = parseCounterValue(value, this.#description) + this.#blockSize;
         return { value: end.toString(), result: end };
       },
       { timeoutMs: Number.POSITIVE_INFINITY },

@@ -26,7 +26,7 @@ export interface Capabilities {
 }
 
 /** Servers raise shorter TTLs to this, with their default election timeout. */
-const SHORTEST_TTL_MS = 2_000;
+const MIN_TTL_MS = 2_000;
 /** etcd looks for expired leases twice a second, and then commits their revocation. */
 const EXPIRY_DELAY_MS = 1_000;
 
@@ -42,6 +42,6 @@ export function storeCapabilities(sessionTtlMs: number): Capabilities {
     weightedPermits: true,
     guard: true,
     services: true,
-    takeoverMs: Math.max(SHORTEST_TTL_MS, Math.ceil(sessionTtlMs / 1_000) * 1_000) + EXPIRY_DELAY_MS,
+    takeoverMs: Math.max(MIN_TTL_MS, Math.ceil(sessionTtlMs / 1_000) * 1_000) + EXPIRY_DELAY_MS,
   };
 }

@@ -12,7 +12,7 @@ test("adds of many programs all count, each with a number of its own", async () 
     const counter = new Counter(world.join().source, "a");
     for (let n = 0; n < 5; n++) numbers.push(await counter.add());
   });
-  await world.play(Promise.all(adds));
+  await world.runUntil(Promise.all(adds));
   assert.deepEqual(
     numbers.map(Number).sort((a, b) => a - b),
     Array.from({ length: 20 }, (_, at) => at + 1),
@@ -27,7 +27,7 @@ test("in a crowd nobody is always too late", async () => {
     const counter = new Counter(source, "a");
     for (let n = 0; n < 20; n++) await counter.add();
   });
-  await world.play(Promise.all(adds));
+  await world.runUntil(Promise.all(adds));
   assert.ok(world.timeline.now < 60_000, `240 adds took ${world.timeline.now} ms`);
 });
 
@@ -36,11 +36,11 @@ test("an add whose answer is lost counts once, whatever became of it", async () 
     const world = new Participants();
     const { source, store } = world.join();
     const counter = new Counter(source, "a");
-    await world.play(counter.add(5));
+    await world.runUntil(counter.add(5));
     store.faults.nextWrites(outcome, outcome, outcome);
-    assert.equal(await world.play(counter.add(7)), 12n, `after ${JSON.stringify(outcome)}`);
-    await world.pass(2_000);
-    assert.equal(await world.play(new Counter(world.join().source, "a").get()), 12n);
+    assert.equal(await world.runUntil(counter.add(7)), 12n, `after ${JSON.stringify(outcome)}`);
+    await world.advance(2_000);
+    assert.equal(await world.runUntil(new Counter(world.join().source, "a").get()), 12n);
   }
 });
 
@@ -50,15 +50,15 @@ test("an add that is said to have had no effect has none, at whatever moment its
     const world = new Participants();
     const { source, store } = world.join();
     const counter = new Counter(source, "a");
-    await world.play(counter.add(4));
+    await world.runUntil(counter.add(4));
     // Time goes on from one look at the clock to the next, and no timer tells of it.
     const now = store.clock.now.bind(store.clock);
-    let looks = 0;
-    store.clock.now = () => now() + 0.01 * ++looks;
+    let clockReads = 0;
+    store.clock.now = () => now() + 0.01 * ++clockReads;
     const add = new Outcome(counter.add(1, { timeoutMs }));
-    await world.pass(5_000);
+    await world.advance(5_000);
     codes.add(add.code);
-    const sum = await world.play(new Counter(world.join().source, "a").get());
+    const sum = await world.runUntil(new Counter(world.join().source, "a").get());
     if (add.code === undefined) assert.equal(sum, 5n, `done in ${timeoutMs} ms`);
     else if (add.code === "TIMEOUT") assert.equal(sum, 4n, `said to be not done in ${timeoutMs} ms`);
     else assert.equal(add.code, "OUTCOME_UNKNOWN", `in ${timeoutMs} ms`);
@@ -69,57 +69,57 @@ test("an add that is said to have had no effect has none, at whatever moment its
 test("two counters of one program do not take each other's adds for their own", async () => {
   const world = new Participants();
   const { source, store } = world.join();
-  await world.play(new Counter(source, "a").add(0));
+  await world.runUntil(new Counter(source, "a").add(0));
   store.faults.nextWrites("applied", "lost", "applied");
   const adds = Array.from({ length: 6 }, () => new Counter(source, "a").add());
-  await world.play(Promise.all(adds));
-  assert.equal(await world.play(new Counter(source, "a").get()), 6n);
+  await world.runUntil(Promise.all(adds));
+  assert.equal(await world.runUntil(new Counter(source, "a").get()), 6n);
 });
 
 test("a mark is read before the next change of the same program wipes it out", async () => {
   const world = new Participants();
   const { source, store } = world.join();
-  await world.play(new Counter(source, "a").add(0));
+  await world.runUntil(new Counter(source, "a").add(0));
   const slow = new Counter(source, "a");
-  await world.play(slow.get());
+  await world.runUntil(slow.get());
   // Made at once; that its answer is lost is told much later.
-  const ways = [0.5, 50];
-  store.faults.latencyMs = () => ways.shift() ?? 0.5;
+  const latencies = [0.5, 50];
+  store.faults.latencyMs = () => latencies.shift() ?? 0.5;
   store.faults.nextWrites("applied");
   const first = slow.add(1);
-  await world.pass(1);
+  await world.advance(1);
   const second = new Counter(source, "a").add(10);
-  await world.play(Promise.all([first, second]));
-  assert.equal(await world.play(slow.get()), 11n);
+  await world.runUntil(Promise.all([first, second]));
+  assert.equal(await world.runUntil(slow.get()), 11n);
 });
 
 test("an add that is given up, or outlives its session, is of unknown outcome", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const counter = new Counter(source, "a");
-  await world.play(counter.add());
-  await assert.rejects(world.play(counter.add(1, { timeoutMs: 0.2 })), { code: "OUTCOME_UNKNOWN" });
+  await world.runUntil(counter.add());
+  await assert.rejects(world.runUntil(counter.add(1, { timeoutMs: 0.2 })), { code: "OUTCOME_UNKNOWN" });
   const late = new Outcome(counter.add());
   store.faults.nextWrites("applied");
-  await world.pass(0.1);
+  await world.advance(0.1);
   store.faults.refuse(30_000);
   const other = new Outcome(counter.add());
-  await world.pass(60_000);
+  await world.advance(60_000);
   assert.equal(late.pending, false);
   assert.equal(other.code, "OUTCOME_UNKNOWN");
 });
 
 test("an add that was given up in an outage is not made when that is over", async () => {
-  for (const Kind of [Counter, HighRateCounter]) {
+  for (const CounterClass of [Counter, HighRateCounter]) {
     const world = new Participants();
     const { source, store } = world.join(600_000);
-    const counter = new Kind(source, "a");
-    await world.play(counter.add());
+    const counter = new CounterClass(source, "a");
+    await world.runUntil(counter.add());
     store.faults.refuse(30_000);
-    await assert.rejects(world.play(counter.add(1, { timeoutMs: 1_000 })), { code: "OUTCOME_UNKNOWN" });
-    await world.pass(60_000);
-    assert.equal(await world.play(counter.get()), 1n, Kind.name);
-    assert.equal(await world.play(counter.add()), 2n, Kind.name);
+    await assert.rejects(world.runUntil(counter.add(1, { timeoutMs: 1_000 })), { code: "OUTCOME_UNKNOWN" });
+    await world.advance(60_000);
+    assert.equal(await world.runUntil(counter.get()), 1n, CounterClass.name);
+    assert.equal(await world.runUntil(counter.add()), 2n, CounterClass.name);
   }
 });
 
@@ -127,10 +127,10 @@ test("it counts beyond 2^53, and whole numbers only", async () => {
   const world = new Participants();
   const { source } = world.join();
   const counter = new Counter(source, "a");
-  assert.equal(await world.play(counter.get()), 0n);
-  await world.play(counter.add(2n ** 64n));
-  assert.equal(await world.play(counter.add(-1)), 2n ** 64n - 1n);
-  assert.equal(await world.play(counter.set(3)), 2n ** 64n - 1n);
+  assert.equal(await world.runUntil(counter.get()), 0n);
+  await world.runUntil(counter.add(2n ** 64n));
+  assert.equal(await world.runUntil(counter.add(-1)), 2n ** 64n - 1n);
+  assert.equal(await world.runUntil(counter.set(3)), 2n ** 64n - 1n);
   await assert.rejects(counter.add(0.5), { code: "INVALID_ARGUMENT" });
 });
 
@@ -138,28 +138,28 @@ test("adds of one program go together, and each gets its number", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const counter = new HighRateCounter(source, "a");
-  await world.play(counter.add(0));
+  await world.runUntil(counter.add(0));
   const before = world.server.keyspace.revision;
   store.faults.nextWrites("applied");
-  const numbers = await world.play(Promise.all(Array.from({ length: 100 }, (_, at) => counter.add(at))));
+  const numbers = await world.runUntil(Promise.all(Array.from({ length: 100 }, (_, at) => counter.add(at))));
   let sum = 0;
   for (const [at, number] of numbers.entries()) {
     sum += at;
     assert.equal(number, BigInt(sum));
   }
-  assert.equal(await world.play(counter.get()), BigInt(sum));
+  assert.equal(await world.runUntil(counter.get()), BigInt(sum));
   // The combined add, and the gate that its lost answer cost.
   assert.equal(world.server.keyspace.revision - before, 2);
-  await assert.rejects(world.play(counter.add(1, { timeoutMs: 0.2 })), { code: "OUTCOME_UNKNOWN" });
-  await world.pass(10);
-  const under = counter.add(1);
+  await assert.rejects(world.runUntil(counter.add(1, { timeoutMs: 0.2 })), { code: "OUTCOME_UNKNOWN" });
+  await world.advance(10);
+  const inFlight = counter.add(1);
   await Promise.resolve();
-  await assert.rejects(world.play(counter.add(1, { timeoutMs: 0.2 })), { code: "TIMEOUT" });
-  await world.play(under);
-  assert.equal(await world.play(counter.get()), BigInt(sum + 2));
-  const given = new AbortController();
-  given.abort();
-  await assert.rejects(counter.add(1, { signal: given.signal }), { code: "ABORTED" });
+  await assert.rejects(world.runUntil(counter.add(1, { timeoutMs: 0.2 })), { code: "TIMEOUT" });
+  await world.runUntil(inFlight);
+  assert.equal(await world.runUntil(counter.get()), BigInt(sum + 2));
+  const controller = new AbortController();
+  controller.abort();
+  await assert.rejects(counter.add(1, { signal: controller.signal }), { code: "ABORTED" });
 });
 
 test("adds to shards all count", async () => {
@@ -173,8 +173,8 @@ test("adds to shards all count", async () => {
       await counter.add(n);
     }
   });
-  await world.play(Promise.all(adds));
-  assert.equal(await world.play(new ShardedCounter(world.join().source, "a").get()), 165n);
+  await world.runUntil(Promise.all(adds));
+  assert.equal(await world.runUntil(new ShardedCounter(world.join().source, "a").get()), 165n);
   assert.throws(() => new ShardedCounter(world.join().source, "a", { shards: 0 }), { code: "INVALID_ARGUMENT" });
 });
 
@@ -182,11 +182,11 @@ test("an add that finds its program's lease gone is made with another session", 
   const world = new Participants();
   const { source } = world.join();
   const counter = new Counter(source, "c");
-  assert.equal(await world.play(counter.add()), 1n);
+  assert.equal(await world.runUntil(counter.add()), 1n);
   // As after a night in which the machine, and its clock, stood still.
-  world.server.expire((await world.play(source.current())).id);
-  assert.equal(await world.play(counter.add()), 2n);
-  const session = await world.play(source.current());
+  world.server.expire((await world.runUntil(source.current())).id);
+  assert.equal(await world.runUntil(counter.add()), 2n);
+  const session = await world.runUntil(source.current());
   world.server.expire(session.id);
-  assert.equal(await world.play(new Counter(session, "c").add().catch(({ code }) => code)), "SESSION_LOST");
+  assert.equal(await world.runUntil(new Counter(session, "c").add().catch(({ code }) => code)), "SESSION_LOST");
 });

@@ -16,67 +16,67 @@ import { badValue, checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import type { SessionSource } from "../session/session.ts";
 import { mismatch } from "./errors.ts";
-import { Register } from "./exactly-once-key.ts";
+import { ExactlyOnceKey } from "./exactly-once-key.ts";
 
 /** A distributed counter. Each addition is applied exactly once, even if its response is lost. */
 export class Counter {
   readonly name: string;
-  readonly #what: string;
-  readonly #register: Register;
+  readonly #description: string;
+  readonly #valueKey: ExactlyOnceKey;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
   constructor(source: SessionSource, name: string) {
     this.name = name;
-    this.#what = described("counter", name);
-    this.#register = new Register(source, namePrefix("counter", name), "value", this.#what);
+    this.#description = describeNamed("counter", name);
+    this.#valueKey = new ExactlyOnceKey(source, namePrefix("counter", name), "value", this.#description);
   }
 
   /** Returns the current value, initially 0. */
   async get(options?: ReadOptions): Promise<bigint> {
     options = checkOptions("counter.get", options, is.READ);
-    return numberOf((await this.#register.read(options)).value, this.#what);
+    return parseCounterValue((await this.#valueKey.read(options)).value, this.#description);
   }
 
   /** Adds an integer, which may be negative, and returns the new value. */
   async add(delta: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
     options = checkOptions("counter.add", options, is.CALL);
-    const added = wholeNumber(delta, this.#what);
-    return await this.#to((value) => value + added, options);
+    const added = toBigInt(delta, this.#description);
+    return await this.#update((value) => value + added, options);
   }
 
   /** Sets the counter and returns the previous value. */
   async set(number: bigint | number, options?: CallOptions): Promise<bigint> {
     options = checkOptions("counter.set", options, is.CALL);
-    const wanted = wholeNumber(number, this.#what);
-    let before = 0n;
-    await this.#to((value) => {
-      before = value;
-      return wanted;
+    const newValue = toBigInt(number, this.#description);
+    let previous = 0n;
+    await this.#update((value) => {
+      previous = value;
+      return newValue;
     }, options);
-    return before;
+    return previous;
   }
 
-  #to(next: (value: bigint) => bigint, options: CallOptions | undefined): Promise<bigint> {
-    return this.#register.change((value) => {
-      const result = next(numberOf(value, this.#what));
+  #update(next: (value: bigint) => bigint, options: CallOptions | undefined): Promise<bigint> {
+    return this.#valueKey.update((value) => {
+      const result = next(parseCounterValue(value, this.#description));
       return { value: result.toString(), result };
     }, options);
   }
 }
 
 /** @throws QuorateError `INVALID_ARGUMENT` */
-export function wholeNumber(number: bigint | number, what: string): bigint {
+export function toBigInt(number: bigint | number, description: string): bigint {
   if (typeof number === "bigint") return number;
   if (Number.isSafeInteger(number)) return BigInt(number);
-  throw badValue(number, what, "the amount", "give a whole number below 2^53, or a bigint");
+  throw badValue(number, description, "the amount", "give a whole number below 2^53, or a bigint");
 }
 
 /** What a counter's value says; none: 0. @throws QuorateError `MISMATCH` */
-export function numberOf(value: ByteString | null, what: string): bigint {
+export function parseCounterValue(value: ByteString | null, description: string): bigint {
   if (value === null) return 0n;
-  if (!/^-?[0-9]+$/.test(value)) throw mismatch(what, JSON.stringify(value), "a number");
+  if (!/^-?[0-9]+$/.test(value)) throw mismatch(description, JSON.stringify(value), "a number");
   return BigInt(value);
 }

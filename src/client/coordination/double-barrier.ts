@@ -23,16 +23,16 @@ import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost } from "../connection/no-space.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { isRetryable, OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
-import { follow } from "../kv/list-and-watch.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { listAndWatch } from "../kv/list-and-watch.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, putOp } from "../kv/requests.ts";
-import { closedSharing } from "../session/errors.ts";
+import { clientClosed } from "../session/errors.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { evicted } from "./errors.ts";
-import { Hold, type Place } from "./hold.ts";
+import { Hold, type WaiterKey } from "./hold.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
-import { Line } from "./wait-queue.ts";
-import { admit } from "./with-session.ts";
+import { WaitQueue } from "./wait-queue.ts";
+import { withSession } from "./with-session.ts";
 
 /** Options for `DoubleBarrier`. */
 export interface DoubleBarrierOptions {
@@ -46,19 +46,24 @@ const DOUBLE_BARRIER: Spec<DoubleBarrierOptions> = { ...IN_SESSION, parties: req
 
 /** Participation in one round of a double barrier. */
 export class Participation extends Hold {
-  readonly #done: (ctx: OperationContext) => Promise<void>;
+  readonly #waitForOthers: (ctx: OperationContext) => Promise<void>;
 
-  constructor(what: string, place: Place, done: (ctx: OperationContext) => Promise<void>, drop?: () => Promise<void>) {
-    super(what, place, drop);
-    this.#done = done;
+  constructor(
+    description: string,
+    waiter: WaiterKey,
+    waitForOthers: (ctx: OperationContext) => Promise<void>,
+    drop?: () => Promise<void>,
+  ) {
+    super(description, waiter, drop);
+    this.#waitForOthers = waitForOthers;
   }
 
   /** Leaves the barrier and waits for all other participants to leave. */
   async leave(options?: CallOptions): Promise<void> {
     options = checkOptions("participation.leave", options, is.CALL);
-    using ctx = new OperationContext(this.session.store.clock, { ...tryOnceIfZeroTimeout(options), what: this.what });
+    using ctx = new OperationContext(this.session.store.clock, { ...tryOnceIfZeroTimeout(options), label: this.what });
     await this.release(options.timeoutMs === 0 ? ctx.callOptions() : options);
-    await this.#done(ctx);
+    await this.#waitForOthers(ctx);
   }
 }
 
@@ -68,8 +73,8 @@ export class DoubleBarrier {
   readonly parties: number;
   readonly #source: SessionSource;
   readonly #prefix: ByteString;
-  readonly #ready: ByteString;
-  readonly #line: Line;
+  readonly #readyKey: ByteString;
+  readonly #waitQueue: WaitQueue;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name or `parties` is invalid */
   constructor(source: SessionSource, name: string, options: DoubleBarrierOptions) {
@@ -78,85 +83,92 @@ export class DoubleBarrier {
     this.parties = parties;
     this.#source = session ?? source;
     this.#prefix = namePrefix("double-barrier", name);
-    this.#ready = `${this.#prefix}ready`;
-    this.#line = new Line(source.store, `${this.#prefix}in/`, described("double barrier", name));
+    this.#readyKey = `${this.#prefix}ready`;
+    this.#waitQueue = new WaitQueue(source.store, `${this.#prefix}in/`, describeNamed("double barrier", name));
   }
 
   /** Enters the barrier and waits for all other participants to enter. */
   async enter(options?: CallOptions): Promise<Participation> {
     options = checkOptions("doubleBarrier.enter", options, ACQUIRE);
-    const { place, round } = await admit(this.#source, { ...options, what: this.#line.what }, async (session, ctx) => {
-      const place = await this.#come(session, ctx);
-      return { place, round: await this.#line.orLeave(place, this.#allCame(place, ctx)) };
-    });
+    const { waiter, round } = await withSession(
+      this.#source,
+      { ...options, label: this.#waitQueue.description },
+      async (session, ctx) => {
+        const waiter = await this.#joinNextRound(session, ctx);
+        return { waiter, round: await this.#waitQueue.leaveOnError(waiter, this.#waitForRoundStart(waiter, ctx)) };
+      },
+    );
     return new Participation(
-      this.#line.what,
-      place,
-      (ctx) => this.#allLeft(ctx, round),
-      () => this.#drop(place),
+      this.#waitQueue.description,
+      waiter,
+      (ctx) => this.#waitForRoundEnd(ctx, round),
+      () => this.#drop(waiter),
     );
   }
 
   /** The last participant also ends the round, even if none waits in `leave`. */
-  async #drop({ session, key, revision }: Place): Promise<void> {
-    const participants = prefixRange(this.#line.prefix);
+  async #drop({ session, key, revision }: WaiterKey): Promise<void> {
+    const participants = prefixRange(this.#waitQueue.prefix);
     await session.writes.discard(key, revision);
-    await session.writes.deleteIf(this.#ready, isAbsent(participants.key, participants.rangeEnd));
+    await session.writes.deleteIf(this.#readyKey, isAbsent(participants.key, participants.rangeEnd));
   }
 
   /** Into the round that has not begun yet. */
-  async #come(session: Session, ctx: OperationContext): Promise<Place> {
-    const { prefix } = this.#line;
+  async #joinNextRound(session: Session, ctx: OperationContext): Promise<WaiterKey> {
+    const { prefix } = this.#waitQueue;
     for (;;) {
-      const place = await this.#line.tryJoin(session, ctx, { prefix, compare: [isAbsent(this.#ready)] });
-      if (place !== null) return place;
-      await this.#allLeft(ctx);
+      const waiter = await this.#waitQueue.tryJoin(session, ctx, { prefix, compare: [isAbsent(this.#readyKey)] });
+      if (waiter !== null) return waiter;
+      await this.#waitForRoundEnd(ctx);
     }
   }
 
   /** Resolves with the round that it is in: the revision at which it began. */
-  async #allCame(place: Place, ctx: OperationContext): Promise<number> {
-    for await (const { kvs } of this.#follow(ctx)) {
-      if (kvs.get(place.key)?.createRevision !== place.revision) break;
-      const ready = kvs.get(this.#ready);
+  async #waitForRoundStart(waiter: WaiterKey, ctx: OperationContext): Promise<number> {
+    for await (const { kvs } of this.#watchKeys(ctx)) {
+      if (kvs.get(waiter.key)?.createRevision !== waiter.revision) break;
+      const ready = kvs.get(this.#readyKey);
       if (ready !== undefined) return ready.createRevision;
       if (kvs.size < this.parties) {
         ctx.beforeBlocking();
         continue;
       }
       // Whoever is the quickest; for all others it has been done.
-      const compare = [isAbsent(this.#ready), isCreatedAt(place.key, place.revision)];
-      await this.#surely({ compare, success: [putOp(this.#ready, "")], failure: [] }, ctx);
+      const compare = [isAbsent(this.#readyKey), isCreatedAt(waiter.key, waiter.revision)];
+      await this.#commitWithRetries({ compare, success: [putOp(this.#readyKey, "")], failure: [] }, ctx);
     }
     ctx.throwIfDone();
-    await this.#line.look(place, [], ctx);
-    throw evicted(this.#line.what);
+    await this.#waitQueue.readAsWaiter(waiter, [], ctx);
+    throw evicted(this.#waitQueue.description);
   }
 
   /** Waits until a round (default: the present one) is over, which whoever sees it says. */
-  async #allLeft(ctx: OperationContext, round?: number): Promise<void> {
-    for await (const { kvs } of this.#follow(ctx)) {
-      const ready = kvs.get(this.#ready);
+  async #waitForRoundEnd(ctx: OperationContext, round?: number): Promise<void> {
+    for await (const { kvs } of this.#watchKeys(ctx)) {
+      const ready = kvs.get(this.#readyKey);
       round ??= ready?.createRevision;
       if (ready === undefined || ready.createRevision !== round) return;
       if (kvs.size > 1) {
         ctx.beforeBlocking();
         continue;
       }
-      const { key, rangeEnd } = prefixRange(this.#line.prefix);
-      const success = [deleteOp(this.#ready)];
-      await this.#surely({ compare: [isAbsent(key, rangeEnd)], success, failure: [getOp(this.#ready)] }, ctx);
+      const { key, rangeEnd } = prefixRange(this.#waitQueue.prefix);
+      const success = [deleteOp(this.#readyKey)];
+      await this.#commitWithRetries(
+        { compare: [isAbsent(key, rangeEnd)], success, failure: [getOp(this.#readyKey)] },
+        ctx,
+      );
     }
     ctx.throwIfDone();
-    throw closedSharing();
+    throw clientClosed();
   }
 
-  #follow(ctx: OperationContext): ReturnType<typeof follow> {
-    return follow(this.#source.store, prefixRange(this.#prefix), { signal: ctx.signal });
+  #watchKeys(ctx: OperationContext): ReturnType<typeof listAndWatch> {
+    return listAndWatch(this.#source.store, prefixRange(this.#prefix), { signal: ctx.signal });
   }
 
   /** Makes a transaction that does no harm when it is made twice. */
-  async #surely(request: TxnRequest, ctx: OperationContext): Promise<void> {
+  async #commitWithRetries(request: TxnRequest, ctx: OperationContext): Promise<void> {
     const { store } = this.#source;
     const backoff = new Backoff(store.random);
     for (;;) {

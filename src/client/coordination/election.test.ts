@@ -5,7 +5,7 @@ import { RankedElection } from "./ranked-election.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
 /** What an observer is told, as far as it has been. */
-function told(leaders: AsyncIterable<Leader | null>): (string | null)[] {
+function collectValues(leaders: AsyncIterable<Leader | null>): (string | null)[] {
   const values: (string | null)[] = [];
   const listen = async (): Promise<void> => {
     for await (const leader of leaders) values.push(leader === null ? null : leader.value);
@@ -17,46 +17,46 @@ function told(leaders: AsyncIterable<Leader | null>): (string | null)[] {
 test("who came first leads, then the next; observers are told", async () => {
   const world = new Participants();
   const [one, two, watcher] = [world.join(), world.join(), world.join()];
-  const end = new AbortController();
-  const values = told(new Election(watcher.source, "a").observe({ signal: end.signal }));
-  const first = await world.play(new Election(one.source, "a").campaign("one"));
+  const controller = new AbortController();
+  const values = collectValues(new Election(watcher.source, "a").observe({ signal: controller.signal }));
+  const first = await world.runUntil(new Election(one.source, "a").campaign("one"));
   const second = new Outcome(new Election(two.source, "a").campaign("two"));
-  await world.pass(10);
-  await world.play(first.proclaim("one again"));
-  await world.pass(10);
+  await world.advance(10);
+  await world.runUntil(first.proclaim("one again"));
+  await world.advance(10);
   watcher.store.faults.cutWatches();
-  await world.pass(10);
-  assert.equal((await world.play(new Election(two.source, "a").standing())).length, 2);
-  await world.play(first.resign());
-  await world.pass(100);
+  await world.advance(10);
+  assert.equal((await world.runUntil(new Election(two.source, "a").standing())).length, 2);
+  await world.runUntil(first.resign());
+  await world.advance(100);
   assert.ok(second.value?.held && second.value.fence > first.fence);
-  assert.equal((await world.play(new Election(two.source, "a").leader()))?.value, "two");
+  assert.equal((await world.runUntil(new Election(two.source, "a").leader()))?.value, "two");
   await assert.rejects(first.proclaim("still me"), { code: "RELEASED" });
-  await world.play(second.value.resign());
-  await world.pass(10);
+  await world.runUntil(second.value.resign());
+  await world.advance(10);
   assert.deepEqual(values, [null, "one", "one again", "two", null]);
-  end.abort();
+  controller.abort();
 });
 
 test("the last one proclaimed is the last one told, whatever answers are lost", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const election = new Election(source, "a");
-  const office = await world.play(election.campaign());
+  const leadership = await world.runUntil(election.campaign());
   store.faults.nextWrites({ lateMs: 500 });
-  await world.play(office.proclaim("1"));
-  await world.play(office.proclaim("2"));
-  await world.pass(2_000);
-  assert.equal((await world.play(election.leader()))?.value, "2");
+  await world.runUntil(leadership.proclaim("1"));
+  await world.runUntil(leadership.proclaim("2"));
+  await world.advance(2_000);
+  assert.equal((await world.runUntil(election.leader()))?.value, "2");
 });
 
 test("a leader that dies is followed by the next", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  await world.play(new Election(one.source, "a").campaign());
-  const second = new Outcome(new Election(two.source, "a").run(async (office) => office.held));
+  await world.runUntil(new Election(one.source, "a").campaign());
+  const second = new Outcome(new Election(two.source, "a").run(async (leadership) => leadership.held));
   one.process.kill();
-  await world.pass(7_000);
+  await world.advance(7_000);
   assert.equal(second.value, true);
 });
 
@@ -64,59 +64,59 @@ test("the highest number leads, and gets the office of a lower one handed over",
   const world = new Participants();
   const campaign = (number: number) =>
     new RankedElection(world.join().source, "a", { handOverMs: 1_000 }).campaign({ number, value: `n${number}` });
-  const end = new AbortController();
-  const values = told(new RankedElection(world.join().source, "a").observe({ signal: end.signal }));
-  const two = await world.play(campaign(2));
+  const controller = new AbortController();
+  const values = collectValues(new RankedElection(world.join().source, "a").observe({ signal: controller.signal }));
+  const two = await world.runUntil(campaign(2));
   const one = new Outcome(campaign(1));
-  await world.pass(2_000);
+  await world.advance(2_000);
   assert.ok(one.pending && two.held);
   const five = new Outcome(campaign(5));
   const four = new Outcome(campaign(4));
-  await world.pass(500);
+  await world.advance(500);
   assert.ok(two.challenged.aborted && two.held, "it is asked before it must");
-  await world.pass(1_000);
+  await world.advance(1_000);
   assert.equal((two.signal.reason as { code: string }).code, "HANDED_OVER");
   assert.ok(five.value?.held && four.pending && five.value.fence > two.fence);
-  await world.play(five.value.resign());
-  await world.pass(100);
+  await world.runUntil(five.value.resign());
+  await world.advance(100);
   assert.ok(four.value?.held && one.pending);
-  assert.equal((await world.play(new RankedElection(world.join().source, "a").leader()))?.number, 4);
+  assert.equal((await world.runUntil(new RankedElection(world.join().source, "a").leader()))?.number, 4);
   assert.deepEqual(
     values,
     [null, "n2", "n5", "n4"].flatMap((value, at) => (at > 1 ? [null, value] : [value])),
   );
-  end.abort();
+  controller.abort();
 });
 
 test("a higher candidate that came while a lower one was about to take the office gets it", async () => {
   const world = new Participants();
   const [one, two, watcher] = [world.join(), world.join(), world.join()];
-  await world.play(Promise.all([one.source.current(), two.source.current()]));
-  const end = new AbortController();
-  const values = told(new RankedElection(watcher.source, "a").observe({ signal: end.signal }));
+  await world.runUntil(Promise.all([one.source.current(), two.source.current()]));
+  const controller = new AbortController();
+  const values = collectValues(new RankedElection(watcher.source, "a").observe({ signal: controller.signal }));
   one.store.faults.latencyMs = () => 50;
   two.store.faults.latencyMs = () => 20;
   const low = new Outcome(new RankedElection(one.source, "a").campaign({ number: 1, value: "low" }));
   // Its candidacy arrives at 50, its look at 150, its hand at the office at 250.
-  await world.pass(200);
+  await world.advance(200);
   const high = new Outcome(new RankedElection(two.source, "a").campaign({ number: 5, value: "high" }));
-  await world.pass(1_000);
+  await world.advance(1_000);
   assert.ok(high.value?.held && low.pending);
   assert.deepEqual(values, [null, "high"]);
-  end.abort();
+  controller.abort();
 });
 
 test("of equal numbers the first who came leads, and nobody hands over to an equal", async () => {
   const world = new Participants();
   const campaign = () => new RankedElection(world.join().source, "a", { handOverMs: 0 }).campaign({ number: 7 });
-  const first = await world.play(campaign());
+  const first = await world.runUntil(campaign());
   const second = new Outcome(campaign());
-  await world.pass(10);
+  await world.advance(10);
   const third = new Outcome(campaign());
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.ok(first.held && !first.challenged.aborted);
-  await world.play(first.resign());
-  await world.pass(100);
+  await world.runUntil(first.resign());
+  await world.advance(100);
   assert.ok(second.value?.held && third.pending);
 });
 
@@ -124,30 +124,30 @@ test("lost answers make no second leader and leave no office behind", async () =
   for (const outcome of ["applied", "lost", { lateMs: 300 }] as const) {
     const world = new Participants();
     const { source, store } = world.join();
-    await world.play(source.current());
+    await world.runUntil(source.current());
     store.faults.nextWrites(outcome, outcome, outcome, outcome);
-    const office = await world.play(new RankedElection(source, "a").campaign({ number: 1 }));
-    await world.pass(2_000);
-    assert.ok(office.held);
-    assert.deepEqual(world.keys("election/"), [office.key]);
+    const leadership = await world.runUntil(new RankedElection(source, "a").campaign({ number: 1 }));
+    await world.advance(2_000);
+    assert.ok(leadership.held);
+    assert.deepEqual(world.keys("election/"), [leadership.key]);
   }
 });
 
 test("a candidate that gives up, or dies, stands in nobody's way", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const office = await world.play(new RankedElection(one.source, "a").campaign({ number: 9 }));
-  const given = new Outcome(new RankedElection(two.source, "a").campaign({ number: 8 }, { timeoutMs: 100 }));
-  const dies = world.join();
-  void new Outcome(new RankedElection(dies.source, "a").campaign({ number: 7 }));
+  const leadership = await world.runUntil(new RankedElection(one.source, "a").campaign({ number: 9 }));
+  const timedOut = new Outcome(new RankedElection(two.source, "a").campaign({ number: 8 }, { timeoutMs: 100 }));
+  const crashing = world.join();
+  void new Outcome(new RankedElection(crashing.source, "a").campaign({ number: 7 }));
   const last = new Outcome(new RankedElection(two.source, "a").campaign({ number: 1 }));
-  await world.pass(200);
-  assert.equal(given.code, "TIMEOUT");
-  dies.process.kill();
-  await world.play(office.resign());
-  await world.pass(100);
+  await world.advance(200);
+  assert.equal(timedOut.code, "TIMEOUT");
+  crashing.process.kill();
+  await world.runUntil(leadership.resign());
+  await world.advance(100);
   assert.ok(last.pending, "the dead candidate is the highest until its lease ends");
-  await world.pass(20_000);
+  await world.advance(20_000);
   assert.ok(last.value?.held);
   await assert.rejects(new RankedElection(one.source, "a").campaign({ number: 0.5 }), { code: "INVALID_ARGUMENT" });
 });
@@ -166,18 +166,18 @@ test("one name has candidates of one kind, or there were two leaders", async () 
     });
     const [first, second] = campaigns;
     assert.ok(first !== undefined && second !== undefined);
-    const office = await world.play(first());
-    await assert.rejects(world.play(second()), { code: "MISMATCH" });
-    await world.play(office.resign());
-    assert.ok((await world.play(second())).held);
+    const leadership = await world.runUntil(first());
+    await assert.rejects(world.runUntil(second()), { code: "MISMATCH" });
+    await world.runUntil(leadership.resign());
+    assert.ok((await world.runUntil(second())).held);
   }
 });
 
 test("proclaim reports an expired lease as a lost session, not as an eviction", async () => {
   const world = new Participants(1);
   const { source, store } = world.join(600_000);
-  const leadership = await world.play(new Election(source, "e").campaign("a"));
-  await world.play(store.revokeLease(leadership.session.id));
-  await assert.rejects(world.play(leadership.proclaim("b")), { code: "SESSION_LOST" });
+  const leadership = await world.runUntil(new Election(source, "e").campaign("a"));
+  await world.runUntil(store.revokeLease(leadership.session.id));
+  await assert.rejects(world.runUntil(leadership.proclaim("b")), { code: "SESSION_LOST" });
   assert.equal(leadership.held, false);
 });

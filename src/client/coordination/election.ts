@@ -23,16 +23,16 @@ import type { ByteString, Compare, KeyValue } from "../../shared/wire/kv.ts";
 import { stoppable } from "../connection/stoppable.ts";
 import type { CallOptions, ReadOptions, Store } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
-import { follow } from "../kv/list-and-watch.ts";
-import { described, prefixOf } from "../kv/names.ts";
+import { listAndWatch } from "../kv/list-and-watch.ts";
+import { describeNamed, prefixOf } from "../kv/names.ts";
 import { isAbsent, isCreatedAt, prefixRange } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { mismatch } from "./errors.ts";
 import { Hold, whileHeld } from "./hold.ts";
 import { keepLeading, type LeaderWork } from "./keep-leading.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
-import { type Contender, Line, nearest, throwKeyLost } from "./wait-queue.ts";
-import { admit } from "./with-session.ts";
+import { type Contender, predecessorsOp, throwKeyLost, WaitQueue } from "./wait-queue.ts";
+import { withSession } from "./with-session.ts";
 
 /** Options for `Election`. */
 export interface ElectionOptions {
@@ -65,7 +65,7 @@ export class Leadership extends Hold {
     options = checkOptions("leadership.proclaim", options, is.CALL);
     this.assertHeld();
     const { session, key } = this;
-    using ctx = new OperationContext(session.store.clock, { ...options, what: this.what }, session);
+    using ctx = new OperationContext(session.store.clock, { ...options, label: this.what }, session);
     const request = { compare: [isCreatedAt(key, Number(this.fence))], success: [], failure: [] };
     const settled = await ctx.raceWrite(this.what, () =>
       session.writes.transact(request, { key, value: byteStringOfText(value) }, ctx),
@@ -86,9 +86,9 @@ export class Leadership extends Hold {
 export class Election {
   readonly name: string;
   readonly #source: SessionSource;
-  readonly #line: Line;
+  readonly #waitQueue: WaitQueue;
   /** Nobody stands with a number (`ranked-election.ts`), who would not wait for this one. */
-  readonly #isPlain: readonly Compare[];
+  readonly #noRankedCandidates: readonly Compare[];
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
   constructor(source: SessionSource, name: string, options: ElectionOptions = {}) {
@@ -96,26 +96,35 @@ export class Election {
     const keys = prefixOf("election", name, prefix);
     this.name = name;
     this.#source = session ?? source;
-    this.#line = new Line(source.store, keys, described("election", name));
-    this.#isPlain = prefix === undefined ? isWithoutRanks(keys) : [];
+    this.#waitQueue = new WaitQueue(source.store, keys, describeNamed("election", name));
+    this.#noRankedCandidates = prefix === undefined ? noRankedKeys(keys) : [];
   }
 
   /** Waits until this candidate is elected. @param value the initial value to publish */
   async campaign(value = "", options?: CallOptions): Promise<Leadership> {
     value = is.textOrNumber(value, "election.campaign", "value");
     options = checkOptions("election.campaign", options, ACQUIRE);
-    const { prefix } = this.#line;
-    const place = await admit(this.#source, { ...options, what: this.#line.what }, async (session, ctx) => {
-      const joining = { prefix, value: byteStringOfText(value), compare: this.#isPlain, reads: [nearest(prefix)] };
-      const place = await this.#line.tryJoin(session, ctx, joining);
-      if (place === null) throw mismatch(this.#line.what, "ranked candidates", "unranked ones");
-      return await this.#line.turn(place, prefix, ctx);
-    });
-    return new Leadership(this.#line.what, place);
+    const { prefix } = this.#waitQueue;
+    const waiter = await withSession(
+      this.#source,
+      { ...options, label: this.#waitQueue.description },
+      async (session, ctx) => {
+        const joinOptions = {
+          prefix,
+          value: byteStringOfText(value),
+          compare: this.#noRankedCandidates,
+          reads: [predecessorsOp(prefix)],
+        };
+        const waiter = await this.#waitQueue.tryJoin(session, ctx, joinOptions);
+        if (waiter === null) throw mismatch(this.#waitQueue.description, "ranked candidates", "unranked ones");
+        return await this.#waitQueue.waitForHead(waiter, prefix, ctx);
+      },
+    );
+    return new Leadership(this.#waitQueue.description, waiter);
   }
 
   /** Campaigns, runs `lead`, then resigns. @throws QuorateError if the leadership is lost before `lead` finishes */
-  async run<T>(lead: (office: Leadership) => Promise<T>, value?: string, options?: CallOptions): Promise<T> {
+  async run<T>(lead: (leadership: Leadership) => Promise<T>, value?: string, options?: CallOptions): Promise<T> {
     is.callback(lead, "election.run", "lead");
     options = checkOptions("election.run", options, ACQUIRE);
     return await whileHeld(await this.campaign(value, options), lead);
@@ -133,14 +142,14 @@ export class Election {
   /** Returns the current leader, or null if there is none. */
   async leader(options?: ReadOptions): Promise<Leader | null> {
     options = checkOptions("election.leader", options, is.READ);
-    const [first = null] = await this.#line.contenders(options);
+    const [first = null] = await this.#waitQueue.contenders(options);
     return first === null ? null : { fence: first.fence, lease: first.lease, value: first.label };
   }
 
   /** Returns the leader and the other candidates, in order of succession. */
   async status(options?: ReadOptions): Promise<readonly Contender[]> {
     options = checkOptions("election.status", options, is.READ);
-    return await this.#line.contenders(options);
+    return await this.#waitQueue.contenders(options);
   }
 
   /** Older name of `status`. */
@@ -151,24 +160,24 @@ export class Election {
   /** Yields the current leader and every change of leader or value. Yields null when there is no leader. */
   observe(options: Pick<CallOptions, "signal"> = {}): AsyncGenerator<Leader | null, void, undefined> {
     options = checkOptions("election.observe", options, is.SIGNAL);
-    return observed(this.#line.store, this.#line.prefix, oldest, options);
+    return observeLeader(this.#waitQueue.store, this.#waitQueue.prefix, oldest, options);
   }
 }
 
 /** Where candidates with numbers stand, below an election's prefix, and what their leader holds. Leases begin otherwise. */
-export const CANDIDATES = "candidate/";
-export const OFFICE = "office";
+export const CANDIDATES_PREFIX = "candidate/";
+export const LEADER_KEY = "office";
 
-function isWithoutRanks(prefix: ByteString): readonly Compare[] {
-  const { key, rangeEnd } = prefixRange(prefix + CANDIDATES);
-  return [isAbsent(key, rangeEnd), isAbsent(prefix + OFFICE)];
+function noRankedKeys(prefix: ByteString): readonly Compare[] {
+  const { key, rangeEnd } = prefixRange(prefix + CANDIDATES_PREFIX);
+  return [isAbsent(key, rangeEnd), isAbsent(prefix + LEADER_KEY)];
 }
 
 /** Whose key is the leader's among those of an election. */
 export type FindLeader = (kvs: ReadonlyMap<ByteString, KeyValue>) => KeyValue | null;
 
 /** @param valueOf what it proclaims, as its key's value says it */
-export function observed(
+export function observeLeader(
   store: Store,
   prefix: ByteString,
   find: FindLeader,
@@ -176,12 +185,14 @@ export function observed(
   valueOf: (kv: KeyValue) => string = (kv) => textOf(kv.value),
 ): AsyncGenerator<Leader | null, void, undefined> {
   return stoppable(options.signal, async function* (signal) {
-    let told: KeyValue | null | undefined;
-    for await (const { kvs } of follow(store, prefixRange(prefix), { signal })) {
-      const leads = find(kvs);
-      if (told !== undefined && leads?.modRevision === told?.modRevision) continue;
-      told = leads;
-      yield leads === null ? null : { fence: BigInt(leads.createRevision), lease: leads.lease, value: valueOf(leads) };
+    let lastYielded: KeyValue | null | undefined;
+    for await (const { kvs } of listAndWatch(store, prefixRange(prefix), { signal })) {
+      const leader = find(kvs);
+      if (lastYielded !== undefined && leader?.modRevision === lastYielded?.modRevision) continue;
+      lastYielded = leader;
+      yield leader === null
+        ? null
+        : { fence: BigInt(leader.createRevision), lease: leader.lease, value: valueOf(leader) };
     }
   });
 }

@@ -32,38 +32,38 @@ export interface Version {
 }
 
 /** What a change makes of a value. */
-export interface Changed<T> {
+export interface Update<T> {
   readonly value: ByteString;
   readonly result: T;
 }
 
 /** From this attempt on somebody else is quicker each time: wait a little. */
-const CROWDED_FROM = 3;
+const ATTEMPTS_BEFORE_BACKOFF = 3;
 /** Short ones: who was quicker does not pause at all, so that one who pauses for long is never quick enough. */
-const SHORTEST_PAUSE_MS = 5;
-const LONGEST_PAUSE_MS = 50;
+const MIN_BACKOFF_MS = 5;
+const MAX_BACKOFF_MS = 50;
 
-export class Register {
+export class ExactlyOnceKey {
   readonly key: ByteString;
   readonly #source: SessionSource;
   readonly #prefix: ByteString;
-  readonly #what: string;
+  readonly #description: string;
   /** As it was seen last: what a change is tried on first. */
-  #seen: Version | null = null;
+  #cached: Version | null = null;
   /** The cluster generation of `#seen`: a restored cluster may reuse its revision for another value. */
-  #seenIn = 0;
+  #cachedGeneration = 0;
 
-  constructor(source: SessionSource, prefix: ByteString, name: ByteString, what: string) {
+  constructor(source: SessionSource, prefix: ByteString, name: ByteString, description: string) {
     this.key = prefix + name;
     this.#source = source;
     this.#prefix = prefix;
-    this.#what = what;
+    this.#description = description;
   }
 
   async read(options?: ReadOptions): Promise<Version> {
     const { kvs } = await this.#source.store.range(rangeRequest(this.key), options);
     const version = versionOf(kvs[0]);
-    if (version.revision > (this.#remembered?.revision ?? -1)) this.#remember(version);
+    if (version.revision > (this.#validCached?.revision ?? -1)) this.#cache(version);
     return version;
   }
 
@@ -71,55 +71,55 @@ export class Register {
    * Makes one change. `change` may be asked more than once; what it throws for a value that is there now is what the call is
    * rejected with.
    */
-  async change<T>(change: (value: ByteString | null) => Changed<T>, options?: CallOptions): Promise<T> {
+  async update<T>(compute: (value: ByteString | null) => Update<T>, options?: CallOptions): Promise<T> {
     const { random } = this.#source.store;
-    using ctx = clusterContext(this.#source.store, { ...options, what: this.#what });
-    const backoff = new Backoff(random, SHORTEST_PAUSE_MS, LONGEST_PAUSE_MS);
-    const remembered = this.#remembered;
-    let version = remembered ?? (await this.#readWithin(ctx));
+    using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });
+    const backoff = new Backoff(random, MIN_BACKOFF_MS, MAX_BACKOFF_MS);
+    const cached = this.#validCached;
+    let version = cached ?? (await this.#readInContext(ctx));
     for (let attempt = 1; ; attempt++) {
-      let changed: Changed<T>;
+      let updated: Update<T>;
       try {
-        changed = change(version.value);
+        updated = compute(version.value);
       } catch (error) {
         // What it is no longer is no reason to refuse.
-        if (version !== remembered) throw error;
-        version = await this.#readWithin(ctx);
+        if (version !== cached) throw error;
+        version = await this.#readInContext(ctx);
         continue;
       }
-      const { value, result } = changed;
+      const { value, result } = updated;
       const settled = await this.#swap(version.revision, value, ctx);
       if (settled.applied) {
-        this.#remember({ value, revision: settled.revision });
+        this.#cache({ value, revision: settled.revision });
         return result;
       }
-      if (attempt < CROWDED_FROM) {
+      if (attempt < ATTEMPTS_BEFORE_BACKOFF) {
         version = versionOf(rangeAt(settled.responses, 0).kvs[0]);
       } else {
         // What is seen before a sleep is old after it: who slept so would always be too late.
         await ctx.sleep(backoff.next());
-        version = await this.#readWithin(ctx);
+        version = await this.#readInContext(ctx);
       }
     }
   }
 
   /** Sets the value if it is of this revision still. Returns the new revision, or null. */
   async compareAndSet(revision: number, value: ByteString, options?: CallOptions): Promise<number | null> {
-    using ctx = clusterContext(this.#source.store, { ...options, what: this.#what });
+    using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });
     const settled = await this.#swap(revision, value, ctx);
     return settled.applied ? settled.revision : null;
   }
 
-  get #remembered(): Version | null {
-    return this.#seenIn === clusterGeneration(this.#source.store) ? this.#seen : null;
+  get #validCached(): Version | null {
+    return this.#cachedGeneration === clusterGeneration(this.#source.store) ? this.#cached : null;
   }
 
-  #remember(version: Version): void {
-    this.#seen = version;
-    this.#seenIn = clusterGeneration(this.#source.store);
+  #cache(version: Version): void {
+    this.#cached = version;
+    this.#cachedGeneration = clusterGeneration(this.#source.store);
   }
 
-  #readWithin(ctx: OperationContext): Promise<Version> {
+  #readInContext(ctx: OperationContext): Promise<Version> {
     return ctx.race(this.read(ctx.callOptions()));
   }
 
@@ -143,12 +143,12 @@ export class Register {
 
   async #attempt(session: Session, request: TxnRequest, ctx: OperationContext): Promise<Settled | Refused> {
     ctx.throwIfDone();
-    const mark = { key: `${this.#prefix}writer/${session.id.toString(16)}`, value: `${session.nextNumber()}` };
+    const marker = { key: `${this.#prefix}writer/${session.id.toString(16)}`, value: `${session.nextNumber()}` };
     try {
-      return await ctx.race(session.writes.attempt(request, mark, ctx));
+      return await ctx.race(session.writes.attempt(request, marker, ctx));
     } catch (error) {
       // Its time may be over without a timer having told of it, while the transaction is under way.
-      if (ctx.isDone || !session.check()) throw outcomeUnknown(this.#what, error);
+      if (ctx.isDone || !session.check()) throw outcomeUnknown(this.#description, error);
       throw error;
     }
   }

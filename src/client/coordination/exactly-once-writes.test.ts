@@ -9,8 +9,8 @@ async function counterAtOne() {
   const world = new Participants(1);
   const { source, store } = world.join(600_000);
   const counter = new Counter(source, "c");
-  await world.play(counter.add());
-  return { world, source, store, counter, value: async () => Number(await world.play(counter.get())) };
+  await world.runUntil(counter.add());
+  return { world, source, store, counter, value: async () => Number(await world.runUntil(counter.get())) };
 }
 
 const etcdNoSpace = () => Promise.reject(storeErrors.outcomeUnknown("txn", etcdErrors.noSpace()));
@@ -20,26 +20,26 @@ test("a write that etcd applied before it returned NOSPACE succeeds", async () =
   const txn = store.txn.bind(store);
   store.txn = (...call) => txn(...call).then(etcdNoSpace);
   store.put = etcdNoSpace;
-  await world.play(counter.add());
+  await world.runUntil(counter.add());
   assert.equal(await value(), 2);
 });
 
 test("a write that etcd did not apply is rejected with NO_SPACE", async () => {
   const { world, store, counter, value } = await counterAtOne();
   store.txn = store.put = etcdNoSpace;
-  await assert.rejects(world.play(counter.add()), { code: "NO_SPACE" });
+  await assert.rejects(world.runUntil(counter.add()), { code: "NO_SPACE" });
   assert.equal(await value(), 1);
 });
 
 test("the outcome stays unknown if the marker key has expired with the session", async () => {
   const { world, source, store, counter, value } = await counterAtOne();
-  const { id } = await world.play(source.current());
+  const { id } = await world.runUntil(source.current());
   const txn = store.txn.bind(store);
   store.txn = (...call) =>
     txn(...call)
       .then(() => store.revokeLease(id))
       .then(etcdNoSpace);
-  await assert.rejects(world.play(counter.add()), { code: "OUTCOME_UNKNOWN" });
+  await assert.rejects(world.runUntil(counter.add()), { code: "OUTCOME_UNKNOWN" });
   assert.equal(await value(), 2);
 });
 
@@ -48,7 +48,7 @@ for (const outcome of ["applied", { lateMs: 3_000 }] as const) {
     const { world, store, counter, value } = await counterAtOne();
     store.faults.nextWrites(outcome);
     store.put = () => Promise.reject(etcdErrors.noSpace());
-    await world.play(counter.add());
+    await world.runUntil(counter.add());
     assert.equal(await value(), 2);
   });
 }
@@ -57,6 +57,6 @@ test("a lost response followed by a revoked permission is an unknown outcome", a
   const { world, store, counter, value } = await counterAtOne();
   store.faults.nextWrites("applied");
   store.put = () => Promise.reject(etcdErrors.permissionDenied());
-  await assert.rejects(world.play(counter.add()), { code: "OUTCOME_UNKNOWN" });
+  await assert.rejects(world.runUntil(counter.add()), { code: "OUTCOME_UNKNOWN" });
   assert.equal(await value(), 2);
 });

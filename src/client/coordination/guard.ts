@@ -26,7 +26,7 @@ import {
   resultOf,
   type Scope,
 } from "../kv/conditions.ts";
-import { badAnswer } from "../kv/errors.ts";
+import { badResponse } from "../kv/errors.ts";
 import type { Key, Keys } from "../kv/key-range.ts";
 import { isCreatedAt } from "../kv/requests.ts";
 import type { TxnBuilder, TxnOutcome } from "../kv/txn-builder.ts";
@@ -62,15 +62,15 @@ export class Guard<In = Encoded, Out = string> {
     options: CallOptions & { readonly lease?: LeaseId | { readonly id: LeaseId } } = {},
   ): Promise<number> {
     options = checkOptions("guard.put", options, PUT);
-    const { revision } = await this.#all([put(key, value, { lease: options.lease ?? 0n })], options);
+    const { revision } = await this.#runOperations([put(key, value, { lease: options.lease ?? 0n })], options);
     return revision;
   }
 
   /** Deletes a key or range and returns the number of keys deleted. @throws QuorateError `FENCED`, `OUTCOME_UNKNOWN` */
   async delete(keys: Keys, options?: CallOptions): Promise<number> {
     options = checkOptions("guard.delete", options, is.CALL);
-    const [result] = (await this.#all([remove(keys)], options)).results;
-    if (result?.did !== "delete") throw badAnswer("delete", result?.did);
+    const [result] = (await this.#runOperations([remove(keys)], options)).results;
+    if (result?.did !== "delete") throw badResponse("delete", result?.did);
     return result.deleted;
   }
 
@@ -83,11 +83,11 @@ export class Guard<In = Encoded, Out = string> {
     options = checkOptions("guard.commit", options, is.CALL);
     const { revision, result } = await this.#run([{ type: "txn", request: transaction.request }], options);
     const inner = result.responses[0];
-    if (inner?.type !== "txn") throw badAnswer("transaction", inner?.type);
+    if (inner?.type !== "txn") throw badResponse("transaction", inner?.type);
     return transaction.outcome(inner.result, revision);
   }
 
-  async #all(
+  async #runOperations(
     operations: readonly Operation<In>[],
     options: CallOptions | undefined,
   ): Promise<{ readonly revision: number; readonly results: readonly OperationResult<Out>[] }> {

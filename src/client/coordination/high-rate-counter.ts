@@ -10,13 +10,13 @@
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import { described } from "../kv/names.ts";
+import { describeNamed } from "../kv/names.ts";
 import { clusterContext } from "../session/cluster-context.ts";
 import type { SessionSource } from "../session/session.ts";
-import { Counter, wholeNumber } from "./counter.ts";
+import { Counter, toBigInt } from "./counter.ts";
 import { outcomeUnknown } from "./errors.ts";
 
-interface Add {
+interface PendingAdd {
   readonly delta: bigint;
   readonly done: PromiseWithResolvers<bigint>;
   /** Gives up the transaction that it is in, when all in it do; null: it is in none yet. */
@@ -26,16 +26,16 @@ interface Add {
 /** A counter for frequent updates: additions made while a request is in flight are batched. Reuse the object. */
 export class HighRateCounter {
   readonly name: string;
-  readonly #what: string;
+  readonly #description: string;
   readonly #counter: Counter;
   readonly #source: SessionSource;
-  #waiting: Add[] = [];
-  #adding = false;
+  #waiting: PendingAdd[] = [];
+  #isFlushing = false;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
   constructor(source: SessionSource, name: string) {
     this.name = name;
-    this.#what = described("counter", name);
+    this.#description = describeNamed("counter", name);
     this.#source = source;
     this.#counter = new Counter(source, name);
   }
@@ -47,15 +47,15 @@ export class HighRateCounter {
   /** Adds an integer, which may be negative, and returns the value just after this addition. */
   async add(delta: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
     options = checkOptions("highRateCounter.add", options, is.CALL);
-    const add: Add = {
-      delta: wholeNumber(delta, this.#what),
+    const add: PendingAdd = {
+      delta: toBigInt(delta, this.#description),
       done: Promise.withResolvers(),
       withdraw: null,
     };
-    using ctx = clusterContext(this.#source.store, { ...options, what: this.#what });
+    using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });
     ctx.throwIfDone();
     this.#waiting.push(add);
-    if (!this.#adding) void this.#addAll();
+    if (!this.#isFlushing) void this.#flush();
     try {
       return await ctx.race(add.done.promise);
     } catch (error) {
@@ -64,22 +64,22 @@ export class HighRateCounter {
         throw error;
       }
       add.withdraw();
-      throw ctx.signal.aborted ? outcomeUnknown(this.#what, error) : error;
+      throw ctx.signal.aborted ? outcomeUnknown(this.#description, error) : error;
     }
   }
 
-  async #addAll(): Promise<void> {
-    this.#adding = true;
+  async #flush(): Promise<void> {
+    this.#isFlushing = true;
     // Those of the same turn go together.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const adds = this.#waiting;
       this.#waiting = [];
-      const given = new AbortController();
-      let wanted = adds.length;
+      const controller = new AbortController();
+      let activeCallers = adds.length;
       const withdraw = (): void => {
-        wanted -= 1;
-        if (wanted === 0) given.abort();
+        activeCallers -= 1;
+        if (activeCallers === 0) controller.abort();
       };
       let sum = 0n;
       for (const add of adds) {
@@ -87,7 +87,7 @@ export class HighRateCounter {
         sum += add.delta;
       }
       try {
-        let value = (await this.#counter.add(sum, { signal: given.signal })) - sum;
+        let value = (await this.#counter.add(sum, { signal: controller.signal })) - sum;
         for (const { delta, done } of adds) {
           value += delta;
           done.resolve(value);
@@ -96,6 +96,6 @@ export class HighRateCounter {
         for (const { done } of adds) done.reject(error);
       }
     }
-    this.#adding = false;
+    this.#isFlushing = false;
   }
 }

@@ -25,39 +25,39 @@ const DISPOSE_TIMEOUT_MS = 5_000;
 
 export class HoldState {
   readonly #source: HoldSource;
-  readonly #forget: () => void;
+  readonly #unsubscribe: () => void;
   /** The controller and the error are created on demand, because most holders never ask for them. */
   #controller: AbortController | null = null;
   #reason: QuorateError | null = null;
   /** Creates the reason. Null while the resource is held. */
-  #end: (() => QuorateError) | null = null;
+  #createReason: (() => QuorateError) | null = null;
   #deletion: Promise<void> | null = null;
 
   constructor(source: HoldSource) {
     this.#source = source;
     source.report("acquired", this);
-    this.#forget = source.lease.onEnd((reason) => {
-      this.#over(() => reason);
+    this.#unsubscribe = source.lease.onEnd((reason) => {
+      this.#markEnded(() => reason);
       source.report(hasCode(reason, "SESSION_CLOSED") ? "released" : "lost", this);
     });
   }
 
   get held(): boolean {
-    return this.#source.lease.check() && this.#end === null;
+    return this.#source.lease.check() && this.#createReason === null;
   }
 
   get signal(): AbortSignal {
     this.#source.lease.check();
     if (this.#controller === null) {
       this.#controller = new AbortController();
-      if (this.#end !== null) this.#controller.abort(this.reason);
+      if (this.#createReason !== null) this.#controller.abort(this.reason);
     }
     return this.#controller.signal;
   }
 
   /** Why the resource is no longer held, or null. */
   get reason(): QuorateError | null {
-    this.#reason ??= this.#end?.() ?? null;
+    this.#reason ??= this.#createReason?.() ?? null;
     return this.#reason;
   }
 
@@ -71,25 +71,25 @@ export class HoldState {
     const { what, clock } = this.#source;
     const deletion = this.giveUp(() => released(what));
     if (options.signal === undefined && options.timeoutMs === undefined) return await deletion;
-    using ctx = new OperationContext(clock, { ...options, what: `release of ${what}` });
+    using ctx = new OperationContext(clock, { ...options, label: `release of ${what}` });
     await ctx.race(deletion);
   }
 
   /** Ends the hold locally, then releases the resource on the server. */
-  giveUp(why: () => QuorateError): Promise<void> {
-    if (this.#end === null) {
-      this.#forget();
+  giveUp(createReason: () => QuorateError): Promise<void> {
+    if (this.#createReason === null) {
+      this.#unsubscribe();
       // An abort listener may call `release` from in here.
-      this.#over(why);
+      this.#markEnded(createReason);
       this.#source.report("released", this);
     }
     this.#deletion ??= this.#source.drop();
     return this.#deletion;
   }
 
-  #over(why: () => QuorateError): void {
-    if (this.#end !== null) return;
-    this.#end = why;
+  #markEnded(createReason: () => QuorateError): void {
+    if (this.#createReason !== null) return;
+    this.#createReason = createReason;
     this.#controller?.abort(this.reason);
   }
 }

@@ -15,14 +15,14 @@
 import { assert, type QuorateError } from "../../errors.ts";
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
-import { tell } from "../connection/diagnostics.ts";
+import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions } from "../connection/store.ts";
 import type { Session } from "../session/session.ts";
 import type { HeldLock } from "./held-lock.ts";
 import { dispose, HoldState } from "./hold-state.ts";
 
 /** A key of the session's own, and the revision at which it was created. */
-export interface Place {
+export interface WaiterKey {
   readonly session: Session;
   readonly key: ByteString;
   readonly revision: number;
@@ -48,7 +48,7 @@ export class Hold implements HeldLock {
    */
   constructor(
     what: string,
-    { session, key, revision }: Place,
+    { session, key, revision }: WaiterKey,
     drop: () => Promise<void> = () => session.writes.discard(key, revision),
   ) {
     session.assertHeld();
@@ -64,7 +64,7 @@ export class Hold implements HeldLock {
       lease: session,
       drop: async () => await drop(),
       report: (event, state) =>
-        tell(store, `quorate:hold:${event}`, () => ({
+        publishDiagnostic(store, `quorate:hold:${event}`, () => ({
           store,
           what,
           key: textOf(key),
@@ -105,8 +105,8 @@ export class Hold implements HeldLock {
   }
 
   /** For recipes: ends it on this side for a reason, and then lets others have it. */
-  protected giveUp(why: () => QuorateError): Promise<void> {
-    return this.#state.giveUp(why);
+  protected giveUp(createReason: () => QuorateError): Promise<void> {
+    return this.#state.giveUp(createReason);
   }
 }
 

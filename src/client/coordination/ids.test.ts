@@ -7,8 +7,8 @@ import { Outcome, Participants } from "./testing/participants.ts";
 
 test("ids of blocks are given once, and grow", async () => {
   const world = new Participants();
-  const given: bigint[] = [];
-  const takes = [1, 2, 3].map(async () => {
+  const issued: bigint[] = [];
+  const clients = [1, 2, 3].map(async () => {
     const { source, store } = world.join();
     await source.current();
     store.faults.nextWrites("applied");
@@ -18,35 +18,35 @@ test("ids of blocks are given once, and grow", async () => {
       mine,
       mine.toSorted((a, b) => Number(a - b)),
     );
-    given.push(...mine);
+    issued.push(...mine);
   });
-  await world.play(Promise.all(takes));
-  assert.equal(new Set(given).size, 30);
-  assert.ok(given.every((id) => id >= 1n && id <= 36n));
+  await world.runUntil(Promise.all(clients));
+  assert.equal(new Set(issued).size, 30);
+  assert.ok(issued.every((id) => id >= 1n && id <= 36n));
 });
 
 test("snowflakes are given once, whatever the clocks and however many workers came before", async () => {
   const world = new Participants();
-  const given: bigint[] = [];
-  for (let life = 0; life < 5; life++) {
+  const issued: bigint[] = [];
+  for (let incarnation = 0; incarnation < 5; incarnation++) {
     const { source, store, rate, process } = world.join();
-    rate.wallShiftMs = -1_000_000 * life;
+    rate.wallShiftMs = -1_000_000 * incarnation;
     const ids = new SnowflakeIds(source, "i");
     // Nobody takes more than one of 1024 by chance: all begin at the same one.
     store.random.uint32 = () => 7;
     let last = 0n;
     for (let n = 0; n < 3_000; n++) {
-      const id = await world.play(ids.next());
+      const id = await world.runUntil(ids.next());
       assert.ok(id > last);
       last = id;
-      given.push(id);
-      if (n === 1_500) await world.pass(20_000);
+      issued.push(id);
+      if (n === 1_500) await world.advance(20_000);
     }
     process.kill();
-    await world.pass(10_000);
+    await world.advance(10_000);
   }
-  assert.equal(new Set(given).size, given.length);
-  assert.ok(given.every((id) => id > 0n && id < 2n ** 63n));
+  assert.equal(new Set(issued).size, issued.length);
+  assert.ok(issued.every((id) => id > 0n && id < 2n ** 63n));
   assert.deepEqual(world.keys("snowflake/i//until/"), ["snowflake/i//until/7"]);
 });
 
@@ -56,11 +56,11 @@ test("workers that live at once have different numbers, and a lost one is replac
   for (const { store } of [one, two]) store.random.uint32 = () => 1_023;
   const [a, b] = [new SnowflakeIds(one.source, "i"), new SnowflakeIds(two.source, "i")];
   const workerOf = (id: bigint): bigint => (id >> 12n) & 1_023n;
-  assert.equal(workerOf(await world.play(a.next())), 1_023n);
-  assert.equal(workerOf(await world.play(b.next())), 0n);
+  assert.equal(workerOf(await world.runUntil(a.next())), 1_023n);
+  assert.equal(workerOf(await world.runUntil(b.next())), 0n);
   one.store.faults.refuse(20_000);
-  await world.pass(21_000);
-  const id = await world.play(a.next());
+  await world.advance(21_000);
+  const id = await world.runUntil(a.next());
   assert.ok(id > 0n);
 });
 
@@ -72,14 +72,14 @@ test("one program's snowflakes grow, also when the clock goes back and another w
   for (const worker of [9, 5, 3]) {
     store.random.uint32 = () => worker;
     for (let n = 0; n < 3; n++) {
-      const id = await world.play(ids.next());
+      const id = await world.runUntil(ids.next());
       assert.ok(id > last, `${id} was given after ${last}`);
       assert.equal((id >> 12n) & 1_023n, BigInt(worker));
       last = id;
     }
     rate.wallShiftMs -= 1_000_000;
     store.faults.refuse(20_000);
-    await world.pass(21_000);
+    await world.advance(21_000);
   }
 });
 
@@ -88,49 +88,49 @@ test("who gives up waiting for ids takes them from nobody else, and waits no lon
   const { source, store } = world.join();
   for (const ids of [new BlockIds(source, "i"), new SnowflakeIds(source, "i")]) {
     store.faults.latencyMs = () => 50;
-    const giver = new AbortController();
-    const given = new Outcome(ids.next({ signal: giver.signal }));
-    const [late, patient] = [new Outcome(ids.next({ timeoutMs: 10 })), new Outcome(ids.next())];
-    giver.abort();
-    await world.pass(20);
-    assert.deepEqual([given.code, late.code], ["ABORTED", "TIMEOUT"]);
-    await world.pass(1_000);
-    assert.ok((patient.value ?? 0n) > 0n);
+    const controller = new AbortController();
+    const aborted = new Outcome(ids.next({ signal: controller.signal }));
+    const [timedOut, waiting] = [new Outcome(ids.next({ timeoutMs: 10 })), new Outcome(ids.next())];
+    controller.abort();
+    await world.advance(20);
+    assert.deepEqual([aborted.code, timedOut.code], ["ABORTED", "TIMEOUT"]);
+    await world.advance(1_000);
+    assert.ok((waiting.value ?? 0n) > 0n);
   }
 });
 
 test("a worker's number that cannot be used after all is given back", async () => {
   const world = new Participants();
   const { source, store } = world.join(60_000);
-  await world.play(source.current());
+  await world.runUntil(source.current());
   const ids = new SnowflakeIds(source, "i");
   // It has the number, and cannot read from when on it may be used.
   store.faults.nextWrites("applied");
   const first = new Outcome(ids.next());
-  await world.pass(2.5);
+  await world.advance(2.5);
   store.faults.refuse(20_000);
-  await world.play(first.settled);
+  await world.runUntil(first.settled);
   assert.equal(first.code, "TIMEOUT");
-  await world.pass(30_000);
-  assert.ok((await world.play(ids.next())) > 0n);
+  await world.advance(30_000);
+  assert.ok((await world.runUntil(ids.next())) > 0n);
   assert.equal(world.keys("snowflake/i//worker/").length, 1);
 });
 
 test("so many in a window, all programs together", async () => {
   const world = new Participants();
   const limiter = () => new RateLimiter(world.client().store, "r", { limit: 3, windowMs: 2_000 });
-  const results = await world.play(Promise.all(Array.from({ length: 6 }, () => limiter().tryAcquire())));
+  const results = await world.runUntil(Promise.all(Array.from({ length: 6 }, () => limiter().tryAcquire())));
   assert.equal(results.filter(Boolean).length, 3);
   const waiting = new Outcome(
     limiter()
       .acquire()
       .then(() => world.timeline.now),
   );
-  await world.pass(1_000);
+  await world.advance(1_000);
   assert.ok(waiting.pending);
-  await world.pass(2_000);
+  await world.advance(2_000);
   assert.ok((waiting.value ?? 0) >= 2_000);
-  await world.pass(3_000);
+  await world.advance(3_000);
   assert.equal(world.server.keyspace.leases.size, 0, "leases that were not needed are gone");
   assert.throws(() => new RateLimiter(world.client().store, "r", { limit: 0, windowMs: 1 }), {
     code: "INVALID_ARGUMENT",
@@ -143,9 +143,9 @@ test("a window lasts as long as it says, however long its first call took", asyn
   store.faults.latencyMs = () => 100;
   const first = new Outcome(new RateLimiter(store, "r", { limit: 3, windowMs: 1_000 }).tryAcquire());
   const isOpen = (): boolean => world.keys("rate/r//").length > 0;
-  while (!isOpen()) await world.pass(10);
-  const begun = world.timeline.now;
-  while (isOpen()) await world.pass(10);
+  while (!isOpen()) await world.advance(10);
+  const startedAt = world.timeline.now;
+  while (isOpen()) await world.advance(10);
   assert.equal(first.value, true);
-  assert.ok(world.timeline.now - begun >= 1_000, `it lasted ${world.timeline.now - begun} ms`);
+  assert.ok(world.timeline.now - startedAt >= 1_000, `it lasted ${world.timeline.now - startedAt} ms`);
 });

@@ -18,11 +18,11 @@ test("keepLeading campaigns again after a loss, and on abort resigns after the w
     signal.throwIfAborted();
   };
   const leading = new Election(source, "a").keepLeading(lead, "me", { signal: stop.signal });
-  await world.pass(100);
-  await world.play(store.revokeLease((await source.current()).id));
-  await world.pass(20_000);
+  await world.advance(100);
+  await world.runUntil(store.revokeLease((await source.current()).id));
+  await world.advance(20_000);
   stop.abort();
-  await world.play(leading);
+  await world.runUntil(leading);
   assert.deepEqual(heldAtEnd, [false, true]);
   assert.deepEqual(world.keys("election/"), []);
 });
@@ -31,29 +31,29 @@ test("keepLeading ends when the work returns or throws, or the client closes", a
   const world = new Participants();
   const { source } = world.join();
   const election = new Election(source, "a");
-  await world.play(election.keepLeading(async () => undefined));
-  await assert.rejects(world.play(election.keepLeading(() => Promise.reject(new Error("bug")))), /bug/);
+  await world.runUntil(election.keepLeading(async () => undefined));
+  await assert.rejects(world.runUntil(election.keepLeading(() => Promise.reject(new Error("bug")))), /bug/);
   assert.deepEqual(world.keys("election/"), []);
   const leaderAndWaiter = [election.keepLeading(untilAborted), election.keepLeading(untilAborted)];
-  await world.pass(100);
-  await world.play(Promise.all([source.close(), ...leaderAndWaiter]));
+  await world.advance(100);
+  await world.runUntil(Promise.all([source.close(), ...leaderAndWaiter]));
 });
 
 test("keepLeading rejects when a fixed session is lost", async () => {
   const world = new Participants();
   const { source } = world.join();
-  const session = await world.play(source.current());
+  const session = await world.runUntil(source.current());
   const leading = new Election(source, "a", { session }).keepLeading(async () => session.gone());
-  await assert.rejects(world.play(leading), { code: "SESSION_LOST" });
+  await assert.rejects(world.runUntil(leading), { code: "SESSION_LOST" });
 });
 
 test("a ranked leader yields to a higher rank, and leads again afterwards", async () => {
   const world = new Participants();
   const election = new RankedElection(world.join().source, "a");
   void election.keepLeading(untilAborted, { number: 1 });
-  await world.pass(100);
-  const higher = await world.play(election.campaign({ number: 2 }, { timeoutMs: 1_000 }));
-  await world.play(higher.resign());
-  await world.pass(1_000);
-  assert.equal((await world.play(election.leader()))?.number, 1);
+  await world.advance(100);
+  const higher = await world.runUntil(election.campaign({ number: 2 }, { timeoutMs: 1_000 }));
+  await world.runUntil(higher.resign());
+  await world.advance(1_000);
+  assert.equal((await world.runUntil(election.leader()))?.number, 1);
 });

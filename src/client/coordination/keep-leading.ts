@@ -46,7 +46,7 @@ async function campaignLoop<L extends Term>(
       if (ctx.isDone || hasCode(error, "CLOSED", "SESSION_CLOSED")) return;
       if (!canCampaignAfter(error)) throw error;
     }
-    if (leadership !== null && (await serve(leadership, lead, ctx.signal)) === "finished") return;
+    if (leadership !== null && (await runTerm(leadership, lead, ctx.signal)) === "finished") return;
     await ctx.sleep(backoff.next()).catch(() => undefined);
   }
 }
@@ -57,7 +57,7 @@ function canCampaignAfter(error: unknown): boolean {
 }
 
 /** Runs one term. Resigns only after `lead` has settled, so that a successor does not overlap with a graceful stop. */
-async function serve<L extends Term>(
+async function runTerm<L extends Term>(
   term: L,
   lead: LeaderWork<L>,
   stop: AbortSignal,

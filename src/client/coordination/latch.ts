@@ -15,29 +15,29 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
-import { follow } from "../kv/list-and-watch.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { listAndWatch } from "../kv/list-and-watch.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import { rangeRequest } from "../kv/requests.ts";
 import { clusterContext } from "../session/cluster-context.ts";
-import { closedSharing } from "../session/errors.ts";
+import { clientClosed } from "../session/errors.ts";
 import type { SessionSource } from "../session/session.ts";
-import { numberOf } from "./counter.ts";
+import { parseCounterValue } from "./counter.ts";
 import { mismatch, notCreated } from "./errors.ts";
-import { Register } from "./exactly-once-key.ts";
+import { ExactlyOnceKey } from "./exactly-once-key.ts";
 
 /** A countdown latch that opens permanently at zero. Each decrement is applied exactly once. */
 export class Latch {
   readonly name: string;
   readonly #source: SessionSource;
-  readonly #what: string;
-  readonly #register: Register;
+  readonly #description: string;
+  readonly #countKey: ExactlyOnceKey;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
   constructor(source: SessionSource, name: string) {
     this.name = name;
     this.#source = source;
-    this.#what = described("latch", name);
-    this.#register = new Register(source, namePrefix("latch", name), "count", this.#what);
+    this.#description = describeNamed("latch", name);
+    this.#countKey = new ExactlyOnceKey(source, namePrefix("latch", name), "count", this.#description);
   }
 
   /**
@@ -47,30 +47,34 @@ export class Latch {
   async set(count: number, options?: CallOptions): Promise<void> {
     count = is.integer(1)(count, "latch.set", "count");
     options = checkOptions("latch.set", options, is.CALL);
-    const wanted = `${count}`;
-    using ctx = clusterContext(this.#source.store, { ...options, what: this.#what });
+    const initialValue = `${count}`;
+    using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });
     for (;;) {
-      const created = await this.#register.compareAndSet(0, wanted, ctx.callOptions());
+      const created = await this.#countKey.compareAndSet(0, initialValue, ctx.callOptions());
       if (created !== null) return;
-      const { kvs } = await ctx.race(this.#source.store.range(rangeRequest(this.#register.key), ctx.callOptions()));
+      const { kvs } = await ctx.race(this.#source.store.range(rangeRequest(this.#countKey.key), ctx.callOptions()));
       const [found] = kvs;
       // Deleted just now.
       if (found === undefined) continue;
-      const left = Number(numberOf(found.value, this.#what));
+      const remaining = Number(parseCounterValue(found.value, this.#description));
       // Each count-down has made a version, also those of one that was open.
-      const downs = found.version - 1;
-      const isSame = left > 0 ? left + downs === count : downs >= count;
+      const decrements = found.version - 1;
+      const isSame = remaining > 0 ? remaining + decrements === count : decrements >= count;
       if (isSame) return;
-      throw mismatch(this.#what, left > 0 ? `a count of ${left + downs}` : `opened with a count <= ${downs}`, wanted);
+      throw mismatch(
+        this.#description,
+        remaining > 0 ? `a count of ${remaining + decrements}` : `opened with a count <= ${decrements}`,
+        initialValue,
+      );
     }
   }
 
   /** Returns the remaining count. @throws QuorateError `NOT_CREATED` if the latch has not been set */
   async count(options?: ReadOptions): Promise<number> {
     options = checkOptions("latch.count", options, is.READ);
-    const { value } = await this.#register.read(options);
-    if (value === null) throw notCreated(this.#what);
-    return Number(numberOf(value, this.#what));
+    const { value } = await this.#countKey.read(options);
+    if (value === null) throw notCreated(this.#description);
+    return Number(parseCounterValue(value, this.#description));
   }
 
   /**
@@ -79,11 +83,11 @@ export class Latch {
    */
   async countDown(options?: CallOptions): Promise<number> {
     options = checkOptions("latch.countDown", options, is.CALL);
-    return await this.#register.change((value) => {
-      if (value === null) throw notCreated(this.#what);
-      const before = Number(numberOf(value, this.#what));
-      const left = Math.max(0, before - 1);
-      return { value: `${left}`, result: left };
+    return await this.#countKey.update((value) => {
+      if (value === null) throw notCreated(this.#description);
+      const before = Number(parseCounterValue(value, this.#description));
+      const remaining = Math.max(0, before - 1);
+      return { value: `${remaining}`, result: remaining };
     }, options);
   }
 
@@ -91,14 +95,14 @@ export class Latch {
   async wait(options?: CallOptions): Promise<void> {
     options = checkOptions("latch.wait", options, is.CALL);
     const { store } = this.#source;
-    using ctx = new OperationContext(store.clock, { ...tryOnceIfZeroTimeout(options), what: this.#what });
-    const range = { key: this.#register.key, rangeEnd: "" };
-    for await (const { kvs } of follow(store, range, { signal: ctx.signal })) {
-      const kv = kvs.get(this.#register.key);
-      if (kv !== undefined && numberOf(kv.value, this.#what) === 0n) return;
+    using ctx = new OperationContext(store.clock, { ...tryOnceIfZeroTimeout(options), label: this.#description });
+    const range = { key: this.#countKey.key, rangeEnd: "" };
+    for await (const { kvs } of listAndWatch(store, range, { signal: ctx.signal })) {
+      const kv = kvs.get(this.#countKey.key);
+      if (kv !== undefined && parseCounterValue(kv.value, this.#description) === 0n) return;
       ctx.beforeBlocking();
     }
     ctx.throwIfDone();
-    throw closedSharing();
+    throw clientClosed();
   }
 }

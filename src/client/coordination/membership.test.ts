@@ -7,22 +7,22 @@ test("members come, change, leave and die, and who watches sees it", async () =>
   const world = new Participants();
   const [one, two, watcher] = [world.join(), world.join(), world.join()];
   const seen: string[] = [];
-  const end = new AbortController();
+  const controller = new AbortController();
   const watch = (async () => {
-    for await (const members of new Group(watcher.source, "g").watch({ signal: end.signal })) {
+    for await (const members of new Group(watcher.source, "g").watch({ signal: controller.signal })) {
       seen.push([...members.values()].map(({ name, value }) => `${name}=${value}`).join(" "));
     }
   })();
-  await world.pass(10);
-  const a = await world.play(new Group(one.source, "g").join("a", "1"));
-  await world.play(new Group(two.source, "g").join("b", "1"));
-  await world.play(a.update("2"));
+  await world.advance(10);
+  const a = await world.runUntil(new Group(one.source, "g").join("a", "1"));
+  await world.runUntil(new Group(two.source, "g").join("b", "1"));
+  await world.runUntil(a.update("2"));
   two.process.kill();
-  await world.pass(8_000);
-  await world.play(a.leave());
-  await world.pass(10);
-  end.abort();
-  await world.play(watch);
+  await world.advance(8_000);
+  await world.runUntil(a.leave());
+  await world.advance(10);
+  controller.abort();
+  await world.runUntil(watch);
   assert.deepEqual(seen, ["", "a=1", "a=1 b=1", "a=2 b=1", "a=2", ""]);
   await assert.rejects(a.update("3"), { code: "RELEASED" });
 });
@@ -31,11 +31,11 @@ test("a name is one member's at most", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const group = new Group(one.source, "g");
-  const a = await world.play(group.join("a"));
-  await assert.rejects(world.play(new Group(two.source, "g").join("a")), { code: "TAKEN" });
-  assert.deepEqual([...(await world.play(group.members())).keys()], ["a"]);
-  await world.play(a.leave());
-  const again = await world.play(new Group(two.source, "g").join("a"));
+  const a = await world.runUntil(group.join("a"));
+  await assert.rejects(world.runUntil(new Group(two.source, "g").join("a")), { code: "TAKEN" });
+  assert.deepEqual([...(await world.runUntil(group.members())).keys()], ["a"]);
+  await world.runUntil(a.leave());
+  const again = await world.runUntil(new Group(two.source, "g").join("a"));
   assert.ok(again.fence > a.fence);
   await assert.rejects(group.join(""), { code: "INVALID_ARGUMENT" });
 });
@@ -44,10 +44,10 @@ test("a join whose answer is lost is there once, and is no stranger to itself", 
   for (const outcome of ["applied", "lost", { lateMs: 300 }] as const) {
     const world = new Participants();
     const { source, store } = world.join();
-    await world.play(source.current());
+    await world.runUntil(source.current());
     store.faults.nextWrites(outcome);
-    const member = await world.play(new Group(source, "g").join("a"));
-    await world.pass(1_000);
+    const member = await world.runUntil(new Group(source, "g").join("a"));
+    await world.advance(1_000);
     assert.ok(member.held);
     assert.deepEqual(world.keys("group/"), [member.key]);
   }
@@ -57,13 +57,13 @@ test("a join whose answer is lost does not take a name that somebody has, whoeve
   for (const outcome of ["applied", "lost", { lateMs: 300 }] as const) {
     const world = new Participants();
     const [one, two] = [world.join(), world.join()];
-    await world.play(two.source.current());
-    const member = await world.play(new Group(one.source, "g").join("a", "same"));
+    await world.runUntil(two.source.current());
+    const member = await world.runUntil(new Group(one.source, "g").join("a", "same"));
     for (const { source, store } of [two, one]) {
       store.faults.nextWrites(outcome);
-      await assert.rejects(world.play(new Group(source, "g").join("a", "same")), { code: "TAKEN" });
+      await assert.rejects(world.runUntil(new Group(source, "g").join("a", "same")), { code: "TAKEN" });
     }
-    await world.pass(1_000);
+    await world.advance(1_000);
     assert.ok(member.held);
     assert.deepEqual(world.keys("group/"), [member.key]);
   }

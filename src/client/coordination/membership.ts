@@ -19,15 +19,15 @@ import type { ByteString, KeyValue } from "../../shared/wire/kv.ts";
 import { stoppable } from "../connection/stoppable.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
-import { follow } from "../kv/list-and-watch.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { listAndWatch } from "../kv/list-and-watch.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import { getOp, isAbsent, isCreatedAt, prefixRange, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { taken } from "./errors.ts";
-import { Hold, type Place, whileHeld } from "./hold.ts";
+import { Hold, type WaiterKey, whileHeld } from "./hold.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
 import { throwKeyLost } from "./wait-queue.ts";
-import { admit } from "./with-session.ts";
+import { withSession } from "./with-session.ts";
 
 /** Options for `Group`. */
 export interface GroupOptions {
@@ -54,7 +54,7 @@ export class Membership extends Hold {
     options = checkOptions("membership.update", options, is.CALL);
     this.assertHeld();
     const { session, key } = this;
-    using ctx = new OperationContext(session.store.clock, { ...options, what: this.what }, session);
+    using ctx = new OperationContext(session.store.clock, { ...options, label: this.what }, session);
     const request = { compare: [isCreatedAt(key, Number(this.fence))], success: [], failure: [] };
     const settled = await ctx.raceWrite(this.what, () =>
       session.writes.transact(request, { key, value: byteStringOfText(value) }, ctx),
@@ -76,7 +76,7 @@ export class Group {
   readonly name: string;
   readonly #source: SessionSource;
   readonly #prefix: ByteString;
-  readonly #what: string;
+  readonly #description: string;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
   constructor(source: SessionSource, name: string, options: GroupOptions = {}) {
@@ -84,7 +84,7 @@ export class Group {
     this.name = name;
     this.#source = session ?? source;
     this.#prefix = namePrefix("group", name);
-    this.#what = described("group", name);
+    this.#description = describeNamed("group", name);
   }
 
   /** Joins the group. @throws QuorateError `TAKEN` if the name is in use */
@@ -92,12 +92,12 @@ export class Group {
     name = is.orNumber(is.nonEmptyText)(name, "group.join", "name");
     value = is.textOrNumber(value, "group.join", "value");
     options = checkOptions("group.join", options, ACQUIRE);
-    const what = `member ${JSON.stringify(name)} of ${this.#what}`;
+    const description = `member ${JSON.stringify(name)} of ${this.#description}`;
     const key = this.#prefix + byteStringOfText(name);
-    const place = await admit(this.#source, { ...options, what }, (session, ctx) =>
-      this.#join(session, key, value, what, ctx),
+    const waiter = await withSession(this.#source, { ...options, label: description }, (session, ctx) =>
+      this.#join(session, key, value, description, ctx),
     );
-    return new Membership(what, place);
+    return new Membership(description, waiter);
   }
 
   /** Joins, runs `use`, then leaves. @throws QuorateError if the membership is lost before `use` finishes */
@@ -116,7 +116,7 @@ export class Group {
   async members(options?: ReadOptions): Promise<ReadonlyMap<string, Member>> {
     options = checkOptions("group.members", options, is.READ);
     const { key, rangeEnd } = prefixRange(this.#prefix);
-    return this.#read((await this.#source.store.range(rangeRequest(key, { rangeEnd }), options)).kvs);
+    return this.#toMembers((await this.#source.store.range(rangeRequest(key, { rangeEnd }), options)).kvs);
   }
 
   /** Yields the current members, and again after every change. */
@@ -126,19 +126,25 @@ export class Group {
   }
 
   async *#watch(signal: AbortSignal): AsyncGenerator<ReadonlyMap<string, Member>, void, undefined> {
-    for await (const { kvs } of follow(this.#source.store, prefixRange(this.#prefix), { signal })) {
-      yield this.#read(kvs.values());
+    for await (const { kvs } of listAndWatch(this.#source.store, prefixRange(this.#prefix), { signal })) {
+      yield this.#toMembers(kvs.values());
     }
   }
 
-  async #join(session: Session, key: ByteString, value: string, what: string, ctx: OperationContext): Promise<Place> {
+  async #join(
+    session: Session,
+    key: ByteString,
+    value: string,
+    description: string,
+    ctx: OperationContext,
+  ): Promise<WaiterKey> {
     const request = { compare: [isAbsent(key)], success: [], failure: [getOp(key)] };
     const settled = await session.writes.take(request, { key, value: byteStringOfText(value) }, ctx);
     if (settled.applied) return { session, key, revision: settled.revision };
-    throw taken(what, rangeAt(settled.responses, 0).kvs[0]?.lease ?? 0n);
+    throw taken(description, rangeAt(settled.responses, 0).kvs[0]?.lease ?? 0n);
   }
 
-  #read(kvs: Iterable<KeyValue>): ReadonlyMap<string, Member> {
+  #toMembers(kvs: Iterable<KeyValue>): ReadonlyMap<string, Member> {
     const members = new Map<string, Member>();
     for (const kv of kvs) {
       const name = textOf(kv.key.slice(this.#prefix.length));

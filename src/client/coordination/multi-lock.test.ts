@@ -6,7 +6,7 @@ import { Outcome, Participants } from "./testing/participants.ts";
 
 test("two who want the same locks in opposite orders do not wait for each other", async () => {
   const world = new Participants();
-  const takes = [
+  const clients = [
     ["a", "b"],
     ["b", "a"],
     ["b", "c", "a"],
@@ -20,35 +20,35 @@ test("two who want the same locks in opposite orders do not wait for each other"
       });
     }
   });
-  await world.play(Promise.all(takes));
+  await world.runUntil(Promise.all(clients));
   assert.deepEqual(world.keys("lock/"), []);
 });
 
 test("all or none: what was taken is released when one cannot be had", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const b = await world.play(new Mutex(one.source, "b").acquire());
+  const b = await world.runUntil(new Mutex(one.source, "b").acquire());
   const multi = new MultiLock(two.source, ["a", "b", "c"]);
-  assert.equal(await world.play(multi.tryAcquire()), null);
-  await world.pass(10);
+  assert.equal(await world.runUntil(multi.tryAcquire()), null);
+  await world.advance(10);
   assert.deepEqual(world.keys("lock/"), [b.key]);
-  await assert.rejects(world.play(multi.acquire({ timeoutMs: 500 })), { code: "TIMEOUT" });
-  await world.pass(10);
+  await assert.rejects(world.runUntil(multi.acquire({ timeoutMs: 500 })), { code: "TIMEOUT" });
+  await world.advance(10);
   assert.deepEqual(world.keys("lock/"), [b.key]);
-  await world.play(b.release());
-  const locks = await world.play(multi.tryAcquire());
+  await world.runUntil(b.release());
+  const locks = await world.runUntil(multi.tryAcquire());
   assert.equal(locks?.fences.size, 3);
 });
 
 test("it excludes who wants one of them, and is lost as a whole", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const locks = await world.play(new MultiLock(one.source, ["a", "b"]).acquire());
+  const locks = await world.runUntil(new MultiLock(one.source, ["a", "b"]).acquire());
   const b = new Outcome(new Mutex(two.source, "b").acquire());
-  await world.pass(100);
+  await world.advance(100);
   assert.ok(b.pending);
   one.store.faults.refuse(60_000);
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.ok(b.value?.held);
   assert.ok(locks.signal.aborted);
   assert.throws(() => locks.assertHeld(), { code: "SESSION_LOST" });

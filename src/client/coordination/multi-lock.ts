@@ -17,14 +17,14 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { type OperationContext } from "../context/operation-context.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { timeLockWait } from "../telemetry/lock-wait.ts";
-import { Entrance } from "./acquirer.ts";
-import { Hold, type Place } from "./hold.ts";
+import { Acquirer } from "./acquirer.ts";
+import { Hold, type WaiterKey } from "./hold.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
-import { Line } from "./wait-queue.ts";
-import { admit } from "./with-session.ts";
+import { WaitQueue } from "./wait-queue.ts";
+import { withSession } from "./with-session.ts";
 
 /** Options for `MultiLock`. */
 export interface MultiLockOptions {
@@ -82,8 +82,8 @@ export class MultiLock {
   /** The lock names, sorted and deduplicated. */
   readonly names: readonly string[];
   readonly #source: SessionSource;
-  readonly #what: string;
-  readonly #entrances: ReadonlyMap<string, Entrance>;
+  readonly #description: string;
+  readonly #acquirers: ReadonlyMap<string, Acquirer>;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if `names` is empty or contains an invalid name */
   constructor(source: SessionSource, names: readonly string[], options: MultiLockOptions = {}) {
@@ -94,11 +94,11 @@ export class MultiLock {
     const prefixes = new Map(names.map((name) => [namePrefix("lock", name), name]));
     const sorted = [...prefixes].sort(([a], [b]) => (a < b ? -1 : 1));
     this.names = sorted.map(([, name]) => name);
-    this.#what = this.names.map((name) => described("lock", name)).join(" and ");
-    this.#entrances = new Map(
+    this.#description = this.names.map((name) => describeNamed("lock", name)).join(" and ");
+    this.#acquirers = new Map(
       sorted.map(([prefix, name]) => {
-        const line = new Line(source.store, prefix, described("lock", name));
-        return [name, new Entrance(this.#source, { line, prefix, blocking: prefix, label })];
+        const waitQueue = new WaitQueue(source.store, prefix, describeNamed("lock", name));
+        return [name, new Acquirer(this.#source, { waitQueue, prefix, blockingPrefix: prefix, label })];
       }),
     );
   }
@@ -106,17 +106,19 @@ export class MultiLock {
   /** Waits for all locks. @throws QuorateError on timeout, abort or loss of a waiter key; no lock is then held */
   async acquire(options?: CallOptions): Promise<MultiHold> {
     options = checkOptions("multiLock.acquire", options, ACQUIRE);
-    const entering = admit(this.#source, { ...options, what: this.#what }, (session, ctx) => this.#enter(session, ctx));
-    return this.#hold(await timeLockWait({ clock: this.#source.store.clock, kind: "multiLock" }, entering));
+    const acquiring = withSession(this.#source, { ...options, label: this.#description }, (session, ctx) =>
+      this.#acquireAll(session, ctx),
+    );
+    return this.#createHold(await timeLockWait({ clock: this.#source.store.clock, kind: "multiLock" }, acquiring));
   }
 
   /** Acquires all locks without waiting. Returns null if any has a holder or waiter. */
   async tryAcquire(options?: CallOptions): Promise<MultiHold | null> {
     options = checkOptions("multiLock.tryAcquire", options, ACQUIRE);
-    const places = await admit(this.#source, { ...options, what: this.#what }, (session, ctx) =>
-      this.#tryEnter(session, ctx),
+    const waiters = await withSession(this.#source, { ...options, label: this.#description }, (session, ctx) =>
+      this.#tryAcquireAll(session, ctx),
     );
-    return places === null ? null : this.#hold(places);
+    return waiters === null ? null : this.#createHold(waiters);
   }
 
   /** Acquires all locks, runs `use`, then releases them. @throws QuorateError if they are lost before `use` finishes */
@@ -129,39 +131,39 @@ export class MultiLock {
     return result;
   }
 
-  async #enter(session: Session, ctx: OperationContext): Promise<ReadonlyMap<string, Place>> {
-    const places = new Map<string, Place>();
+  async #acquireAll(session: Session, ctx: OperationContext): Promise<ReadonlyMap<string, WaiterKey>> {
+    const waiters = new Map<string, WaiterKey>();
     try {
-      for (const [name, entrance] of this.#entrances) places.set(name, await entrance.enterIn(session, ctx));
-      return places;
+      for (const [name, acquirer] of this.#acquirers) waiters.set(name, await acquirer.acquireInSession(session, ctx));
+      return waiters;
     } catch (error) {
-      this.#leave(places);
+      this.#releaseAll(waiters);
       throw error;
     }
   }
 
-  async #tryEnter(session: Session, ctx: OperationContext): Promise<ReadonlyMap<string, Place> | null> {
-    const places = new Map<string, Place>();
-    let all = false;
+  async #tryAcquireAll(session: Session, ctx: OperationContext): Promise<ReadonlyMap<string, WaiterKey> | null> {
+    const waiters = new Map<string, WaiterKey>();
+    let acquiredAll = false;
     try {
-      for (const [name, entrance] of this.#entrances) {
-        const place = await entrance.tryEnterIn(session, ctx);
-        if (place === null) return null;
-        places.set(name, place);
+      for (const [name, acquirer] of this.#acquirers) {
+        const waiter = await acquirer.tryAcquireInSession(session, ctx);
+        if (waiter === null) return null;
+        waiters.set(name, waiter);
       }
-      all = true;
-      return places;
+      acquiredAll = true;
+      return waiters;
     } finally {
-      if (!all) this.#leave(places);
+      if (!acquiredAll) this.#releaseAll(waiters);
     }
   }
 
-  #leave(places: ReadonlyMap<string, Place>): void {
-    for (const [name, place] of places) this.#entrances.get(name)?.line.leave(place);
+  #releaseAll(waiters: ReadonlyMap<string, WaiterKey>): void {
+    for (const [name, waiter] of waiters) this.#acquirers.get(name)?.waitQueue.leave(waiter);
   }
 
-  #hold(places: ReadonlyMap<string, Place>): MultiHold {
-    const locks = new Map([...places].map(([name, place]) => [name, new Hold(described("lock", name), place)]));
+  #createHold(waiters: ReadonlyMap<string, WaiterKey>): MultiHold {
+    const locks = new Map([...waiters].map(([name, waiter]) => [name, new Hold(describeNamed("lock", name), waiter)]));
     return new MultiHold(locks);
   }
 }

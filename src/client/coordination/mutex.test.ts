@@ -11,17 +11,17 @@ test("one at a time holds it, in the order in which they came, with growing fenc
   const world = new Participants();
   const order: string[] = [];
   const fences: bigint[] = [];
-  const takes = [1, 2, 3, 4].map(async (who) => {
+  const clients = [1, 2, 3, 4].map(async (clientNumber) => {
     const { source, store } = world.join();
-    await new Promise<void>((resolve) => store.clock.after(10 * who, resolve));
+    await new Promise<void>((resolve) => store.clock.after(10 * clientNumber, resolve));
     const lock = await new Mutex(source, "a").acquire();
-    order.push(`${who} in`);
+    order.push(`${clientNumber} in`);
     fences.push(lock.fence);
     await new Promise<void>((resolve) => store.clock.after(100, resolve));
-    order.push(`${who} out`);
+    order.push(`${clientNumber} out`);
     await lock.release();
   });
-  await world.play(Promise.all(takes));
+  await world.runUntil(Promise.all(clients));
   assert.deepEqual(order, ["1 in", "1 out", "2 in", "2 out", "3 in", "3 out", "4 in", "4 out"]);
   assert.deepEqual(
     fences,
@@ -33,23 +33,23 @@ test("one at a time holds it, in the order in which they came, with growing fenc
 test("callers of one process exclude each other too", async () => {
   const world = new Participants();
   const { source } = world.join();
-  const first = await world.play(new Mutex(source, "a").acquire());
+  const first = await world.runUntil(new Mutex(source, "a").acquire());
   const second = new Outcome(new Mutex(source, "a").acquire());
-  await world.pass(1_000);
+  await world.advance(1_000);
   assert.ok(second.pending);
-  await world.play(first.release());
-  await world.pass(10);
+  await world.runUntil(first.release());
+  await world.advance(10);
   assert.ok(second.value?.held);
 });
 
 test("nothing waits in an uncontended lock: one transaction", async () => {
   const world = new Participants();
   const { source } = world.join();
-  await world.play(source.current());
+  await world.runUntil(source.current());
   const before = world.timeline.now;
-  const lock = await world.play(new Mutex(source, "a").acquire());
+  const lock = await world.runUntil(new Mutex(source, "a").acquire());
   assert.equal(world.timeline.now - before, 1);
-  await world.play(lock.release());
+  await world.runUntil(lock.release());
   assert.equal(world.timeline.now - before, 2, "and one to release it");
 });
 
@@ -57,7 +57,7 @@ test("names that contain each other are different locks", async () => {
   const world = new Participants();
   const { source } = world.join();
   for (const name of ["invoice", "invoice/42", "invoice/42/x", "/invoice"]) {
-    await world.play(new Mutex(source, name).acquire({ timeoutMs: 1_000 }));
+    await world.runUntil(new Mutex(source, name).acquire({ timeoutMs: 1_000 }));
   }
   for (const name of ["", "a/", "a//b"]) assert.throws(() => new Mutex(source, name), { code: "INVALID_ARGUMENT" });
 });
@@ -65,15 +65,15 @@ test("names that contain each other are different locks", async () => {
 test("it is shared with etcd's own lock, which makes keys of the lease alone", async () => {
   const world = new Participants();
   const { source, store } = world.join();
-  const { id } = await world.play(store.grantLease(60));
-  await world.play(store.put(putRequest(`jobs/${id.toString(16)}`, "", id)));
+  const { id } = await world.runUntil(store.grantLease(60));
+  await world.runUntil(store.put(putRequest(`jobs/${id.toString(16)}`, "", id)));
   const mutex = new Mutex(source, "jobs", { prefix: "jobs/" });
-  assert.equal(await world.play(mutex.tryAcquire()), null);
+  assert.equal(await world.runUntil(mutex.tryAcquire()), null);
   const waiting = new Outcome(mutex.acquire());
-  await world.pass(1_000);
+  await world.advance(1_000);
   assert.ok(waiting.pending);
-  await world.play(store.revokeLease(id));
-  await world.pass(10);
+  await world.runUntil(store.revokeLease(id));
+  await world.advance(10);
   assert.ok(waiting.value?.held);
 });
 
@@ -87,40 +87,40 @@ test("a prefix of its own that is empty would make it wait for all keys, and is 
 test("tryAcquire takes what is free and leaves no trace of what is not", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const lock = await world.play(new Mutex(one.source, "a").tryAcquire());
+  const lock = await world.runUntil(new Mutex(one.source, "a").tryAcquire());
   assert.ok(lock?.held);
-  assert.equal(await world.play(new Mutex(two.source, "a").tryAcquire()), null);
+  assert.equal(await world.runUntil(new Mutex(two.source, "a").tryAcquire()), null);
   assert.equal(world.keys("lock/a").length, 1);
 });
 
 test("who gives up while waiting leaves the line, and those behind come up", async () => {
   const world = new Participants();
   const [one, two, three] = [world.join(), world.join(), world.join()];
-  const lock = await world.play(new Mutex(one.source, "a").acquire());
-  const giver = new AbortController();
-  const second = new Outcome(new Mutex(two.source, "a").acquire({ signal: giver.signal }));
-  const timed = new Outcome(new Mutex(two.source, "a").acquire({ timeoutMs: 500 }));
-  await world.pass(100);
+  const lock = await world.runUntil(new Mutex(one.source, "a").acquire());
+  const controller = new AbortController();
+  const second = new Outcome(new Mutex(two.source, "a").acquire({ signal: controller.signal }));
+  const timedOut = new Outcome(new Mutex(two.source, "a").acquire({ timeoutMs: 500 }));
+  await world.advance(100);
   const third = new Outcome(new Mutex(three.source, "a").acquire());
-  await world.pass(100);
-  giver.abort();
-  await world.pass(1_000);
+  await world.advance(100);
+  controller.abort();
+  await world.advance(1_000);
   assert.equal(second.code, "ABORTED");
-  assert.equal(timed.code, "TIMEOUT");
+  assert.equal(timedOut.code, "TIMEOUT");
   assert.equal(world.keys("lock/a").length, 2);
-  await world.play(lock.release());
-  await world.pass(10);
+  await world.runUntil(lock.release());
+  await world.advance(10);
   assert.ok(third.value?.held);
 });
 
 test("a holder that is paused beyond its lease is not alone, and sees it before it does anything", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const first = await world.play(new Mutex(one.source, "a").acquire());
+  const first = await world.runUntil(new Mutex(one.source, "a").acquire());
   const second = new Outcome(new Mutex(two.source, "a").acquire());
-  await world.pass(10);
+  await world.advance(10);
   one.process.pause();
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.ok(second.value?.held);
   assert.throws(() => first.assertHeld(), { code: "SESSION_LOST" });
   assert.ok(first.signal.aborted);
@@ -130,7 +130,7 @@ test("a holder that is paused beyond its lease is not alone, and sees it before 
 test("the signal is aborted before the next holder is let in", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const first = await world.play(new Mutex(one.source, "a").acquire());
+  const first = await world.runUntil(new Mutex(one.source, "a").acquire());
   let abortedAt = 0;
   first.signal.addEventListener("abort", () => {
     abortedAt = world.timeline.now;
@@ -141,7 +141,7 @@ test("the signal is aborted before the next holder is let in", async () => {
     grantedAt = world.timeline.now;
   });
   one.store.faults.refuse(60_000);
-  await world.pass(20_000);
+  await world.advance(20_000);
   assert.ok(second.value?.held);
   assert.ok(abortedAt > 0 && abortedAt < grantedAt, `aborted at ${abortedAt}, granted at ${grantedAt}`);
 });
@@ -149,49 +149,49 @@ test("the signal is aborted before the next holder is let in", async () => {
 test("a waiter that dies holds up nobody for longer than its lease", async () => {
   const world = new Participants();
   const [one, two, three] = [world.join(), world.join(), world.join()];
-  const first = await world.play(new Mutex(one.source, "a").acquire());
+  const first = await world.runUntil(new Mutex(one.source, "a").acquire());
   void new Outcome(new Mutex(two.source, "a").acquire());
-  await world.pass(10);
+  await world.advance(10);
   const third = new Outcome(new Mutex(three.source, "a").acquire());
-  await world.pass(10);
+  await world.advance(10);
   two.process.kill();
-  await world.pass(7_000);
+  await world.advance(7_000);
   assert.ok(third.pending, "the waiter before it left, but the lock is held");
-  await world.play(first.release());
-  await world.pass(10);
+  await world.runUntil(first.release());
+  await world.advance(10);
   assert.ok(third.value?.held);
 });
 
 test("a place lost with the session while waiting is taken anew, or told where the session is one's own", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const first = await world.play(new Mutex(one.source, "a").acquire());
-  const session = await world.play(Session.open(two.store, { ttlMs: 6_000 }));
+  const first = await world.runUntil(new Mutex(one.source, "a").acquire());
+  const session = await world.runUntil(Session.open(two.store, { ttlMs: 6_000 }));
   const shared = new Outcome(new Mutex(two.source, "a").acquire());
-  const own = new Outcome(new Mutex(two.source, "a", { session }).acquire());
-  await world.pass(100);
+  const dedicated = new Outcome(new Mutex(two.source, "a", { session }).acquire());
+  await world.advance(100);
   for (const lease of world.server.keyspace.leases.list()) {
     if (lease.id !== first.session.id) world.server.expire(lease.id);
   }
-  await world.pass(5_000);
-  assert.equal(own.code, "SESSION_LOST");
+  await world.advance(5_000);
+  assert.equal(dedicated.code, "SESSION_LOST");
   assert.ok(shared.pending);
   assert.equal(world.keys("lock/a").length, 2);
-  await world.play(first.release());
-  await world.pass(10);
+  await world.runUntil(first.release());
+  await world.advance(10);
   assert.ok(shared.value?.held);
 });
 
 test("a grant looks at its lease: a waiter whose lease ended is not let in, however late it learns of that", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const first = await world.play(new Mutex(one.source, "a").acquire());
-  const session = await world.play(Session.open(two.store, { ttlMs: 60_000 }));
+  const first = await world.runUntil(new Mutex(one.source, "a").acquire());
+  const session = await world.runUntil(Session.open(two.store, { ttlMs: 60_000 }));
   const waiting = new Outcome(new Mutex(two.source, "a", { session }).acquire());
-  await world.pass(100);
+  await world.advance(100);
   world.server.expire(session.id);
-  await world.play(first.release());
-  await world.pass(100);
+  await world.runUntil(first.release());
+  await world.advance(100);
   assert.equal(waiting.value, undefined);
   assert.equal(waiting.code, "SESSION_LOST");
 });
@@ -199,13 +199,13 @@ test("a grant looks at its lease: a waiter whose lease ended is not let in, howe
 test("a waiter whose key somebody deletes is told", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const first = await world.play(new Mutex(one.source, "a").acquire());
+  const first = await world.runUntil(new Mutex(one.source, "a").acquire());
   const waiting = new Outcome(new Mutex(two.source, "a").acquire());
-  await world.pass(100);
+  await world.advance(100);
   const key = world.keys("lock/a").find((name) => name !== first.key) ?? "";
-  await world.play(one.store.deleteRange({ key, rangeEnd: "", prevKv: false }));
-  await world.play(first.release());
-  await world.pass(100);
+  await world.runUntil(one.store.deleteRange({ key, rangeEnd: "", prevKv: false }));
+  await world.runUntil(first.release());
+  await world.advance(100);
   assert.equal(waiting.code, "EVICTED");
 });
 
@@ -213,10 +213,10 @@ test("an acquire whose answer is lost gets it once, or leaves nothing behind", a
   for (const outcome of ["applied", "lost", { lateMs: 500 }, { lateMs: 0.7 }] as const) {
     const world = new Participants();
     const { source, store } = world.join();
-    await world.play(source.current());
+    await world.runUntil(source.current());
     store.faults.nextWrites(outcome);
-    const lock = await world.play(new Mutex(source, "a").acquire());
-    await world.pass(2_000);
+    const lock = await world.runUntil(new Mutex(source, "a").acquire());
+    await world.advance(2_000);
     assert.ok(lock.held);
     assert.deepEqual(world.keys("lock/a"), [lock.key], `after ${JSON.stringify(outcome)}`);
   }
@@ -225,34 +225,34 @@ test("an acquire whose answer is lost gets it once, or leaves nothing behind", a
 test("an acquire that is given up while its outcome is unknown leaves nothing behind", async () => {
   const world = new Participants();
   const { source, store } = world.join();
-  await world.play(source.current());
+  await world.runUntil(source.current());
   store.faults.nextWrites({ lateMs: 50 });
-  await assert.rejects(world.play(new Mutex(source, "a").acquire({ timeoutMs: 0.5 })), { code: "TIMEOUT" });
-  await world.pass(2_000);
+  await assert.rejects(world.runUntil(new Mutex(source, "a").acquire({ timeoutMs: 0.5 })), { code: "TIMEOUT" });
+  await world.advance(2_000);
   assert.deepEqual(world.keys("lock/a"), []);
 });
 
 test("a release that fails is tried again until the key is gone", async () => {
   const world = new Participants();
   const { source, store } = world.join();
-  const lock = await world.play(new Mutex(source, "a").acquire());
+  const lock = await world.runUntil(new Mutex(source, "a").acquire());
   store.faults.nextWrites("lost", "lost");
   store.faults.refuse(3_000);
-  await assert.rejects(world.play(lock.release({ timeoutMs: 500 })), { code: "TIMEOUT" });
+  await assert.rejects(world.runUntil(lock.release({ timeoutMs: 500 })), { code: "TIMEOUT" });
   assert.equal(lock.held, false);
   assert.equal((lock.signal.reason as { code: string }).code, "RELEASED");
   assert.equal(world.keys("lock/a").length, 1);
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.deepEqual(world.keys("lock/a"), []);
 });
 
 test("a release ends when the store was closed before, however long its session would live", async () => {
   const world = new Participants();
   const { source, store } = world.join(600_000);
-  const lock = await world.play(new Mutex(source, "a").acquire());
+  const lock = await world.runUntil(new Mutex(source, "a").acquire());
   await store.close();
   const before = world.timeline.now;
-  await world.play(lock.release());
+  await world.runUntil(lock.release());
   assert.ok(world.timeline.now - before < 10);
   assert.equal(lock.session.check(), false);
 });
@@ -260,8 +260,8 @@ test("a release ends when the store was closed before, however long its session 
 test("who uses a lock that he has released is told so, and where", async () => {
   const world = new Participants();
   const { source } = world.join();
-  const lock = await world.play(new Mutex(source, "a").acquire());
-  await world.play(lock.release());
+  const lock = await world.runUntil(new Mutex(source, "a").acquire());
+  await world.runUntil(lock.release());
   const usesItLate = (): void => lock.assertHeld();
   assert.throws(usesItLate, (error: Error & { code: string }) => {
     assert.match(error.stack ?? "", /usesItLate/);
@@ -272,11 +272,11 @@ test("who uses a lock that he has released is told so, and where", async () => {
 test("a holder whose session is closed lets go at once", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const first = await world.play(new Mutex(one.source, "a").acquire());
+  const first = await world.runUntil(new Mutex(one.source, "a").acquire());
   const second = new Outcome(new Mutex(two.source, "a").acquire());
-  await world.pass(10);
-  await world.play(one.source.close());
-  await world.pass(10);
+  await world.advance(10);
+  await world.runUntil(one.source.close());
+  await world.advance(10);
   assert.equal((first.signal.reason as { code: string }).code, "SESSION_CLOSED");
   assert.ok(second.value?.held);
 });
@@ -284,18 +284,18 @@ test("a holder whose session is closed lets go at once", async () => {
 test("watches that are cut cost a waiter nothing but a look", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
-  const first = await world.play(new Mutex(one.source, "a").acquire());
+  const first = await world.runUntil(new Mutex(one.source, "a").acquire());
   const second = new Outcome(new Mutex(two.source, "a").acquire());
   for (let cut = 0; cut < 5; cut++) {
-    await world.pass(100);
+    await world.advance(100);
     two.store.faults.cutWatches();
-    for (const value of ["1", "2"]) await world.play(one.store.put(putRequest("other", value)));
+    for (const value of ["1", "2"]) await world.runUntil(one.store.put(putRequest("other", value)));
     world.server.compact();
   }
-  await world.pass(2_000);
+  await world.advance(2_000);
   assert.ok(second.pending);
-  await world.play(first.release());
-  await world.pass(2_000);
+  await world.runUntil(first.release());
+  await world.advance(2_000);
   assert.ok(second.value?.held);
 });
 
@@ -303,47 +303,49 @@ test("run holds it for as long as the function takes, and tells when it was lost
   const world = new Participants();
   const { source, store } = world.join();
   const mutex = new Mutex(source, "a");
-  assert.equal(await world.play(mutex.run(async (lock) => lock.held)), true);
+  assert.equal(await world.runUntil(mutex.run(async (lock) => lock.held)), true);
   assert.deepEqual(world.keys("lock/"), []);
   const boom = mutex.run(async () => {
     throw new Error("boom");
   });
-  await assert.rejects(world.play(boom), /boom/);
+  await assert.rejects(world.runUntil(boom), /boom/);
   assert.deepEqual(world.keys("lock/"), []);
   const slow = mutex.run(async () => {
     store.faults.refuse(10_000);
     await new Promise<void>((resolve) => store.clock.after(20_000, resolve));
   });
-  await assert.rejects(world.play(slow), { code: "SESSION_LOST" });
+  await assert.rejects(world.runUntil(slow), { code: "SESSION_LOST" });
 });
 
 test("a reentrant lock lets its owner in again, and others when all is released", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const mutex = new Mutex(one.source, "a", { reentrant: true });
-  const [outer, inner] = await world.play(Promise.all([mutex.acquire(), mutex.acquire()]));
-  const third = await world.play(mutex.tryAcquire());
+  const [outer, inner] = await world.runUntil(Promise.all([mutex.acquire(), mutex.acquire()]));
+  const third = await world.runUntil(mutex.tryAcquire());
   assert.equal(outer.fence, inner.fence);
   const other = new Outcome(new Mutex(two.source, "a", { reentrant: true }).acquire());
-  await world.play(inner.release());
+  await world.runUntil(inner.release());
   assert.equal(inner.held, false);
   assert.ok(outer.held && third?.held === true);
-  await world.play(Promise.all([inner.release(), outer.release()]));
-  await world.pass(100);
+  await world.runUntil(Promise.all([inner.release(), outer.release()]));
+  await world.advance(100);
   assert.ok(other.pending);
-  await world.play(third.release());
-  await world.pass(10);
+  await world.runUntil(third.release());
+  await world.advance(10);
   assert.ok(other.value?.held);
 });
 
 test("the owner of a reentrant lock does not wait for himself, however he comes in", async () => {
   const world = new Participants();
   const { source } = world.join();
-  await world.play(source.current());
+  await world.runUntil(source.current());
   const mutex = new Mutex(source, "a", { reentrant: true });
-  const [tried, acquired] = await world.play(Promise.all([mutex.tryAcquire(), mutex.acquire({ timeoutMs: 1_000 })]));
+  const [tried, acquired] = await world.runUntil(
+    Promise.all([mutex.tryAcquire(), mutex.acquire({ timeoutMs: 1_000 })]),
+  );
   assert.equal(tried?.fence, acquired.fence);
-  await world.play(Promise.all([tried?.release(), acquired.release()]));
+  await world.runUntil(Promise.all([tried?.release(), acquired.release()]));
   assert.deepEqual(world.keys("lock/"), []);
 });
 
@@ -351,11 +353,11 @@ test("a reentrant lock that was lost with its session is acquired anew", async (
   const world = new Participants();
   const { source, server } = { ...world.join(), server: world.server };
   const mutex = new Mutex(source, "a", { reentrant: true });
-  const old = await world.play(mutex.acquire());
+  const old = await world.runUntil(mutex.acquire());
   server.expire(old.session.id);
-  await world.pass(3_000);
-  const fresh = await world.play(mutex.acquire());
-  await world.play(old.release());
+  await world.advance(3_000);
+  const fresh = await world.runUntil(mutex.acquire());
+  await world.runUntil(old.release());
   assert.ok(fresh.held && fresh.fence > old.fence);
   assert.equal(world.keys("lock/a").length, 1);
 });
@@ -364,11 +366,11 @@ test("who holds and who waits can be seen", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const mutex = new Mutex(one.source, "a", { label: "first" });
-  assert.deepEqual(await world.play(mutex.standing()), { holder: null, waiting: [] });
-  const first = await world.play(mutex.acquire());
+  assert.deepEqual(await world.runUntil(mutex.standing()), { holder: null, waiting: [] });
+  const first = await world.runUntil(mutex.acquire());
   void new Outcome(new Mutex(two.source, "a", { label: "zweite, ü" }).acquire());
-  await world.pass(100);
-  const { holder, waiting } = await world.play(mutex.standing());
+  await world.advance(100);
+  const { holder, waiting } = await world.runUntil(mutex.standing());
   assert.deepEqual(holder, { lease: first.session.id, fence: first.fence, label: "first" });
   assert.deepEqual(
     waiting.map(({ label }) => label),
@@ -380,16 +382,16 @@ test("without a store the first acquire says so, and a waiter outlasts an outage
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   one.store.faults.refuse(1_000);
-  await assert.rejects(world.play(new Mutex(one.source, "a").acquire()), { code: "UNAVAILABLE" });
-  await world.pass(1_000);
-  const first = await world.play(new Mutex(one.source, "a").acquire());
+  await assert.rejects(world.runUntil(new Mutex(one.source, "a").acquire()), { code: "UNAVAILABLE" });
+  await world.advance(1_000);
+  const first = await world.runUntil(new Mutex(one.source, "a").acquire());
   const waiting = new Outcome(new Mutex(two.source, "a").acquire());
-  await world.pass(100);
+  await world.advance(100);
   two.store.faults.refuse(120_000);
-  await world.pass(121_000);
+  await world.advance(121_000);
   assert.ok(waiting.pending);
-  await world.play(first.release());
-  await world.pass(2_000);
+  await world.runUntil(first.release());
+  await world.advance(2_000);
   assert.ok(waiting.value?.held);
 });
 
@@ -402,6 +404,6 @@ test("a cluster that has no leader yet is waited for", async ({ mock }) => {
     if (store.clock.now() < 20_000) throw noLeader;
     return await grant(...args);
   });
-  await assert.rejects(world.play(new Mutex(source, "a").acquire({ timeoutMs: 3_000 })), { code: "TIMEOUT" });
-  assert.ok((await world.play(new Mutex(source, "a").acquire())).held);
+  await assert.rejects(world.runUntil(new Mutex(source, "a").acquire({ timeoutMs: 3_000 })), { code: "TIMEOUT" });
+  assert.ok((await world.runUntil(new Mutex(source, "a").acquire())).held);
 });

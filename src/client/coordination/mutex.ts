@@ -25,14 +25,14 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
-import { described, prefixOf } from "../kv/names.ts";
+import { describeNamed, prefixOf } from "../kv/names.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
-import { Entrance } from "./acquirer.ts";
-import { Hold, type Place, whileHeld } from "./hold.ts";
+import { Acquirer } from "./acquirer.ts";
+import { Hold, type WaiterKey, whileHeld } from "./hold.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
 import { Reentry } from "./reentry.ts";
-import { type Contender, Line } from "./wait-queue.ts";
+import { type Contender, WaitQueue } from "./wait-queue.ts";
 
 /** Options for `Mutex`. */
 export interface MutexOptions {
@@ -71,8 +71,8 @@ export class Mutex {
   readonly name: string;
   readonly #timed: TimedLock;
   readonly #source: SessionSource;
-  readonly #entrance: Entrance;
-  readonly #reentry: Reentry<Place> | null = null;
+  readonly #acquirer: Acquirer;
+  readonly #reentry: Reentry<WaiterKey> | null = null;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
   constructor(source: SessionSource, name: string, options: MutexOptions = {}) {
@@ -81,8 +81,13 @@ export class Mutex {
     this.name = name;
     this.#timed = { clock: source.store.clock, kind: "lock", name };
     this.#source = options.session ?? source;
-    const line = new Line(source.store, prefix, described("lock", name));
-    this.#entrance = new Entrance(this.#source, { line, prefix, blocking: prefix, label: options.label ?? "" });
+    const waitQueue = new WaitQueue(source.store, prefix, describeNamed("lock", name));
+    this.#acquirer = new Acquirer(this.#source, {
+      waitQueue,
+      prefix,
+      blockingPrefix: prefix,
+      label: options.label ?? "",
+    });
     if (options.reentrant === true) {
       this.#reentry = new Reentry(
         ({ session }) => session.check(),
@@ -94,26 +99,27 @@ export class Mutex {
   /** Waits for the lock. @throws QuorateError on timeout, abort, or loss of the session or waiter key */
   async acquire(options?: CallOptions): Promise<Lock> {
     options = checkOptions("lock.acquire", options, ACQUIRE);
-    const { what } = this.#entrance.line;
-    if (this.#reentry === null) return new Lock(what, await timeLockWait(this.#timed, this.#entrance.enter(options)));
-    using ctx = new OperationContext(this.#source.store.clock, { ...options, what });
+    const { description } = this.#acquirer.waitQueue;
+    if (this.#reentry === null)
+      return new Lock(description, await timeLockWait(this.#timed, this.#acquirer.acquire(options)));
+    using ctx = new OperationContext(this.#source.store.clock, { ...options, label: description });
     const call = (): CallOptions => (options.timeoutMs === 0 ? options : { signal: ctx.signal });
-    const entering = this.#reentry.enter(ctx, () => this.#entrance.enter(call()));
-    const { place, drop } = await timeLockWait(this.#timed, entering);
-    return new Lock(what, place, drop);
+    const acquiring = this.#reentry.enter(ctx, () => this.#acquirer.acquire(call()));
+    const { resource: waiter, drop } = await timeLockWait(this.#timed, acquiring);
+    return new Lock(description, waiter, drop);
   }
 
   /** Acquires the lock without waiting. Returns null if it has a holder or waiter. */
   async tryAcquire(options?: CallOptions): Promise<Lock | null> {
     options = checkOptions("lock.tryAcquire", options, ACQUIRE);
-    const { what } = this.#entrance.line;
-    const get = (): Promise<Place | null> => this.#entrance.tryEnter(options);
+    const { description } = this.#acquirer.waitQueue;
+    const tryAcquireKey = (): Promise<WaiterKey | null> => this.#acquirer.tryAcquire(options);
     if (this.#reentry === null) {
-      const place = await get();
-      return place === null ? null : new Lock(what, place);
+      const waiter = await tryAcquireKey();
+      return waiter === null ? null : new Lock(description, waiter);
     }
-    const entry = await this.#reentry.tryEnter(get);
-    return entry === null ? null : new Lock(what, entry.place, entry.drop);
+    const entry = await this.#reentry.tryEnter(tryAcquireKey);
+    return entry === null ? null : new Lock(description, entry.resource, entry.drop);
   }
 
   /**
@@ -129,7 +135,7 @@ export class Mutex {
   /** Returns the current holder and waiters. */
   async status(options?: ReadOptions): Promise<LockStatus> {
     options = checkOptions("lock.status", options, is.READ);
-    const [holder = null, ...waiting] = await this.#entrance.line.contenders(options);
+    const [holder = null, ...waiting] = await this.#acquirer.waitQueue.contenders(options);
     return { holder, waiting };
   }
 

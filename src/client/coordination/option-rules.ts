@@ -3,8 +3,9 @@ import { MISPLACED, NO_INDEX, type Spec } from "../../shared/arguments/check.ts"
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
 
-const LIFETIME = "it is held as long as its session lives; set sessionTtlMs on the client, or use q.session({ ttlMs })";
-const RETRIES = "waiters are queued and do not poll; bound the wait with timeoutMs in the call that waits";
+const LIFETIME_ADVICE =
+  "it is held as long as its session lives; set sessionTtlMs on the client, or use q.session({ ttlMs })";
+const RETRIES_ADVICE = "waiters are queued and do not poll; bound the wait with timeoutMs in the call that waits";
 
 /** Redlock and similar libraries take a lifetime and a retry policy with each lock. */
 export function adviceForLockOptions(lifetime: string, retries: string): Record<string, string> {
@@ -22,13 +23,13 @@ export function adviceForLockOptions(lifetime: string, retries: string): Record<
   };
 }
 
-const OF_OTHER_LOCKS = adviceForLockOptions(LIFETIME, RETRIES);
+const FOREIGN_OPTION_ADVICE = adviceForLockOptions(LIFETIME_ADVICE, RETRIES_ADVICE);
 
 /** For primitives whose keys are attached to a session. */
 export const IN_SESSION: Spec<{ session: unknown }> = {
   session: is.session,
-  [MISPLACED]: { ...OF_OTHER_LOCKS, timeout: "pass timeoutMs to the call that waits, such as acquire()" },
+  [MISPLACED]: { ...FOREIGN_OPTION_ADVICE, timeout: "pass timeoutMs to the call that waits, such as acquire()" },
 };
 
 /** For calls that acquire something. */
-export const ACQUIRE: Spec<CallOptions> = { ...is.CALL, [MISPLACED]: OF_OTHER_LOCKS, [NO_INDEX]: true };
+export const ACQUIRE: Spec<CallOptions> = { ...is.CALL, [MISPLACED]: FOREIGN_OPTION_ADVICE, [NO_INDEX]: true };

@@ -26,17 +26,17 @@ import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, Compare, KeyValue } from "../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
-import { follow } from "../kv/list-and-watch.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { listAndWatch } from "../kv/list-and-watch.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import { comparison, deleteOp, isAbsent, isCreatedAt, prefixRange, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
-import { CANDIDATES, type Leader, OFFICE, observed } from "./election.ts";
+import { CANDIDATES_PREFIX, LEADER_KEY, type Leader, observeLeader } from "./election.ts";
 import { evicted, handedOver, mismatch } from "./errors.ts";
-import { Hold, type Place } from "./hold.ts";
+import { Hold, type WaiterKey } from "./hold.ts";
 import { keepLeading, type LeaderWork } from "./keep-leading.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
-import { Line } from "./wait-queue.ts";
-import { admit } from "./with-session.ts";
+import { WaitQueue } from "./wait-queue.ts";
+import { withSession } from "./with-session.ts";
 
 /** Options for `RankedElection`. */
 export interface RankedElectionOptions {
@@ -70,10 +70,10 @@ export class RankedLeadership extends Hold {
   readonly number: number;
   readonly #challenged = new AbortController();
 
-  constructor(what: string, place: Place, number: number, candidates: ByteString, handOverMs: number) {
-    super(what, place);
+  constructor(description: string, waiter: WaiterKey, number: number, candidates: ByteString, handOverMs: number) {
+    super(description, waiter);
     this.number = number;
-    this.#lookOut(candidates, handOverMs).catch(() => undefined);
+    this.#watchForChallengers(candidates, handOverMs).catch(() => undefined);
   }
 
   /** Aborted when a higher-ranked candidate is waiting. Finish the current work, then resign. */
@@ -86,11 +86,11 @@ export class RankedLeadership extends Hold {
     return this.release(options);
   }
 
-  async #lookOut(candidates: ByteString, handOverMs: number): Promise<void> {
+  async #watchForChallengers(candidates: ByteString, handOverMs: number): Promise<void> {
     const { store } = this.session;
     const options = { signal: this.signal, background: true };
-    for await (const { kvs } of follow(store, prefixRange(candidates), options)) {
-      const highest = highestOf(kvs.values());
+    for await (const { kvs } of listAndWatch(store, prefixRange(candidates), options)) {
+      const highest = highestRanked(kvs.values());
       if (highest === null || highest.number <= this.number) continue;
       const reason = handedOver(this.what, highest.number);
       this.#challenged.abort(reason);
@@ -106,13 +106,13 @@ export class RankedLeadership extends Hold {
 export class RankedElection {
   readonly name: string;
   readonly #source: SessionSource;
-  readonly #what: string;
+  readonly #description: string;
   readonly #prefix: ByteString;
-  readonly #candidates: Line;
-  readonly #office: ByteString;
+  readonly #candidates: WaitQueue;
+  readonly #leaderKey: ByteString;
   readonly #handOverMs: number;
   /** Nobody stands without a number (`election.ts`), who would not be asked for one. */
-  readonly #areRanked: readonly Compare[];
+  readonly #noUnrankedCandidates: readonly Compare[];
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name or `handOverMs` is invalid */
   constructor(source: SessionSource, name: string, options: RankedElectionOptions = {}) {
@@ -120,13 +120,13 @@ export class RankedElection {
     const { session, handOverMs = DEFAULT_HAND_OVER_MS } = options;
     this.name = name;
     this.#source = session ?? source;
-    this.#what = described("election", name);
+    this.#description = describeNamed("election", name);
     this.#prefix = namePrefix("election", name);
-    this.#office = this.#prefix + OFFICE;
-    this.#candidates = new Line(source.store, this.#prefix + CANDIDATES, this.#what);
+    this.#leaderKey = this.#prefix + LEADER_KEY;
+    this.#candidates = new WaitQueue(source.store, this.#prefix + CANDIDATES_PREFIX, this.#description);
     this.#handOverMs = handOverMs;
     const { key, rangeEnd } = prefixRange(this.#candidates.prefix);
-    this.#areRanked = [isAbsent(this.#prefix, key), isAbsent(rangeEnd, this.#office)];
+    this.#noUnrankedCandidates = [isAbsent(this.#prefix, key), isAbsent(rangeEnd, this.#leaderKey)];
   }
 
   /** Waits until this candidate is elected. */
@@ -134,14 +134,14 @@ export class RankedElection {
     options = checkOptions("rankedElection.campaign", options, ACQUIRE);
     const { number, value = "" } = nested(CANDIDACY)(candidacy, "rankedElection.campaign", "candidacy");
     const { prefix } = this.#candidates;
-    const place = await admit(this.#source, { ...options, what: this.#what }, async (session, ctx) => {
-      const joining = { prefix, value: `${number}`, compare: this.#areRanked };
-      const candidate = await this.#candidates.tryJoin(session, ctx, joining);
-      if (candidate === null) throw mismatch(this.#what, "unranked candidates", "ranked ones");
-      const mandate = `${number} ${candidate.key.slice(prefix.length)} ${byteStringOfText(value)}`;
-      return await this.#candidates.orLeave(candidate, this.#rise(candidate, mandate, ctx));
+    const waiter = await withSession(this.#source, { ...options, label: this.#description }, async (session, ctx) => {
+      const joinOptions = { prefix, value: `${number}`, compare: this.#noUnrankedCandidates };
+      const candidate = await this.#candidates.tryJoin(session, ctx, joinOptions);
+      if (candidate === null) throw mismatch(this.#description, "unranked candidates", "ranked ones");
+      const leaderValue = `${number} ${candidate.key.slice(prefix.length)} ${byteStringOfText(value)}`;
+      return await this.#candidates.leaveOnError(candidate, this.#waitForLeadership(candidate, leaderValue, ctx));
     });
-    return new RankedLeadership(this.#what, place, number, prefix, this.#handOverMs);
+    return new RankedLeadership(this.#description, waiter, number, prefix, this.#handOverMs);
   }
 
   /**
@@ -159,68 +159,73 @@ export class RankedElection {
   /** Returns the current leader, or null if there is none. */
   async leader(options?: ReadOptions): Promise<RankedLeader | null> {
     options = checkOptions("rankedElection.leader", options, is.READ);
-    const [office] = (await this.#source.store.range(rangeRequest(this.#office), options)).kvs;
-    if (office === undefined) return null;
-    const { number, value } = mandateOf(office);
-    return { fence: BigInt(office.createRevision), lease: office.lease, value, number };
+    const [leaderKv] = (await this.#source.store.range(rangeRequest(this.#leaderKey), options)).kvs;
+    if (leaderKv === undefined) return null;
+    const { number, value } = parseLeaderValue(leaderKv);
+    return { fence: BigInt(leaderKv.createRevision), lease: leaderKv.lease, value, number };
   }
 
   /** Yields the current leader and every change. Yields null when there is no leader. */
   observe(options: Pick<CallOptions, "signal"> = {}): AsyncGenerator<Leader | null, void, undefined> {
     options = checkOptions("rankedElection.observe", options, is.SIGNAL);
-    return observed(
+    return observeLeader(
       this.#source.store,
       this.#prefix,
-      (kvs) => kvs.get(this.#office) ?? null,
+      (kvs) => kvs.get(this.#leaderKey) ?? null,
       options,
-      (kv) => mandateOf(kv).value,
+      (kv) => parseLeaderValue(kv).value,
     );
   }
 
-  async #rise(candidate: Place, mandate: ByteString, ctx: OperationContext): Promise<Place> {
+  async #waitForLeadership(candidate: WaiterKey, leaderValue: ByteString, ctx: OperationContext): Promise<WaiterKey> {
     const { store } = this.#source;
     const { prefix } = this.#candidates;
-    for await (const { kvs, revision } of follow(store, prefixRange(this.#prefix), { signal: ctx.signal })) {
+    for await (const { kvs, revision } of listAndWatch(store, prefixRange(this.#prefix), { signal: ctx.signal })) {
       if (kvs.get(candidate.key)?.createRevision !== candidate.revision) break;
-      if (kvs.has(this.#office)) {
+      if (kvs.has(this.#leaderKey)) {
         ctx.beforeBlocking();
         continue;
       }
       const candidates = [...kvs.values()].filter(({ key }) => key.startsWith(prefix));
-      if (highestOf(candidates)?.kv.key !== candidate.key) {
+      if (highestRanked(candidates)?.kv.key !== candidate.key) {
         ctx.beforeBlocking();
         continue;
       }
-      const place = await this.#take(candidate, mandate, revision, ctx);
-      if (place !== null) return place;
+      const waiter = await this.#tryClaimLeadership(candidate, leaderValue, revision, ctx);
+      if (waiter !== null) return waiter;
     }
     ctx.throwIfDone();
     // Looks again whether it is gone, and whose fault that is.
-    await this.#candidates.look(candidate, [], ctx);
-    throw evicted(this.#what);
+    await this.#candidates.readAsWaiter(candidate, [], ctx);
+    throw evicted(this.#description);
   }
 
   /** Takes the office if it is free and no candidate came since `revision`. */
-  async #take(candidate: Place, mandate: ByteString, revision: number, ctx: OperationContext): Promise<Place | null> {
+  async #tryClaimLeadership(
+    candidate: WaiterKey,
+    leaderValue: ByteString,
+    revision: number,
+    ctx: OperationContext,
+  ): Promise<WaiterKey | null> {
     const { session } = candidate;
     const { key, rangeEnd } = prefixRange(this.#candidates.prefix);
     const request = {
       compare: [
-        isAbsent(this.#office),
+        isAbsent(this.#leaderKey),
         isCreatedAt(candidate.key, candidate.revision),
         comparison(key, { modRevision: revision + 1 }, "<", rangeEnd),
       ],
       success: [deleteOp(candidate.key)],
       failure: [],
     };
-    const settled = await session.writes.take(request, { key: this.#office, value: mandate }, ctx);
+    const settled = await session.writes.take(request, { key: this.#leaderKey, value: leaderValue }, ctx);
     // What did not hold is a change that is told soon.
-    return settled.applied ? { session, key: this.#office, revision: settled.revision } : null;
+    return settled.applied ? { session, key: this.#leaderKey, revision: settled.revision } : null;
   }
 }
 
 /** Of those with the highest number the first who came; keys of others that have no number are passed over. */
-function highestOf(candidates: Iterable<KeyValue>): { readonly kv: KeyValue; readonly number: number } | null {
+function highestRanked(candidates: Iterable<KeyValue>): { readonly kv: KeyValue; readonly number: number } | null {
   const ranked = [...candidates]
     .map((kv) => ({ kv, number: kv.value === "" ? Number.NaN : Number(kv.value) }))
     .filter(({ number }) => Number.isSafeInteger(number))
@@ -228,7 +233,7 @@ function highestOf(candidates: Iterable<KeyValue>): { readonly kv: KeyValue; rea
   return ranked[0] ?? null;
 }
 
-function mandateOf(office: KeyValue): { readonly number: number; readonly value: string } {
-  const [, number = "NaN", value = ""] = /^(-?\d+) \S+ (.*)$/s.exec(office.value) ?? [];
+function parseLeaderValue(leaderKv: KeyValue): { readonly number: number; readonly value: string } {
+  const [, number = "NaN", value = ""] = /^(-?\d+) \S+ (.*)$/s.exec(leaderKv.value) ?? [];
   return { number: Number(number), value: textOf(value) };
 }

@@ -21,10 +21,10 @@ import type { ByteString, KeyValue, LeaseId } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import { comparison, putOp, rangeRequest } from "../kv/requests.ts";
-import { numberOf } from "./counter.ts";
-import { Line } from "./wait-queue.ts";
+import { parseCounterValue } from "./counter.ts";
+import { WaitQueue } from "./wait-queue.ts";
 
 /** Options for `RateLimiter`. */
 export interface RateLimiterOptions {
@@ -49,7 +49,7 @@ export class RateLimiter {
   readonly #store: Store;
   readonly #ttlSeconds: number;
   readonly #key: ByteString;
-  readonly #what: string;
+  readonly #description: string;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name, `limit` or `windowMs` is invalid */
   constructor(store: Store, name: string, options: RateLimiterOptions) {
@@ -59,25 +59,25 @@ export class RateLimiter {
     this.#store = store;
     this.#ttlSeconds = Math.ceil(windowMs / 1_000);
     this.#key = `${namePrefix("rate", name)}window`;
-    this.#what = described("rate limiter", name);
+    this.#description = describeNamed("rate limiter", name);
   }
 
   /** Takes a slot in the current window without waiting. Returns false if the limit is reached. */
   async tryAcquire(options?: CallOptions): Promise<boolean> {
     options = checkOptions("rateLimiter.tryAcquire", options, is.CALL);
-    using ctx = new OperationContext(this.#store.clock, { ...tryOnceIfZeroTimeout(options), what: this.#what });
+    using ctx = new OperationContext(this.#store.clock, { ...tryOnceIfZeroTimeout(options), label: this.#description });
     return (await this.#tryOnce(ctx)).admitted;
   }
 
   /** Waits for a slot. Waiters are not served in order. */
   async acquire(options?: CallOptions): Promise<void> {
     options = checkOptions("rateLimiter.acquire", options, is.CALL);
-    using ctx = new OperationContext(this.#store.clock, { ...tryOnceIfZeroTimeout(options), what: this.#what });
-    const line = new Line(this.#store, this.#key, this.#what);
+    using ctx = new OperationContext(this.#store.clock, { ...tryOnceIfZeroTimeout(options), label: this.#description });
+    const waitQueue = new WaitQueue(this.#store, this.#key, this.#description);
     for (;;) {
       const { admitted, revision } = await this.#tryOnce(ctx);
       if (admitted) return;
-      await line.gone(this.#key, revision, ctx);
+      await waitQueue.waitForDeletion(this.#key, revision, ctx);
     }
   }
 
@@ -87,15 +87,15 @@ export class RateLimiter {
     for (;;) {
       const { kvs, header } = await ctx.race(this.#store.range(rangeRequest(this.#key), ctx.callOptions()));
       const window = kvs[0] ?? null;
-      const count = numberOf(window?.value ?? null, this.#what);
+      const count = parseCounterValue(window?.value ?? null, this.#description);
       if (count >= this.limit) return { admitted: false, revision: header.revision };
-      if (await this.#count(window, count + 1n, ctx)) return { admitted: true, revision: header.revision };
+      if (await this.#tryIncrement(window, count + 1n, ctx)) return { admitted: true, revision: header.revision };
       await ctx.sleep(backoff.next());
     }
   }
 
   /** Counts one in a window that is as it was seen, or in a new one. Returns whether it was so still. */
-  async #count(window: KeyValue | null, count: bigint, ctx: OperationContext): Promise<boolean> {
+  async #tryIncrement(window: KeyValue | null, count: bigint, ctx: OperationContext): Promise<boolean> {
     const store = this.#store;
     const lease = window?.lease ?? (await ctx.race(store.grantLease(this.#ttlSeconds, 0n, ctx.callOptions()))).id;
     let counted = false;
@@ -104,7 +104,7 @@ export class RateLimiter {
       const request = { compare, success: [putOp(this.#key, `${count}`, lease)], failure: [] };
       // Its signal goes with the call, so that what has left and is given up is told as of unknown outcome.
       counted = (await store.txn(request, ctx.callOptions())).succeeded;
-      if (counted && window === null) await this.#begin(lease, ctx);
+      if (counted && window === null) await this.#startWindow(lease, ctx);
       return counted;
     } catch (error) {
       counted = hasCode(error, "OUTCOME_UNKNOWN");
@@ -120,7 +120,7 @@ export class RateLimiter {
   }
 
   /** The lease has run since it was granted, the window begins only now. */
-  async #begin(lease: LeaseId, ctx: OperationContext): Promise<void> {
+  async #startWindow(lease: LeaseId, ctx: OperationContext): Promise<void> {
     try {
       await this.#store.keepLeaseAlive(lease, ctx.callOptions());
     } catch {

@@ -20,14 +20,14 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type ByteString, SortOrder, SortTarget } from "../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import { prefixRange, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
-import { Entrance } from "./acquirer.ts";
+import { Acquirer } from "./acquirer.ts";
 import { Hold, whileHeld } from "./hold.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
-import { type Contender, contender, Line } from "./wait-queue.ts";
+import { type Contender, contender, WaitQueue } from "./wait-queue.ts";
 
 /** Options for `ReadWriteLock`. */
 export interface ReadWriteLockOptions {
@@ -51,26 +51,30 @@ export class SideLock extends Hold {}
 /** The read side or write side of a `ReadWriteLock`. */
 export class Side {
   readonly #timed: TimedLock;
-  readonly #entrance: Entrance;
-  readonly #what: string;
+  readonly #acquirer: Acquirer;
+  readonly #description: string;
 
-  constructor(entrance: Entrance, what: string, name?: string) {
-    this.#entrance = entrance;
-    this.#timed = { clock: entrance.line.store.clock, kind: "readWriteLock", ...(name === undefined ? {} : { name }) };
-    this.#what = what;
+  constructor(acquirer: Acquirer, description: string, name?: string) {
+    this.#acquirer = acquirer;
+    this.#timed = {
+      clock: acquirer.waitQueue.store.clock,
+      kind: "readWriteLock",
+      ...(name === undefined ? {} : { name }),
+    };
+    this.#description = description;
   }
 
   /** Waits for the lock. @throws QuorateError on timeout, abort, or loss of the session or waiter key */
   async acquire(options?: CallOptions): Promise<SideLock> {
     options = checkOptions("readWriteLock.acquire", options, ACQUIRE);
-    return new SideLock(this.#what, await timeLockWait(this.#timed, this.#entrance.enter(options)));
+    return new SideLock(this.#description, await timeLockWait(this.#timed, this.#acquirer.acquire(options)));
   }
 
   /** Acquires the lock without waiting. Returns null if there is a conflicting holder or waiter. */
   async tryAcquire(options?: CallOptions): Promise<SideLock | null> {
     options = checkOptions("readWriteLock.tryAcquire", options, ACQUIRE);
-    const place = await this.#entrance.tryEnter(options);
-    return place === null ? null : new SideLock(this.#what, place);
+    const waiter = await this.#acquirer.tryAcquire(options);
+    return waiter === null ? null : new SideLock(this.#description, waiter);
   }
 
   /** Acquires the lock, runs `use`, then releases it. @throws QuorateError if it is lost before `use` finishes */
@@ -86,29 +90,29 @@ export class ReadWriteLock {
   readonly name: string;
   readonly read: Side;
   readonly write: Side;
-  readonly #line: Line;
-  readonly #writers: ByteString;
+  readonly #waitQueue: WaitQueue;
+  readonly #writerPrefix: ByteString;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
   constructor(source: SessionSource, name: string, options: ReadWriteLockOptions = {}) {
     const { session, label = "" } = checkOptions("readWriteLock", options, READ_WRITE_LOCK);
-    const all = namePrefix("rw", name);
-    const what = described("read-write lock", name);
-    const from = session ?? source;
-    const line = new Line(source.store, all, what);
-    const writers = `${all}write/`;
-    const readers = `${all}read/`;
+    const lockPrefix = namePrefix("rw", name);
+    const description = describeNamed("read-write lock", name);
+    const sessionSource = session ?? source;
+    const waitQueue = new WaitQueue(source.store, lockPrefix, description);
+    const writerPrefix = `${lockPrefix}write/`;
+    const readerPrefix = `${lockPrefix}read/`;
     this.name = name;
-    this.#line = line;
-    this.#writers = writers;
+    this.#waitQueue = waitQueue;
+    this.#writerPrefix = writerPrefix;
     this.read = new Side(
-      new Entrance(from, { line, prefix: readers, blocking: writers, label }),
-      `${what} to read`,
+      new Acquirer(sessionSource, { waitQueue, prefix: readerPrefix, blockingPrefix: writerPrefix, label }),
+      `${description} to read`,
       name,
     );
     this.write = new Side(
-      new Entrance(from, { line, prefix: writers, blocking: all, label }),
-      `${what} to write`,
+      new Acquirer(sessionSource, { waitQueue, prefix: writerPrefix, blockingPrefix: lockPrefix, label }),
+      `${description} to write`,
       name,
     );
   }
@@ -116,13 +120,13 @@ export class ReadWriteLock {
   /** Returns all holders and waiters, in queue order. */
   async status(options?: ReadOptions): Promise<readonly SideContender[]> {
     options = checkOptions("readWriteLock.status", options, is.READ);
-    const { store, prefix } = this.#line;
+    const { store, prefix } = this.#waitQueue;
     const { key, rangeEnd } = prefixRange(prefix);
     const order = { sortOrder: SortOrder.ascend, sortTarget: SortTarget.create };
     const { kvs } = await store.range(rangeRequest(key, { rangeEnd, ...order }), options);
     let hasWriter = false;
     return kvs.map((kv, index): SideContender => {
-      const side = kv.key.startsWith(this.#writers) ? "write" : "read";
+      const side = kv.key.startsWith(this.#writerPrefix) ? "write" : "read";
       hasWriter ||= side === "write";
       return { ...contender(kv), side, holds: side === "write" ? index === 0 : !hasWriter };
     });

@@ -6,16 +6,16 @@ import { Outcome, Participants } from "./testing/participants.ts";
 test("no more permits are held than there are, and who came first gets them first", async () => {
   const world = new Participants();
   const semaphore = () => new Semaphore(world.join().source, "a", { permits: 4 });
-  const two = await world.play(semaphore().acquire({ permits: 2 }));
-  const one = await world.play(semaphore().acquire());
+  const two = await world.runUntil(semaphore().acquire({ permits: 2 }));
+  const one = await world.runUntil(semaphore().acquire());
   const three = new Outcome(semaphore().acquire({ permits: 3 }));
-  await world.pass(10);
+  await world.advance(10);
   const last = new Outcome(semaphore().acquire());
-  await world.pass(10);
+  await world.advance(10);
   assert.ok(three.pending && last.pending, "one is free, but the one before it wants more");
-  assert.equal(await world.play(semaphore().tryAcquire()), null);
+  assert.equal(await world.runUntil(semaphore().tryAcquire()), null);
   assert.deepEqual(
-    (await world.play(semaphore().standing())).map(({ permits, holds }) => [permits, holds]),
+    (await world.runUntil(semaphore().standing())).map(({ permits, holds }) => [permits, holds]),
     [
       [2, true],
       [1, true],
@@ -23,26 +23,26 @@ test("no more permits are held than there are, and who came first gets them firs
       [1, false],
     ],
   );
-  await world.play(one.release());
-  await world.pass(10);
+  await world.runUntil(one.release());
+  await world.advance(10);
   assert.ok(three.pending);
-  await world.play(two.release());
-  await world.pass(10);
+  await world.runUntil(two.release());
+  await world.advance(10);
   assert.ok(three.value?.held && last.value?.held);
 });
 
 test("a waiter in the middle that dies makes room for those behind it", async () => {
   const world = new Participants();
   const semaphore = (source = world.join().source) => new Semaphore(source, "a", { permits: 2 });
-  const first = await world.play(semaphore().acquire());
+  const first = await world.runUntil(semaphore().acquire());
   const middle = world.join();
   void new Outcome(semaphore(middle.source).acquire({ permits: 2 }));
-  await world.pass(10);
+  await world.advance(10);
   const last = new Outcome(semaphore().acquire());
-  await world.pass(10);
+  await world.advance(10);
   assert.ok(last.pending);
   middle.process.kill();
-  await world.pass(8_000);
+  await world.advance(8_000);
   assert.ok(last.value?.held && first.held);
 });
 
@@ -50,21 +50,21 @@ test("a long line costs each who waits in it no more than there are permits", as
   const world = new Participants();
   const { source, store } = world.join();
   const semaphore = new Semaphore(source, "a", { permits: 3 });
-  const first = await world.play(semaphore.acquire({ permits: 3 }));
+  const first = await world.runUntil(semaphore.acquire({ permits: 3 }));
   const txn = mock.method(store, "txn");
   let done = 0;
-  const all = Array.from({ length: 50 }, (_, at) =>
-    semaphore.run(async () => void done++, { permits: 1 + (at % 3), timeoutMs: 60_000 }),
+  const all = Array.from({ length: 50 }, (_, index) =>
+    semaphore.run(async () => void done++, { permits: 1 + (index % 3), timeoutMs: 60_000 }),
   );
-  await world.pass(100);
+  await world.advance(100);
   assert.equal(done, 0);
-  await world.play(first.release());
-  await world.play(Promise.all(all));
+  await world.runUntil(first.release());
+  await world.runUntil(Promise.all(all));
   assert.equal(done, 50);
   const replies = await Promise.all(txn.mock.calls.map(async ({ result }) => await result));
-  const answers = replies.flatMap((reply) => reply?.responses ?? []);
-  const read = answers.map((answer) => (answer.type === "range" ? answer.result.kvs.length : 0));
-  assert.ok(Math.max(...read) <= 3, `one read ${Math.max(...read)} others`);
+  const responses = replies.flatMap((reply) => reply?.responses ?? []);
+  const keysRead = responses.map((response) => (response.type === "range" ? response.result.kvs.length : 0));
+  assert.ok(Math.max(...keysRead) <= 3, `one read ${Math.max(...keysRead)} others`);
   const { events } = world.server.hub.counters;
   assert.ok(events <= 50 * 2 * 3, `all were told of ${events} who left`);
 });
@@ -72,8 +72,8 @@ test("a long line costs each who waits in it no more than there are permits", as
 test("all who use a name must agree on the number", async () => {
   const world = new Participants();
   const { source } = world.join();
-  await world.play(new Semaphore(source, "a", { permits: 2 }).acquire());
-  await assert.rejects(world.play(new Semaphore(source, "a", { permits: 3 }).acquire()), {
+  await world.runUntil(new Semaphore(source, "a", { permits: 2 }).acquire());
+  await assert.rejects(world.runUntil(new Semaphore(source, "a", { permits: 3 }).acquire()), {
     code: "MISMATCH",
     message: /has 2 permits, not 3/,
   });
@@ -88,12 +88,12 @@ test("lost answers take no permit twice and leave none behind", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 500 }] as const) {
     const world = new Participants();
     const { source, store } = world.join();
-    await world.play(source.current());
+    await world.runUntil(source.current());
     store.faults.nextWrites(outcome, outcome, outcome);
     const semaphore = new Semaphore(source, "a", { permits: 1, label: "zweite, ü" });
-    const permit = await world.play(semaphore.acquire());
-    assert.equal((await world.play(semaphore.standing()))[0]?.label, "zweite, ü");
-    await world.pass(2_000);
+    const permit = await world.runUntil(semaphore.acquire());
+    assert.equal((await world.runUntil(semaphore.standing()))[0]?.label, "zweite, ü");
+    await world.advance(2_000);
     assert.deepEqual(world.keys("semaphore/a//line/"), [permit.key]);
   }
 });
@@ -102,6 +102,6 @@ test("run holds a permit for as long as the function takes", async () => {
   const world = new Participants();
   const { source } = world.join();
   const semaphore = new Semaphore(source, "a", { permits: 1 });
-  assert.equal(await world.play(semaphore.run(async (permit) => permit.held)), true);
+  assert.equal(await world.runUntil(semaphore.run(async (permit) => permit.held)), true);
   assert.deepEqual(world.keys("semaphore/a//line/"), []);
 });

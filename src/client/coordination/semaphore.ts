@@ -28,15 +28,22 @@ import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import type { CallOptions, ReadOptions, Store } from "../connection/store.ts";
 import { hasCode, isRetryable, type OperationContext } from "../context/operation-context.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import { comparison, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
 import { mismatch } from "./errors.ts";
-import { Hold, type Place, whileHeld } from "./hold.ts";
+import { Hold, type WaiterKey, whileHeld } from "./hold.ts";
 import { ACQUIRE, IN_SESSION } from "./option-rules.ts";
-import { type Contender, contender, type Joined, Line, nearest, type View } from "./wait-queue.ts";
-import { admit } from "./with-session.ts";
+import {
+  type Contender,
+  contender,
+  type JoinedWaiter,
+  predecessorsOp,
+  type QueueView,
+  WaitQueue,
+} from "./wait-queue.ts";
+import { withSession } from "./with-session.ts";
 
 /** Options for `Semaphore`. */
 export interface SemaphoreOptions {
@@ -75,7 +82,7 @@ export class Semaphore {
   readonly #timed: TimedLock;
   readonly #source: SessionSource;
   readonly #limitKey: ByteString;
-  readonly #line: Line;
+  readonly #queue: WaitQueue;
   readonly #label: string;
   readonly #acquireSpec: Spec<AcquireOptions>;
 
@@ -88,33 +95,37 @@ export class Semaphore {
     this.#timed = { clock: source.store.clock, kind: "semaphore", name };
     this.#source = session ?? source;
     this.#limitKey = `${prefix}limit`;
-    this.#line = new Line(source.store, `${prefix}line/`, described("semaphore", name));
+    this.#queue = new WaitQueue(source.store, `${prefix}line/`, describeNamed("semaphore", name));
     this.#label = label;
     this.#acquireSpec = { ...ACQUIRE, permits: is.integer(1, permits) };
   }
 
   /** Waits until enough permits are free and all earlier waiters have been served. */
-  async acquire(given: AcquireOptions = {}): Promise<Permit> {
-    const { permits = 1, ...options } = checkOptions("semaphore.acquire", given, this.#acquireSpec);
-    const entering = admit(this.#source, { ...options, what: this.#line.what }, async (session, ctx) => {
-      const joined = await this.#join(session, permits, ctx);
-      return await this.#line.orLeave(joined, this.#turn(joined, permits, ctx));
-    });
-    return new Permit(this.#line.what, await timeLockWait(this.#timed, entering));
+  async acquire(rawOptions: AcquireOptions = {}): Promise<Permit> {
+    const { permits = 1, ...options } = checkOptions("semaphore.acquire", rawOptions, this.#acquireSpec);
+    const acquiring = withSession(
+      this.#source,
+      { ...options, label: this.#queue.description },
+      async (session, ctx) => {
+        const joined = await this.#join(session, permits, ctx);
+        return await this.#queue.leaveOnError(joined, this.#waitForPermits(joined, permits, ctx));
+      },
+    );
+    return new Permit(this.#queue.description, await timeLockWait(this.#timed, acquiring));
   }
 
   /** Acquires permits without waiting. Returns null if too few are free or there are waiters. */
-  async tryAcquire(given: AcquireOptions = {}): Promise<Permit | null> {
-    const { permits = 1, ...options } = checkOptions("semaphore.tryAcquire", given, this.#acquireSpec);
-    const place = await admit(
+  async tryAcquire(rawOptions: AcquireOptions = {}): Promise<Permit | null> {
+    const { permits = 1, ...options } = checkOptions("semaphore.tryAcquire", rawOptions, this.#acquireSpec);
+    const waiter = await withSession(
       this.#source,
-      { ...options, what: this.#line.what },
-      async (session, ctx): Promise<Place | null> => {
+      { ...options, label: this.#queue.description },
+      async (session, ctx): Promise<WaiterKey | null> => {
         const joined = await this.#join(session, permits, ctx);
-        return await this.#line.orLeave(joined, this.#atOnce(joined, permits, ctx));
+        return await this.#queue.leaveOnError(joined, this.#grantOrLeave(joined, permits, ctx));
       },
     );
-    return place === null ? null : new Permit(this.#line.what, place);
+    return waiter === null ? null : new Permit(this.#queue.description, waiter);
   }
 
   /** Acquires permits, runs `use`, then releases them. @throws QuorateError if they are lost before `use` finishes */
@@ -127,7 +138,7 @@ export class Semaphore {
   /** Returns all holders and waiters, in queue order. */
   async status(options?: ReadOptions): Promise<readonly PermitContender[]> {
     options = checkOptions("semaphore.status", options, is.READ);
-    const { key, rangeEnd } = prefixRange(this.#line.prefix);
+    const { key, rangeEnd } = prefixRange(this.#queue.prefix);
     const order = { sortOrder: SortOrder.ascend, sortTarget: SortTarget.create };
     const { kvs } = await this.#store.range(rangeRequest(key, { rangeEnd, ...order }), options);
     let taken = 0;
@@ -148,26 +159,26 @@ export class Semaphore {
   }
 
   get #waiterPrefix(): ByteString {
-    return `${this.#line.prefix}of${this.permits}-`;
+    return `${this.#queue.prefix}of${this.permits}-`;
   }
 
-  async #join(session: Session, permits: number, ctx: OperationContext): Promise<Joined> {
-    const joining = {
+  async #join(session: Session, permits: number, ctx: OperationContext): Promise<JoinedWaiter> {
+    const joinOptions = {
       prefix: this.#waiterPrefix,
       value: byteStringOfText(this.#label === "" ? `${permits}` : `${permits} ${this.#label}`),
       compare: [comparison(this.#limitKey, { value: `${this.permits}` })],
-      reads: [this.#nearest(permits)],
+      reads: [this.#predecessorsOp(permits)],
     };
     for (;;) {
-      const joined = await this.#line.tryJoin(session, ctx, joining);
+      const joined = await this.#queue.tryJoin(session, ctx, joinOptions);
       if (joined !== null) return joined;
-      await this.#agree(session, ctx);
+      await this.#ensureLimit(session, ctx);
     }
   }
 
   /** Sets the limit if it is absent and no holder or waiter uses another. @throws QuorateError `MISMATCH` */
-  async #agree(session: Session, ctx: OperationContext): Promise<void> {
-    const all = prefixRange(`${this.#line.prefix}of`);
+  async #ensureLimit(session: Session, ctx: OperationContext): Promise<void> {
+    const all = prefixRange(`${this.#queue.prefix}of`);
     const same = prefixRange(this.#waiterPrefix);
     const conflicts = [
       { key: this.#limitKey, rangeEnd: "" },
@@ -182,9 +193,9 @@ export class Semaphore {
     try {
       const { succeeded, responses } = await ctx.race(this.#store.txn(request, ctx.callOptions()));
       if (succeeded) return;
-      const [limit, before, after] = conflicts.map((_, at) => rangeAt(responses, at).kvs[0]);
+      const [limit, before, after] = conflicts.map((_, index) => rangeAt(responses, index).kvs[0]);
       const found = limit?.value ?? (before ?? after)?.key.slice(all.key.length).split("-")[0];
-      if (found !== `${this.permits}`) throw mismatch(this.#line.what, `${found} permits`, `${this.permits}`);
+      if (found !== `${this.permits}`) throw mismatch(this.#queue.description, `${found} permits`, `${this.permits}`);
     } catch (error) {
       if (hasCode(error, "LEASE_NOT_FOUND")) session.gone(error);
       ctx.throwIfDone();
@@ -194,21 +205,21 @@ export class Semaphore {
     }
   }
 
-  async #turn(place: Joined, wanted: number, ctx: OperationContext): Promise<Place> {
+  async #waitForPermits(waiter: JoinedWaiter, wanted: number, ctx: OperationContext): Promise<WaiterKey> {
     const backoff = new Backoff(this.#store.random);
-    let { view } = place;
+    let { view } = waiter;
     for (;;) {
       try {
-        view ??= await this.#line.look(place, [this.#nearest(wanted, place.revision)], ctx);
-        const ahead = this.#ahead(view);
+        view ??= await this.#queue.readAsWaiter(waiter, [this.#predecessorsOp(wanted, waiter.revision)], ctx);
+        const ahead = this.#permitsAhead(view);
         let taken = sum(ahead);
-        if (taken + wanted <= this.permits) return place;
+        if (taken + wanted <= this.permits) return waiter;
         const isEnough = (key: ByteString): boolean => {
           taken -= ahead.get(key) ?? 0;
           ahead.delete(key);
           return taken + wanted <= this.permits;
         };
-        await this.#line.deletions(rangeAround([...ahead.keys()]), view.revision, isEnough, ctx);
+        await this.#queue.watchDeletions(rangeAround([...ahead.keys()]), view.revision, isEnough, ctx);
         backoff.reset();
       } catch (error) {
         ctx.throwIfDone();
@@ -219,10 +230,11 @@ export class Semaphore {
     }
   }
 
-  async #atOnce(place: Joined, wanted: number, ctx: OperationContext): Promise<Place | null> {
-    const view = place.view ?? (await this.#line.look(place, [this.#nearest(wanted, place.revision)], ctx));
-    if (sum(this.#ahead(view)) + wanted <= this.permits) return place;
-    this.#line.leave(place);
+  async #grantOrLeave(waiter: JoinedWaiter, wanted: number, ctx: OperationContext): Promise<WaiterKey | null> {
+    const view =
+      waiter.view ?? (await this.#queue.readAsWaiter(waiter, [this.#predecessorsOp(wanted, waiter.revision)], ctx));
+    if (sum(this.#permitsAhead(view)) + wanted <= this.permits) return waiter;
+    this.#queue.leave(waiter);
     return null;
   }
 
@@ -230,19 +242,19 @@ export class Semaphore {
    * Reads as many of those who came before a revision (default: now) as are enough to know whether there is room: each
    * wants one permit at least. A long line would cost each who waits in it all the others.
    */
-  #nearest(wanted: number, before?: number): RequestOp {
-    return nearest(this.#line.prefix, before, this.permits - wanted + 1);
+  #predecessorsOp(wanted: number, before?: number): RequestOp {
+    return predecessorsOp(this.#queue.prefix, before, this.permits - wanted + 1);
   }
 
   /** How many permits each of those read wants. */
-  #ahead(view: View): Map<ByteString, number> {
+  #permitsAhead(view: QueueView): Map<ByteString, number> {
     return new Map(rangeAt(view.responses, 0).kvs.map((kv) => [kv.key, this.#parse(kv.key, kv.value).permits]));
   }
 
   #parse(key: ByteString, value: ByteString): { readonly permits: number; readonly label: string } {
     const [, digits, label = ""] = /^([1-9][0-9]{0,15})(?: (.*))?$/s.exec(value) ?? [];
     if (digits === undefined)
-      throw mismatch(this.#line.what, `${JSON.stringify(value)} in ${key}`, "a number of permits");
+      throw mismatch(this.#queue.description, `${JSON.stringify(value)} in ${key}`, "a number of permits");
     return { permits: Number(digits), label };
   }
 }
@@ -254,7 +266,7 @@ function rangeAround(keys: readonly ByteString[]): { readonly key: ByteString; r
 }
 
 function sum(permits: ReadonlyMap<ByteString, number>): number {
-  let all = 0;
-  for (const some of permits.values()) all += some;
-  return all;
+  let total = 0;
+  for (const count of permits.values()) total += count;
+  return total;
 }

@@ -16,11 +16,11 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import { prefixRange, rangeRequest } from "../kv/requests.ts";
 import type { SessionSource } from "../session/session.ts";
-import { numberOf, wholeNumber } from "./counter.ts";
-import { Register } from "./exactly-once-key.ts";
+import { parseCounterValue, toBigInt } from "./counter.ts";
+import { ExactlyOnceKey } from "./exactly-once-key.ts";
 
 /** Options for `ShardedCounter`. */
 export interface ShardedCounterOptions {
@@ -29,9 +29,9 @@ export interface ShardedCounterOptions {
 }
 
 const DEFAULT_SHARDS = 16;
-const MOST_SHARDS = 1_024;
+const MAX_SHARDS = 1_024;
 
-const SHARDED: Spec<ShardedCounterOptions> = { shards: is.integer(1, MOST_SHARDS) };
+const SHARDED: Spec<ShardedCounterOptions> = { shards: is.integer(1, MAX_SHARDS) };
 
 /**
  * A counter for many concurrent writers, spread over several keys and summed on read. Each addition is applied exactly
@@ -41,8 +41,8 @@ export class ShardedCounter {
   readonly name: string;
   readonly #source: SessionSource;
   readonly #prefix: ByteString;
-  readonly #what: string;
-  readonly #shards: readonly Register[];
+  readonly #description: string;
+  readonly #shards: readonly ExactlyOnceKey[];
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name or `shards` is invalid */
   constructor(source: SessionSource, name: string, options: ShardedCounterOptions = {}) {
@@ -50,9 +50,12 @@ export class ShardedCounter {
     this.name = name;
     this.#source = source;
     this.#prefix = namePrefix("sharded", name);
-    this.#what = described("sharded counter", name);
-    const writers = this.#prefix;
-    this.#shards = Array.from({ length: shards }, (_, at) => new Register(source, writers, `${at}`, this.#what));
+    this.#description = describeNamed("sharded counter", name);
+    const writersPrefix = this.#prefix;
+    this.#shards = Array.from(
+      { length: shards },
+      (_, index) => new ExactlyOnceKey(source, writersPrefix, `${index}`, this.#description),
+    );
   }
 
   async get(options?: ReadOptions): Promise<bigint> {
@@ -60,16 +63,16 @@ export class ShardedCounter {
     const { key, rangeEnd } = prefixRange(this.#prefix);
     const { kvs } = await this.#source.store.range(rangeRequest(key, { rangeEnd }), options);
     const parts = kvs.filter((kv) => /^[0-9]+$/.test(kv.key.slice(this.#prefix.length)));
-    return parts.reduce((sum, kv) => sum + numberOf(kv.value, this.#what), 0n);
+    return parts.reduce((sum, kv) => sum + parseCounterValue(kv.value, this.#description), 0n);
   }
 
   /** Adds an integer, which may be negative. */
   async add(delta: bigint | number = 1n, options?: CallOptions): Promise<void> {
     options = checkOptions("shardedCounter.add", options, is.CALL);
-    const added = wholeNumber(delta, this.#what);
+    const added = toBigInt(delta, this.#description);
     const shard = this.#shards[this.#source.store.random.uint32() % this.#shards.length];
-    await shard?.change((value) => {
-      const sum = numberOf(value, this.#what) + added;
+    await shard?.update((value) => {
+      const sum = parseCounterValue(value, this.#description) + added;
       return { value: sum.toString(), result: sum };
     }, options);
   }

@@ -21,13 +21,13 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, RangeResult } from "../../shared/wire/kv.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import { comparison, getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
-import { numberOf } from "./counter.ts";
+import { parseCounterValue } from "./counter.ts";
 import { exhausted } from "./errors.ts";
 import { Hold } from "./hold.ts";
-import { admit } from "./with-session.ts";
+import { withSession } from "./with-session.ts";
 
 /** 2024-01-01T00:00:00Z, ms. */
 const EPOCH_MS = 1_704_067_200_000;
@@ -39,7 +39,7 @@ const SEQUENCES = 4_096;
 const RESERVE_MS = 10_000;
 
 /** A worker's number, held, and the times that it may use. */
-interface Minter {
+interface ClaimedWorker {
   readonly hold: Hold;
   readonly number: bigint;
   /** Not from here on, ms since the epoch. */
@@ -54,8 +54,8 @@ export class SnowflakeIds {
   readonly name: string;
   readonly #source: SessionSource;
   readonly #prefix: ByteString;
-  readonly #what: string;
-  #worker: Minter | null = null;
+  readonly #description: string;
+  #worker: ClaimedWorker | null = null;
   #preparing: Promise<void> | null = null;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
@@ -63,28 +63,28 @@ export class SnowflakeIds {
     this.name = name;
     this.#source = source;
     this.#prefix = namePrefix("snowflake", name);
-    this.#what = described("snowflake ids", name);
+    this.#description = describeNamed("snowflake ids", name);
   }
 
   /** Returns the next ID, a positive integer below 2^63. */
   async next(options?: CallOptions): Promise<bigint> {
     if (options !== undefined) options = checkOptions("snowflakeIds.next", options, is.CALL);
-    const first = this.#atOnce();
+    const first = this.#tryNext();
     if (first !== null) return first;
-    using ctx = new OperationContext(this.#source.store.clock, { ...options, what: this.#what });
+    using ctx = new OperationContext(this.#source.store.clock, { ...options, label: this.#description });
     for (;;) {
       // Whoever asks waits for as long as it wants, the preparing goes on for all.
       this.#preparing ??= this.#prepare().finally(() => {
         this.#preparing = null;
       });
       await ctx.race(this.#preparing);
-      const id = this.#atOnce();
+      const id = this.#tryNext();
       if (id !== null) return id;
     }
   }
 
   /** Null: there is no worker, or its reserve is used up. */
-  #atOnce(): bigint | null {
+  #tryNext(): bigint | null {
     const worker = this.#worker;
     if (worker === null || !worker.hold.held) return null;
     // The wall clock gives ids their order in time and nothing else: that none comes twice rests on `time` and `until`.
@@ -108,25 +108,25 @@ export class SnowflakeIds {
   }
 
   async #prepare(): Promise<void> {
-    await admit(this.#source, {}, async (session, ctx) => {
-      if (this.#worker?.hold.held !== true) await this.#hire(session, ctx);
+    await withSession(this.#source, {}, async (session, ctx) => {
+      if (this.#worker?.hold.held !== true) await this.#claimWorker(session, ctx);
       else await this.#reserve(this.#worker, ctx);
     });
   }
 
   /** Takes a number that nobody has, beginning anywhere, so that few try the same. */
-  async #hire(session: Session, ctx: OperationContext): Promise<void> {
+  async #claimWorker(session: Session, ctx: OperationContext): Promise<void> {
     const first = this.#source.store.random.uint32() % WORKERS;
-    for (let at = 0; at < WORKERS; at++) {
-      const number = (first + at) % WORKERS;
+    for (let offset = 0; offset < WORKERS; offset++) {
+      const number = (first + offset) % WORKERS;
       const key = `${this.#prefix}worker/${number}`;
-      const request = { compare: [isAbsent(key)], success: [getOp(this.#until(number))], failure: [] };
+      const request = { compare: [isAbsent(key)], success: [getOp(this.#untilKey(number))], failure: [] };
       const settled = await session.writes.take(request, { key, value: "" }, ctx);
       if (!settled.applied) continue;
-      const hold = new Hold(`worker ${number} of ${this.#what}`, { session, key, revision: settled.revision });
+      const hold = new Hold(`worker ${number} of ${this.#description}`, { session, key, revision: settled.revision });
       try {
         const found = settled.responses === null ? null : rangeAt(settled.responses, 0);
-        await this.#begin(hold, number, found ?? (await this.#askUntil(number, ctx)), ctx);
+        await this.#startWorker(hold, number, found ?? (await this.#readUntil(number, ctx)), ctx);
         return;
       } catch (error) {
         // There are not so many that each attempt could keep one.
@@ -134,12 +134,12 @@ export class SnowflakeIds {
         throw error;
       }
     }
-    throw exhausted(this.#what, WORKERS);
+    throw exhausted(this.#description, WORKERS);
   }
 
   /** Gives out ids behind those that a worker with this number may have given before. */
-  async #begin(hold: Hold, number: number, { kvs }: RangeResult, ctx: OperationContext): Promise<void> {
-    const until = Number(numberOf(kvs[0]?.value ?? null, this.#what));
+  async #startWorker(hold: Hold, number: number, { kvs }: RangeResult, ctx: OperationContext): Promise<void> {
+    const until = Number(parseCounterValue(kvs[0]?.value ?? null, this.#description));
     // Behind this program's own ids, too: the wall clock may have gone back since the last of them.
     const time = Math.max(until - 1, this.#worker?.time ?? 0);
     const worker = { hold, number: BigInt(number), until, time, sequence: SEQUENCES - 1 };
@@ -147,28 +147,28 @@ export class SnowflakeIds {
     this.#worker = worker;
   }
 
-  #askUntil(number: number, ctx: OperationContext): Promise<RangeResult> {
-    return ctx.race(this.#source.store.range(rangeRequest(this.#until(number)), ctx.callOptions()));
+  #readUntil(number: number, ctx: OperationContext): Promise<RangeResult> {
+    return ctx.race(this.#source.store.range(rangeRequest(this.#untilKey(number)), ctx.callOptions()));
   }
 
   /** May be made twice: it only ever grows, and only this worker's holder makes it. */
-  async #reserve(worker: Minter, ctx: OperationContext): Promise<void> {
+  async #reserve(worker: ClaimedWorker, ctx: OperationContext): Promise<void> {
     const now = this.#source.store.clock.wallClock() - EPOCH_MS;
     const until = Math.max(now, worker.time) + RESERVE_MS;
-    const key = this.#until(Number(worker.number));
+    const key = this.#untilKey(Number(worker.number));
     const { session } = worker.hold;
     const request = {
       compare: [comparison(worker.hold.key, { createRevision: Number(worker.hold.fence) })],
       success: [putOp(key, `${until}`)],
       failure: [],
     };
-    const mark = { key: worker.hold.key, value: `${until}` };
-    const settled = await ctx.race(session.writes.transact(request, mark));
+    const marker = { key: worker.hold.key, value: `${until}` };
+    const settled = await ctx.race(session.writes.transact(request, marker));
     if (settled.applied) worker.until = until;
     else await worker.hold[Symbol.asyncDispose]();
   }
 
-  #until(number: number): ByteString {
+  #untilKey(number: number): ByteString {
     return `${this.#prefix}until/${number}`;
   }
 }

@@ -33,7 +33,7 @@ import { hasCode, isRetryable, type OperationContext } from "../context/operatio
 import { getOp, isAbsent, isCreatedAt, prefixRange, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { Session } from "../session/session.ts";
 import { evicted } from "./errors.ts";
-import type { Place } from "./hold.ts";
+import type { WaiterKey } from "./hold.ts";
 
 /** A holder or waiter in a wait queue. */
 export interface Contender {
@@ -45,7 +45,7 @@ export interface Contender {
   readonly label: string;
 }
 
-export interface Joining {
+export interface JoinOptions {
   /** The part of the line to stand in: keys begin with this. */
   readonly prefix: ByteString;
   readonly value?: ByteString;
@@ -56,40 +56,40 @@ export interface Joining {
 }
 
 /** What one who waits sees of the line at a revision. */
-export interface View {
+export interface QueueView {
   readonly responses: readonly ResponseOp[];
   readonly revision: number;
 }
 
 /** A place that was just taken; `view`: what `reads` gave; null: that answer was lost. */
-export interface Joined extends Place {
-  readonly view: View | null;
+export interface JoinedWaiter extends WaiterKey {
+  readonly view: QueueView | null;
 }
 
-export class Line {
+export class WaitQueue {
   readonly store: Store;
   /** Of all keys in the line. */
   readonly prefix: ByteString;
   /** For people: `lock "a"`. */
-  readonly what: string;
+  readonly description: string;
 
-  constructor(store: Store, prefix: ByteString, what: string) {
+  constructor(store: Store, prefix: ByteString, description: string) {
     this.store = store;
     this.prefix = prefix;
-    this.what = what;
+    this.description = description;
   }
 
   /** Takes a place. When the caller does not wait for it, the place is left as soon as it was got. */
-  async join(session: Session, ctx: OperationContext, joining: Omit<Joining, "compare">): Promise<Joined> {
+  async join(session: Session, ctx: OperationContext, options: Omit<JoinOptions, "compare">): Promise<JoinedWaiter> {
     for (;;) {
-      const place = await this.tryJoin(session, ctx, joining);
-      if (place !== null) return place;
+      const waiter = await this.tryJoin(session, ctx, options);
+      if (waiter !== null) return waiter;
     }
   }
 
   /** `join`; null: `compare` did not hold. */
-  async tryJoin(session: Session, ctx: OperationContext, joining: Joining): Promise<Joined | null> {
-    const { prefix, value = "", compare = [], reads = [] } = joining;
+  async tryJoin(session: Session, ctx: OperationContext, options: JoinOptions): Promise<JoinedWaiter | null> {
+    const { prefix, value = "", compare = [], reads = [] } = options;
     // A key of its own for each attempt: what is found there later can only be this one's.
     const key = `${prefix}${session.id.toString(16)}.${session.nextNumber()}`;
     const request = { compare: [isAbsent(key), ...compare], success: reads, failure: [] };
@@ -100,8 +100,8 @@ export class Line {
   }
 
   /** Gives a place up, for as long as that takes, in the background. */
-  leave(place: Place): void {
-    place.session.writes.discard(place.key, place.revision).catch(() => undefined);
+  leave(waiter: WaiterKey): void {
+    waiter.session.writes.discard(waiter.key, waiter.revision).catch(() => undefined);
   }
 
   /**
@@ -110,35 +110,35 @@ export class Line {
    * @param blocking prefix of the keys that do: all of the line, or a part of it
    * @throws QuorateError `EVICTED`, or what ended the wait
    */
-  async turn(place: Joined, blocking: ByteString, ctx: OperationContext): Promise<Place> {
-    if (place.view !== null && rangeAt(place.view.responses, 0).kvs.length === 0) return place;
-    return await this.orLeave(place, this.#turn(place, blocking, ctx));
+  async waitForHead(waiter: JoinedWaiter, blockingPrefix: ByteString, ctx: OperationContext): Promise<WaiterKey> {
+    if (waiter.view !== null && rangeAt(waiter.view.responses, 0).kvs.length === 0) return waiter;
+    return await this.leaveOnError(waiter, this.#waitForHead(waiter, blockingPrefix, ctx));
   }
 
   /** What `promise` gives; leaves the place when it is rejected. */
-  async orLeave<T>(place: Place, promise: Promise<T>): Promise<T> {
+  async leaveOnError<T>(waiter: WaiterKey, promise: Promise<T>): Promise<T> {
     try {
       return await promise;
     } catch (error) {
-      this.leave(place);
+      this.leave(waiter);
       throw error;
     }
   }
 
-  async #turn(place: Joined, blocking: ByteString, ctx: OperationContext): Promise<Place> {
+  async #waitForHead(waiter: JoinedWaiter, blockingPrefix: ByteString, ctx: OperationContext): Promise<WaiterKey> {
     const backoff = new Backoff(this.store.random);
-    let { view } = place;
+    let { view } = waiter;
     for (;;) {
       try {
-        view ??= await this.look(place, [nearest(blocking, place.revision)], ctx);
+        view ??= await this.readAsWaiter(waiter, [predecessorsOp(blockingPrefix, waiter.revision)], ctx);
         const ahead = rangeAt(view.responses, 0).kvs[0];
-        if (ahead === undefined) return place;
+        if (ahead === undefined) return waiter;
         const { createRevision } = ahead;
         assert(
-          createRevision < place.revision,
-          `${this.what}: place ${place.revision} was to wait for ${createRevision}, which came later`,
+          createRevision < waiter.revision,
+          `${this.description}: place ${waiter.revision} was to wait for ${createRevision}, which came later`,
         );
-        await this.gone(ahead.key, view.revision, ctx);
+        await this.waitForDeletion(ahead.key, view.revision, ctx);
         backoff.reset();
       } catch (error) {
         ctx.throwIfDone();
@@ -150,23 +150,23 @@ export class Line {
   }
 
   /** Reads in one transaction with the proof that the place is in the line still. @throws QuorateError `EVICTED` */
-  async look(place: Place, reads: readonly RequestOp[], ctx: OperationContext): Promise<View> {
-    const request = { compare: [isCreatedAt(place.key, place.revision)], success: reads, failure: [] };
+  async readAsWaiter(waiter: WaiterKey, reads: readonly RequestOp[], ctx: OperationContext): Promise<QueueView> {
+    const request = { compare: [isCreatedAt(waiter.key, waiter.revision)], success: reads, failure: [] };
     const reply = await ctx.race(this.store.txn(request, ctx.callOptions()));
-    if (!reply.succeeded) await throwKeyLost(place.session, this.what, ctx);
+    if (!reply.succeeded) await throwKeyLost(waiter.session, this.description, ctx);
     return { responses: reply.responses, revision: reply.header.revision };
   }
 
   /** Resolves when a key that existed at a revision is deleted, or when that has to be looked at again. */
-  async gone(key: ByteString, revision: number, ctx: OperationContext): Promise<void> {
-    await this.deletions({ key, rangeEnd: "" }, revision, () => true, ctx);
+  async waitForDeletion(key: ByteString, revision: number, ctx: OperationContext): Promise<void> {
+    await this.watchDeletions({ key, rangeEnd: "" }, revision, () => true, ctx);
   }
 
   /**
    * Tells of each key that is deleted after a revision until `isEnough` says so, or until one has to look again because
    * what happened is forgotten.
    */
-  async deletions(
+  async watchDeletions(
     range: { readonly key: ByteString; readonly rangeEnd: ByteString },
     revision: number,
     isEnough: (key: ByteString) => boolean,
@@ -178,7 +178,7 @@ export class Line {
       { ...range, startRevision: revision + 1, prevKv: false, without: ["put"], progress: false },
       { signal: watching.signal },
     );
-    const enough = async (): Promise<void> => {
+    const consumeEvents = async (): Promise<void> => {
       try {
         for await (const batch of watch) if (batch.events.some(({ kv }) => isEnough(kv.key))) return;
       } catch (error) {
@@ -186,7 +186,7 @@ export class Line {
       }
     };
     try {
-      await ctx.race(enough());
+      await ctx.race(consumeEvents());
     } finally {
       watching.abort();
     }
@@ -206,7 +206,7 @@ export function contender(kv: KeyValue): Contender {
 }
 
 /** Reads the latest, or so many, who came before a revision (default: now), of those whose keys begin with `prefix`. */
-export function nearest(prefix: ByteString, before?: number, limit = 1): RequestOp {
+export function predecessorsOp(prefix: ByteString, before?: number, limit = 1): RequestOp {
   const { key, rangeEnd } = prefixRange(prefix);
   return getOp(key, {
     rangeEnd,
@@ -221,10 +221,10 @@ export function nearest(prefix: ByteString, before?: number, limit = 1): Request
  * Reports why a session's key is missing.
  * @throws QuorateError `SESSION_LOST` if the lease has expired, otherwise `EVICTED`
  */
-export async function throwKeyLost(session: Session, what: string, ctx: OperationContext): Promise<never> {
+export async function throwKeyLost(session: Session, description: string, ctx: OperationContext): Promise<never> {
   if ((await ctx.race(session.store.leaseState(session.id, false, ctx.callOptions()))).ttlSeconds < 0) {
     session.gone();
     session.assertHeld();
   }
-  throw evicted(what);
+  throw evicted(description);
 }

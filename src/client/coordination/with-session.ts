@@ -14,30 +14,30 @@ import type { Session, SessionSource } from "../session/session.ts";
  *
  * @param enter works within the wait it is given, which ends with the session too
  */
-export async function admit<T>(
+export async function withSession<T>(
   source: SessionSource,
   options: ContextOptions | undefined,
-  enter: (session: Session, ctx: OperationContext) => Promise<T>,
+  acquire: (session: Session, ctx: OperationContext) => Promise<T>,
 ): Promise<T> {
   const { clock, random } = source.store;
   options = tryOnceIfZeroTimeout(options);
   using outerCtx = new OperationContext(clock, options);
   const backoff = new Backoff(random);
-  let session = await first(source, options, outerCtx, backoff);
+  let session = await firstSession(source, options, outerCtx, backoff);
   for (;;) {
     using ctx = new OperationContext(clock, {}, outerCtx, session);
     try {
-      return await enter(session, ctx);
+      return await acquire(session, ctx);
     } catch (error) {
       outerCtx.throwIfDone();
       if (!source.replaces || session.check()) throw error;
     }
-    session = await next(source, outerCtx, backoff);
+    session = await nextSession(source, outerCtx, backoff);
   }
 }
 
 /** Its error tells a wrong address from an outage. */
-async function first(
+async function firstSession(
   source: SessionSource,
   options: ContextOptions | undefined,
   outerCtx: OperationContext,
@@ -48,12 +48,12 @@ async function first(
   } catch (error) {
     // The address was right: the cluster's other members have not started yet, or it elects.
     if (!hasCode(error, "NO_LEADER")) throw error;
-    return await next(source, outerCtx, backoff);
+    return await nextSession(source, outerCtx, backoff);
   }
 }
 
 /** Later ones are waited for, whatever passes. */
-async function next(source: SessionSource, outerCtx: OperationContext, backoff: Backoff): Promise<Session> {
+async function nextSession(source: SessionSource, outerCtx: OperationContext, backoff: Backoff): Promise<Session> {
   for (;;) {
     await outerCtx.sleep(backoff.next());
     try {

@@ -31,14 +31,14 @@ export async function contend<C extends Claim>(
   demand: Demand,
   ctx: OperationContext,
 ): Promise<Granted<C> | null> {
-  const { what, blocking } = demand;
+  const { description, blocking } = demand;
   // An "untilAcquired" queue can be busy while permits are free, so it cannot answer a non-blocking call.
   const queueing = blocking || driver.localQueue === "untilReleased" ? driver.localQueue : undefined;
   let backoff: Backoff | undefined;
   for (;;) {
-    if (queueing !== undefined && !runtime.queue.tryEnter(what)) {
+    if (queueing !== undefined && !runtime.queue.tryEnter(description)) {
       if (!blocking) return null;
-      await runtime.queue.enter(what, ctx);
+      await runtime.queue.enter(description, ctx);
     }
     const acquisition = new Acquisition(runtime, driver, demand, queueing);
     try {
@@ -49,16 +49,16 @@ export async function contend<C extends Claim>(
       void acquisition.release();
       if (ctx.isDone || !hasCode(error, "SESSION_LOST")) throw error;
       backoff ??= new Backoff(runtime.random);
-      await runtime.backOff(what, ctx, backoff, error);
+      await runtime.backOff(description, ctx, backoff, error);
     }
   }
 }
 
 export class Acquisition<C extends Claim = Claim> implements EndSignal {
   readonly claim: C;
-  readonly what: string;
+  readonly description: string;
   readonly #runtime: Runtime;
-  readonly #life = new Lifetime();
+  readonly #lifetime = new Lifetime();
   readonly #unsubscribe: (() => void)[] = [];
   /** Set while this claim is at the head of the local queue. */
   #queueing: LockDriver["localQueue"];
@@ -70,16 +70,16 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
   constructor(
     runtime: Runtime,
     driver: LockDriver<C>,
-    { what, value, permits, blocking }: Demand,
+    { description, value, permits, blocking }: Demand,
     queueing: LockDriver["localQueue"],
   ) {
-    this.what = what;
+    this.description = description;
     this.#runtime = runtime;
     this.#queueing = queueing;
     try {
       this.claim = driver.claim({
         id: runtime.nextId(),
-        what,
+        description,
         value,
         permits,
         blocking,
@@ -91,7 +91,7 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
     }
     this.#unsubscribe.push(
       runtime.open.onEnd(() => {
-        this.#life.end(leaseClosed(what));
+        this.#lifetime.end(leaseClosed(description));
         void this.release();
       }),
     );
@@ -102,35 +102,36 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
       this.#inFlight = this.claim.acquire(ctx);
       return this.#inFlight;
     };
-    const grant = await this.#runtime.retry(this.what, ctx, attempt, keepsClaim);
+    const grant = await this.#runtime.retry(this.description, ctx, attempt, keepsClaim);
     this.#inFlight = null;
     if (grant === null) return null;
     ctx.throwIfDone();
-    const lease = grant.lease instanceof Lease ? grant.lease : new Lease(this.#runtime.clock, this.what, grant.lease);
+    const lease =
+      grant.lease instanceof Lease ? grant.lease : new Lease(this.#runtime.clock, this.description, grant.lease);
     this.#lease = lease;
     this.#ownsLease = lease !== grant.lease;
     this.#unsubscribe.push(lease.onEnd((reason) => this.lose(reason)));
-    if (this.#life.reason !== null) throw this.#life.reason;
+    if (this.#lifetime.reason !== null) throw this.#lifetime.reason;
     if (this.#queueing === "untilAcquired") this.#leaveQueue();
     return { acquisition: this, fence: grant.fence, lease };
   }
 
   check(): boolean {
-    return this.#removal === null && this.#lease?.check() === true && this.#life.reason === null;
+    return this.#removal === null && this.#lease?.check() === true && this.#lifetime.reason === null;
   }
 
   /** @throws QuorateError if the claim was lost or the client closed */
   assertNotLost(): void {
-    if (!this.check() && this.#life.reason !== null) throw this.#life.reason;
+    if (!this.check() && this.#lifetime.reason !== null) throw this.#lifetime.reason;
   }
 
   /** Notifies of a loss or of `close`, but not of a release. */
   onEnd(handle: (reason: QuorateError) => void): () => void {
-    return this.#life.onEnd(handle);
+    return this.#lifetime.onEnd(handle);
   }
 
   lose(reason: QuorateError): void {
-    this.#life.end(reason);
+    this.#lifetime.end(reason);
     // Before the grant, `acquire` throws the reason and its caller releases.
     if (this.#lease !== null) void this.release();
   }
@@ -138,7 +139,7 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
   /** Resolves when the claim is removed or has expired. A lost claim is removed in the background. */
   release(): Promise<void> {
     this.#removal ??= this.#runtime.track(this.#remove());
-    return this.#life.reason === null ? this.#removal : Promise.resolve();
+    return this.#lifetime.reason === null ? this.#removal : Promise.resolve();
   }
 
   async #remove(): Promise<void> {
@@ -156,7 +157,7 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
     try {
       if (this.#inFlight !== null) await ctx.race(this.#inFlight.catch(() => null));
       await runtime.retry(
-        this.what,
+        this.description,
         ctx,
         () => this.claim.release(ctx),
         (error) => isTransient(error) && mayExist(),
@@ -170,7 +171,7 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
   }
 
   #leaveQueue(): void {
-    if (this.#queueing !== undefined) this.#runtime.queue.leave(this.what);
+    if (this.#queueing !== undefined) this.#runtime.queue.leave(this.description);
     this.#queueing = undefined;
   }
 }

@@ -27,29 +27,29 @@ test("observe survives an outage, skips repeats, and ends on return and on close
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   const [first, second] = [q.election("e").observe(), q.election("e").observe()];
-  assert.equal((await world.play(first.next())).value, null);
+  assert.equal((await world.runUntil(first.next())).value, null);
   backend.fault = script(["loseRequest", "loseResponse"], undefined);
   const change = first.next();
-  await world.pass(500);
-  await world.play(q.election("e").campaign("x"));
-  assert.equal((await world.play(change)).value?.value, "x");
-  assert.equal((await world.play(second.next())).value?.value, "x");
-  assert.equal((await world.play(Promise.all([first.next(), first.return()])))[0].done, true);
-  assert.equal((await world.play(Promise.all([second.next(), q.close()])))[0].done, true);
+  await world.advance(500);
+  await world.runUntil(q.election("e").campaign("x"));
+  assert.equal((await world.runUntil(change)).value?.value, "x");
+  assert.equal((await world.runUntil(second.next())).value?.value, "x");
+  assert.equal((await world.runUntil(Promise.all([first.next(), first.return()])))[0].done, true);
+  assert.equal((await world.runUntil(Promise.all([second.next(), q.close()])))[0].done, true);
 });
 
 test("the last proclaimed value wins over a delayed one, and a removed leader learns of its loss", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
-  const leadership = await world.play(q.election("e").campaign());
+  const leadership = await world.runUntil(q.election("e").campaign());
   backend.delayMs = script([300], 1);
-  await assert.rejects(world.play(leadership.proclaim("old", { timeoutMs: 10 })), { code: "OUTCOME_UNKNOWN" });
+  await assert.rejects(world.runUntil(leadership.proclaim("old", { timeoutMs: 10 })), { code: "OUTCOME_UNKNOWN" });
   backend.fault = script(["loseResponse"], undefined);
-  await world.play(leadership.proclaim("new"));
-  await world.pass(500);
-  assert.equal((await world.play(q.election("e").leader()))?.value, "new");
+  await world.runUntil(leadership.proclaim("new"));
+  await world.advance(500);
+  assert.equal((await world.runUntil(q.election("e").leader()))?.value, "new");
   world.entries.clear();
-  await assert.rejects(world.play(leadership.proclaim("late")), { code: "SESSION_LOST" });
+  await assert.rejects(world.runUntil(leadership.proclaim("late")), { code: "SESSION_LOST" });
   assert.equal(leadership.held, false);
 });
 
@@ -58,17 +58,17 @@ test("a counter write is retried only if it had no effect", async () => {
   const { q, backend } = world.connect();
   const counter = q.counter("c");
   backend.fault = script(["loseRequest"], undefined);
-  assert.equal(await world.play(counter.add(5)), 5n);
-  assert.equal(await world.play(counter.set(1)), 5n);
+  assert.equal(await world.runUntil(counter.add(5)), 5n);
+  assert.equal(await world.runUntil(counter.set(1)), 5n);
   await assert.rejects(counter.add(1, { signal: AbortSignal.abort() }), { code: "ABORTED" });
   backend.fault = script<ReturnType<typeof backend.fault>>(["loseRequest"], permissionDenied("no access"));
-  await assert.rejects(world.play(counter.add()), { code: "PERMISSION_DENIED" });
+  await assert.rejects(world.runUntil(counter.add()), { code: "PERMISSION_DENIED" });
   backend.fault = () => "loseRequest";
-  await assert.rejects(world.play(counter.add(1, { timeoutMs: 4 })), { code: "TIMEOUT" });
+  await assert.rejects(world.runUntil(counter.add(1, { timeoutMs: 4 })), { code: "TIMEOUT" });
   backend.fault = script(["loseResponse"], undefined);
-  await assert.rejects(world.play(counter.add()), { code: "OUTCOME_UNKNOWN" });
+  await assert.rejects(world.runUntil(counter.add()), { code: "OUTCOME_UNKNOWN" });
   backend.delayMs = script([1, 100], 1);
-  await assert.rejects(world.play(counter.add(1, { timeoutMs: 10 })), { code: "OUTCOME_UNKNOWN" });
+  await assert.rejects(world.runUntil(counter.add(1, { timeoutMs: 10 })), { code: "OUTCOME_UNKNOWN" });
   assert.equal(world.count, 3n);
 });
 
@@ -76,9 +76,9 @@ test("a rate limiter waits for the next window without polling", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   const limiter = q.rateLimiter("r", { limit: 1, windowMs: 60_000 });
-  assert.deepEqual(await world.play(Promise.all([limiter.tryAcquire(), limiter.tryAcquire()])), [true, false]);
-  await assert.rejects(world.play(limiter.acquire({ timeoutMs: 0 })), { code: "TIMEOUT" });
-  await world.play(limiter.acquire());
+  assert.deepEqual(await world.runUntil(Promise.all([limiter.tryAcquire(), limiter.tryAcquire()])), [true, false]);
+  await assert.rejects(world.runUntil(limiter.acquire({ timeoutMs: 0 })), { code: "TIMEOUT" });
+  await world.runUntil(limiter.acquire());
   assert.equal(backend.requests, 5);
 });
 
@@ -94,10 +94,10 @@ test("holds and retries are published on the diagnostics channels", async (t) =>
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   backend.fault = script(["loseRequest"], undefined);
-  await world.play(q.lock("a").run(async () => undefined));
-  await world.play(q.lock("b").acquire());
+  await world.runUntil(q.lock("a").run(async () => undefined));
+  await world.runUntil(q.lock("b").acquire());
   for (const { lease } of world.entries.values()) lease.expiresAt = 0;
-  await world.pass(TTL_MS / 2);
+  await world.advance(TTL_MS / 2);
   assert.deepEqual(events, [
     "retry UNAVAILABLE",
     'acquired lock "a"',

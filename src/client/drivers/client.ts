@@ -11,7 +11,7 @@ import type {
   WeightedSemaphoreProvider,
 } from "../coordination/interfaces.ts";
 import { RATE_LIMITER } from "../coordination/rate-limiter.ts";
-import { described } from "../kv/names.ts";
+import { describeNamed } from "../kv/names.ts";
 import { BackendCounter } from "./counter.ts";
 import type { Backend } from "./driver.ts";
 import { BackendElection } from "./election.ts";
@@ -42,7 +42,7 @@ export function createClient<B extends Backend>(
       return new BackendLock(runtime, driver, {
         kind: "lock",
         name,
-        what: described("lock", name),
+        description: describeNamed("lock", name),
         spec: ACQUIRE,
         label,
         reentrant,
@@ -67,19 +67,25 @@ function providers(runtime: Runtime): Providers {
       const { label = "" } = checkOptions("readWriteLock", options, LABELLED);
       const drivers = backend.readWriteLock(validName("read-write lock", name));
       const side = (mode: "read" | "write"): BackendLock => {
-        const what = `${described("read-write lock", name)} to ${mode}`;
-        return new BackendLock(runtime, drivers[mode], { kind: "readWriteLock", name, what, spec: ACQUIRE, label });
+        const description = `${describeNamed("read-write lock", name)} to ${mode}`;
+        return new BackendLock(runtime, drivers[mode], {
+          kind: "readWriteLock",
+          name,
+          description,
+          spec: ACQUIRE,
+          label,
+        });
       };
       return { name, read: side("read"), write: side("write") };
     },
     semaphore(name, options) {
       const { permits, label = "" } = checkOptions("semaphore", options, SEMAPHORE);
       const driver = backend.semaphore(validName("semaphore", name), permits);
-      const what = described("semaphore", name);
+      const description = describeNamed("semaphore", name);
       const spec = backend.capabilities.weightedPermits
         ? { ...ACQUIRE, permits: is.integer(1, permits) }
         : ACQUIRE_ONE_PERMIT;
-      return Object.assign(new BackendLock(runtime, driver, { kind: "semaphore", name, what, spec, label }), {
+      return Object.assign(new BackendLock(runtime, driver, { kind: "semaphore", name, description, spec, label }), {
         permits,
       });
     },

@@ -21,13 +21,13 @@ export interface BackendOptions {
 
 export const DEFAULT_CONNECT_TIMEOUT_MS = 5_000;
 /** A shorter TTL leaves too little time for renewal after the safety margin. */
-const SHORTEST_TTL_MS = 500;
+const MIN_TTL_MS = 500;
 
 export const BACKEND: Spec<BackendOptions> = {
   ...is.SIGNAL,
   sessionTtlMs: is.numeric(
-    `a number of milliseconds from ${SHORTEST_TTL_MS} to 2^31 - 1`,
-    (ms) => ms >= SHORTEST_TTL_MS && ms <= MAX_TIMER_MS,
+    `a number of milliseconds from ${MIN_TTL_MS} to 2^31 - 1`,
+    (ms) => ms >= MIN_TTL_MS && ms <= MAX_TIMER_MS,
   ),
   connectTimeoutMs: is.orInfinity(timerDuration),
   [STRICT]: true,
@@ -46,7 +46,7 @@ export async function connectWithTimeout<T extends { close(ctx: OperationContext
 ): Promise<T> {
   using ctx = new OperationContext(nodeClock, {
     timeoutMs: connectTimeoutMs,
-    what: `connecting to ${target}`,
+    label: `connecting to ${target}`,
     ...(signal && { signal }),
   });
   let noted: unknown;

@@ -16,7 +16,7 @@ export interface ClaimRequest {
   /** A unique ID of this claim: 32 hexadecimal digits. */
   readonly id: string;
   /** For messages: `lock "invoice/42"`. */
-  readonly what: string;
+  readonly description: string;
   /** The label of a lock or permit, or a candidate's initial value. */
   readonly value: string;
   /** The number of permits to take: 1, except for weighted semaphores. */

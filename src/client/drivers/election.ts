@@ -7,7 +7,7 @@ import { OperationContext } from "../context/operation-context.ts";
 import { whileHeld } from "../coordination/hold.ts";
 import type { DistributedElection, ElectedLeader, HeldLeadership } from "../coordination/interfaces.ts";
 import { keepLeading, type LeaderWork } from "../coordination/keep-leading.ts";
-import { described } from "../kv/names.ts";
+import { describeNamed } from "../kv/names.ts";
 import { type Acquisition, contend, type Granted } from "./acquisition.ts";
 import type { ElectionDriver, LeaderClaim } from "./driver.ts";
 import { leaseLost } from "./errors.ts";
@@ -59,20 +59,20 @@ export class BackendElection implements DistributedElection {
   readonly name: string;
   readonly #runtime: Runtime;
   readonly #driver: ElectionDriver;
-  readonly #what: string;
+  readonly #description: string;
 
   constructor(runtime: Runtime, driver: ElectionDriver, name: string) {
     this.name = name;
     this.#runtime = runtime;
     this.#driver = driver;
-    this.#what = described("election", name);
+    this.#description = describeNamed("election", name);
   }
 
   async campaign(value = "", options?: CallOptions): Promise<HeldLeadership> {
     is.text(value, "election.campaign", "value");
     options = checkOptions("election.campaign", options, ACQUIRE);
-    const demand = { what: this.#what, value, permits: 1, blocking: options.timeoutMs !== 0 };
-    return await this.#runtime.call(this.#what, options, async (ctx) => {
+    const demand = { description: this.#description, value, permits: 1, blocking: options.timeoutMs !== 0 };
+    return await this.#runtime.call(this.#description, options, async (ctx) => {
       const granted = await contend(this.#runtime, this.#driver, demand, ctx);
       return new BackendLeadership(this.#runtime, orTimeout(granted, ctx));
     });
@@ -90,7 +90,7 @@ export class BackendElection implements DistributedElection {
 
   async leader(options?: CallOptions): Promise<ElectedLeader | null> {
     options = checkOptions("election.leader", options, CALL);
-    return await this.#runtime.read(this.#what, options, (ctx) => this.#driver.leader(ctx));
+    return await this.#runtime.read(this.#description, options, (ctx) => this.#driver.leader(ctx));
   }
 
   observe(options?: Pick<CallOptions, "signal">): AsyncGenerator<ElectedLeader | null, void, undefined> {
@@ -102,7 +102,7 @@ export class BackendElection implements DistributedElection {
   async *#changes(signal: AbortSignal): AsyncGenerator<ElectedLeader | null, void, undefined> {
     const runtime = this.#runtime;
     if (runtime.open.reason !== null) throw runtime.open.reason;
-    using ctx = new OperationContext(runtime.clock, { signal, what: this.#what }, runtime.open);
+    using ctx = new OperationContext(runtime.clock, { signal, label: this.#description }, runtime.open);
     const states = this.#watch(ctx);
     let last: ElectedLeader | null | undefined;
     try {
@@ -136,7 +136,7 @@ export class BackendElection implements DistributedElection {
         if (ctx.isDone || !isTransient(error)) throw error;
         failure = error;
       }
-      await this.#runtime.backOff(this.#what, ctx, backoff, failure);
+      await this.#runtime.backOff(this.#description, ctx, backoff, failure);
     }
   }
 }

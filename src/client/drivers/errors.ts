@@ -14,11 +14,15 @@ export function permissionDenied(message: string, cause?: unknown): QuorateError
   return new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, message, { cause });
 }
 
-export function leaseLost(what: string, why: string, cause?: unknown): QuorateError {
-  const message = `${what} was lost (${why}): another client may have taken over; acquire again before continuing`;
+export function leaseLost(description: string, why: string, cause?: unknown): QuorateError {
+  const message = `${description} was lost (${why}): another client may have taken over; acquire again before continuing`;
   return new QuorateError("SESSION_LOST", GrpcStatus.aborted, message, { retryable: true, cause: cause ?? undefined });
 }
 
-export function leaseClosed(what: string): QuorateError {
-  return new QuorateError("SESSION_CLOSED", GrpcStatus.cancelled, `${what} was released by close(): connect again`);
+export function leaseClosed(description: string): QuorateError {
+  return new QuorateError(
+    "SESSION_CLOSED",
+    GrpcStatus.cancelled,
+    `${description} was released by close(): connect again`,
+  );
 }

@@ -52,8 +52,8 @@ for (let seed = first; seed < first + count; seed++) {
       backend.fault = () => (faulty() ? (["loseRequest", "loseResponse"] as const)[below(10)] : undefined);
       backend.delayMs = () => below(faulty() && below(30) === 0 ? 1.5 * TTL_MS : 40);
     }
-    await world.play(Promise.all([...clients, ...clients].map(contend)));
-    await world.pass(5 * TTL_MS);
-    for (const { q } of clients) await world.play(q.lock("a").run(async () => undefined, { timeoutMs: 0 }));
+    await world.runUntil(Promise.all([...clients, ...clients].map(contend)));
+    await world.advance(5 * TTL_MS);
+    for (const { q } of clients) await world.runUntil(q.lock("a").run(async () => undefined, { timeoutMs: 0 }));
   });
 }

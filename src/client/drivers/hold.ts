@@ -21,20 +21,25 @@ export class BackendHold implements HeldLock {
     drop: () => Promise<void> = () => acquisition.release(),
   ) {
     acquisition.assertNotLost();
-    const { what } = acquisition;
-    this.what = what;
+    const { description } = acquisition;
+    this.what = description;
     this.fence = fence;
     this.lease = lease;
     this.#runtime = runtime;
     this.#state = new HoldState({
-      what,
+      what: description,
       clock: runtime.clock,
       lease: acquisition,
       drop,
       report(event, state): void {
         const channel = holdChannels[event];
         if (!channel.hasSubscribers) return;
-        channel.publish({ backend: runtime.backend.capabilities.backend, what, fence, error: state.reason });
+        channel.publish({
+          backend: runtime.backend.capabilities.backend,
+          what: description,
+          fence,
+          error: state.reason,
+        });
       },
     });
   }

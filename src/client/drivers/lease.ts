@@ -18,14 +18,14 @@ export interface LeaseTerms {
 /** A backend's lease or session. It renews itself, and expires locally before it can expire on the server. */
 export class Lease implements EndSignal {
   readonly #clock: Clock;
-  readonly #what: string;
-  readonly #life = new Lifetime();
+  readonly #description: string;
+  readonly #lifetime = new Lifetime();
   readonly #renewal: Renewal;
   #stopped = false;
 
-  constructor(clock: Clock, what: string, terms: LeaseTerms) {
+  constructor(clock: Clock, description: string, terms: LeaseTerms) {
     this.#clock = clock;
-    this.#what = what;
+    this.#description = description;
     const granted = { sentAt: terms.sentAt, ttlMs: terms.ttlMs - (terms.marginMs ?? 0) };
     this.#renewal = new Renewal(clock, granted, {
       check: () => this.check(),
@@ -56,24 +56,24 @@ export class Lease implements EndSignal {
   }
 
   assertHeld(): void {
-    if (!this.check()) throw this.#life.reason ?? leaseClosed(this.#what);
+    if (!this.check()) throw this.#lifetime.reason ?? leaseClosed(this.#description);
   }
 
   onEnd(handle: (reason: QuorateError) => void): () => void {
     this.check();
-    return this.#life.onEnd(handle);
+    return this.#lifetime.onEnd(handle);
   }
 
   /** Ends the lease with `SESSION_LOST`. */
   lose(why: string, cause?: unknown): void {
     this.stop();
-    this.#life.end(leaseLost(this.#what, why, cause));
+    this.#lifetime.end(leaseLost(this.#description, why, cause));
   }
 
   /** Ends the lease with `SESSION_CLOSED`. Sends nothing to the server. */
   close(): void {
     this.stop();
-    this.#life.end(leaseClosed(this.#what));
+    this.#lifetime.end(leaseClosed(this.#description));
   }
 
   /** Stops renewing without notifying listeners, which saves creating an error for each release. */
@@ -85,7 +85,7 @@ export class Lease implements EndSignal {
   async #renew(terms: LeaseTerms, timeoutMs: number): Promise<Validity | null> {
     using ctx = new OperationContext(
       this.#clock,
-      { timeoutMs: Math.ceil(timeoutMs), what: `renewal of ${this.#what}` },
+      { timeoutMs: Math.ceil(timeoutMs), label: `renewal of ${this.#description}` },
       this,
     );
     const validity = { sentAt: this.#clock.now(), ttlMs: this.ttlMs };

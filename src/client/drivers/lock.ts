@@ -16,7 +16,7 @@ import { bounded, type Runtime } from "./runtime.ts";
 export interface LockSettings extends DistributedLockOptions {
   readonly kind: "lock" | "readWriteLock" | "semaphore";
   readonly name: string;
-  readonly what: string;
+  readonly description: string;
   /** The options of `acquire`. */
   readonly spec: Spec<CallOptions>;
 }
@@ -55,7 +55,7 @@ export class BackendLock {
 
   async tryAcquire(given?: AcquireOptions): Promise<HeldLock | null> {
     const options = this.#checked("tryAcquire", given);
-    return await this.#runtime.call(this.#settings.what, bounded(options), (ctx) => this.#try(options, ctx));
+    return await this.#runtime.call(this.#settings.description, bounded(options), (ctx) => this.#try(options, ctx));
   }
 
   async run<T>(use: (lock: HeldLock) => Promise<T>, options?: AcquireOptions): Promise<T> {
@@ -68,12 +68,12 @@ export class BackendLock {
   }
 
   #acquire(options: AcquireOptions): Promise<HeldLock> {
-    const acquiring = this.#runtime.call(this.#settings.what, options, async (ctx) => {
+    const acquiring = this.#runtime.call(this.#settings.description, options, async (ctx) => {
       if (options.timeoutMs === 0) return orTimeout(await this.#try(options, ctx), ctx);
       const get = async (): Promise<Granted> => orTimeout(await this.#contend(options, true, ctx), ctx);
       if (this.#reentry === null) return new BackendHold(this.#runtime, await get());
-      const { place, drop } = await this.#reentry.enter(ctx, get);
-      return new BackendHold(this.#runtime, place, drop);
+      const { resource: acquisition, drop } = await this.#reentry.enter(ctx, get);
+      return new BackendHold(this.#runtime, acquisition, drop);
     });
     return timeLockWait(this.#timed, acquiring);
   }
@@ -84,12 +84,12 @@ export class BackendLock {
       return granted === null ? null : new BackendHold(this.#runtime, granted);
     }
     const entry = await this.#reentry.tryEnter(() => this.#contend(options, false, ctx));
-    return entry === null ? null : new BackendHold(this.#runtime, entry.place, entry.drop);
+    return entry === null ? null : new BackendHold(this.#runtime, entry.resource, entry.drop);
   }
 
   #contend({ permits = 1 }: AcquireOptions, blocking: boolean, ctx: OperationContext): Promise<Granted | null> {
-    const { what, label = "" } = this.#settings;
-    return contend(this.#runtime, this.#driver, { what, value: label, permits, blocking }, ctx);
+    const { description, label = "" } = this.#settings;
+    return contend(this.#runtime, this.#driver, { description, value: label, permits, blocking }, ctx);
   }
 }
 

@@ -2,7 +2,7 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import type { CallOptions } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
 import type { DistributedRateLimiter } from "../coordination/interfaces.ts";
-import { described } from "../kv/names.ts";
+import { describeNamed } from "../kv/names.ts";
 import type { RateLimiterDriver } from "./driver.ts";
 import { CALL } from "./option-rules.ts";
 import { bounded, type Runtime } from "./runtime.ts";
@@ -13,24 +13,24 @@ export class BackendRateLimiter implements DistributedRateLimiter {
   readonly limit: number;
   readonly #runtime: Runtime;
   readonly #driver: RateLimiterDriver;
-  readonly #what: string;
+  readonly #description: string;
 
   constructor(runtime: Runtime, driver: RateLimiterDriver, name: string, limit: number) {
     this.name = name;
     this.limit = limit;
     this.#runtime = runtime;
     this.#driver = driver;
-    this.#what = described("rate limiter", name);
+    this.#description = describeNamed("rate limiter", name);
   }
 
   async tryAcquire(options?: CallOptions): Promise<boolean> {
     options = checkOptions("rateLimiter.tryAcquire", options, CALL);
-    return (await this.#runtime.call(this.#what, bounded(options), (ctx) => this.#take(ctx))) === null;
+    return (await this.#runtime.call(this.#description, bounded(options), (ctx) => this.#take(ctx))) === null;
   }
 
   async acquire(options?: CallOptions): Promise<void> {
     options = checkOptions("rateLimiter.acquire", options, CALL);
-    await this.#runtime.call(this.#what, options, async (ctx) => {
+    await this.#runtime.call(this.#description, options, async (ctx) => {
       for (;;) {
         const remainingMs = await this.#take(ctx);
         if (remainingMs === null) return;
@@ -41,6 +41,6 @@ export class BackendRateLimiter implements DistributedRateLimiter {
   }
 
   #take(ctx: OperationContext): Promise<number | null> {
-    return this.#runtime.write(this.#what, ctx, () => this.#driver.take(ctx));
+    return this.#runtime.write(this.#description, ctx, () => this.#driver.take(ctx));
   }
 }

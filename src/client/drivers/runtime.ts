@@ -4,7 +4,7 @@ import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { hasCode, isRetryable, OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
 import { outcomeUnknown } from "../coordination/errors.ts";
-import { closedSharing } from "../session/errors.ts";
+import { clientClosed } from "../session/errors.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import { REVOKE_TIMEOUT_MS } from "../session/session.ts";
 import { retryChannel } from "./diagnostics.ts";
@@ -75,9 +75,9 @@ export class Runtime {
   }
 
   /** Runs a public call. `work` must reject when its wait ends. */
-  async call<T>(what: string, options: CallOptions, work: (ctx: OperationContext) => Promise<T>): Promise<T> {
+  async call<T>(description: string, options: CallOptions, work: (ctx: OperationContext) => Promise<T>): Promise<T> {
     // Not `using`, which is slow in Node 24.
-    const ctx = new OperationContext(this.clock, tryOnceIfZeroTimeout({ what, ...options }), this.open);
+    const ctx = new OperationContext(this.clock, tryOnceIfZeroTimeout({ label: description, ...options }), this.open);
     this.#enter();
     try {
       ctx.throwIfDone();
@@ -95,7 +95,7 @@ export class Runtime {
 
   /** Repeats `attempt` while its error is `transient`, until `ctx` ends. Does not keep the process alive. */
   async retry<T>(
-    what: string,
+    description: string,
     ctx: OperationContext,
     attempt: () => Promise<T>,
     transient: (error: unknown) => boolean = isRetryable,
@@ -109,30 +109,32 @@ export class Runtime {
         ctx.throwIfDone();
         if (!transient(error)) throw error;
         backoff ??= new Backoff(this.random);
-        await this.backOff(what, ctx, backoff, error);
+        await this.backOff(description, ctx, backoff, error);
       }
     }
   }
 
   /** Reports a failed attempt and pauses before the next. */
-  async backOff(what: string, ctx: OperationContext, backoff: Backoff, error: unknown): Promise<void> {
+  async backOff(description: string, ctx: OperationContext, backoff: Backoff, error: unknown): Promise<void> {
     if (error instanceof QuorateError) {
       this.#failures.set(ctx, error);
       if (retryChannel.hasSubscribers)
-        retryChannel.publish({ backend: this.backend.capabilities.backend, what, error });
+        retryChannel.publish({ backend: this.backend.capabilities.backend, what: description, error });
     }
     await ctx.sleep(backoff.next(), { background: true });
   }
 
-  read<T>(what: string, options: CallOptions, send: (ctx: OperationContext) => Promise<T>): Promise<T> {
-    return this.call(what, bounded(options), (ctx) => this.retry(what, ctx, () => send(ctx), isTransient));
+  read<T>(description: string, options: CallOptions, send: (ctx: OperationContext) => Promise<T>): Promise<T> {
+    return this.call(description, bounded(options), (ctx) =>
+      this.retry(description, ctx, () => send(ctx), isTransient),
+    );
   }
 
   /** Retries a write that had no effect. If `ctx` ends while one is in flight, the outcome is unknown. */
-  async write<T>(what: string, ctx: OperationContext, send: () => Promise<T>): Promise<T> {
+  async write<T>(description: string, ctx: OperationContext, send: () => Promise<T>): Promise<T> {
     let interrupted = false;
     try {
-      return await this.retry(what, ctx, async () => {
+      return await this.retry(description, ctx, async () => {
         interrupted = true;
         return await send().catch((error: unknown) => {
           interrupted = ctx.isDone || hasCode(error, "OUTCOME_UNKNOWN");
@@ -140,7 +142,7 @@ export class Runtime {
         });
       });
     } catch (error) {
-      throw interrupted && !hasCode(error, "OUTCOME_UNKNOWN") ? outcomeUnknown(what, error) : error;
+      throw interrupted && !hasCode(error, "OUTCOME_UNKNOWN") ? outcomeUnknown(description, error) : error;
     }
   }
 
@@ -155,16 +157,16 @@ export class Runtime {
   /** Never rejects: whatever cannot be released in time expires. */
   close(options: CallOptions): Promise<void> {
     // An abort listener may call `close` from in here.
-    this.open.end(closedSharing());
+    this.open.end(clientClosed());
     this.#closing ??= this.awaited(this.#disconnect(options));
     return this.#closing;
   }
 
   async #disconnect(options: CallOptions): Promise<void> {
-    using ctx = new OperationContext(this.clock, { timeoutMs: REVOKE_TIMEOUT_MS, ...options, what: "close" });
+    using ctx = new OperationContext(this.clock, { timeoutMs: REVOKE_TIMEOUT_MS, ...options, label: "close" });
     do await ctx.race(Promise.allSettled(this.#releases)).catch(() => undefined);
     while (this.#releases.size > 0 && !ctx.isDone);
-    this.connected.end(closedSharing());
+    this.connected.end(clientClosed());
     await this.backend.close(ctx).catch(() => undefined);
   }
 }

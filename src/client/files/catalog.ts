@@ -138,15 +138,15 @@ export class Catalog {
     ctx: OperationContext,
   ): Promise<number | null> {
     const { random } = this.store;
-    const what = `a change to ${this.layout.what}`;
-    const mark = {
+    const description = `a change to ${this.layout.description}`;
+    const marker = {
       key: `session/${session.id.toString(16)}/files/${random.uint32() % MARKERS}`,
       value: randomId(random),
     };
     session.assertHeld();
-    const settled = await ctx.raceWrite(what, () =>
-      session.writes.attempt({ compare, success, failure: [] }, mark, ctx).catch((error: unknown) => {
-        throw session.check() ? error : storeErrors.outcomeUnknown(what, error as Error);
+    const settled = await ctx.raceWrite(description, () =>
+      session.writes.attempt({ compare, success, failure: [] }, marker, ctx).catch((error: unknown) => {
+        throw session.check() ? error : storeErrors.outcomeUnknown(description, error as Error);
       }),
     );
     if ("refused" in settled) throw settled.refused;
@@ -177,6 +177,8 @@ export class Catalog {
     const home = locks[0]?.session.store ?? this.store;
     const request = { compare: locks.flatMap(isHeld), success: [], failure: [] };
     if (home === this.store || !(await ctx.race(home.txn(request, ctx.callOptions()))).succeeded) return fenced(what);
-    return invalidArgument(`${what} is held on another cluster: acquire it on the cluster of ${this.layout.what}`);
+    return invalidArgument(
+      `${what} is held on another cluster: acquire it on the cluster of ${this.layout.description}`,
+    );
   }
 }

@@ -4,18 +4,18 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { messageOf } from "../context/error-message.ts";
 import type { FileStorage } from "./storage.ts";
 
-export function conflict(what: string, expected: number, found: number): QuorateError {
+export function conflict(description: string, expected: number, found: number): QuorateError {
   const state = found === 0 ? "does not exist" : `has revision ${found}`;
-  const message = `${what} ${state}, but ifRevision is ${expected}, so nothing was changed: read it again`;
+  const message = `${description} ${state}, but ifRevision is ${expected}, so nothing was changed: read it again`;
   return new QuorateError("CONFLICT", GrpcStatus.aborted, message, { retryable: true });
 }
 
-export function notFound(what: string): QuorateError {
-  return new QuorateError("NOT_FOUND", GrpcStatus.notFound, `${what} does not exist`);
+export function notFound(description: string): QuorateError {
+  return new QuorateError("NOT_FOUND", GrpcStatus.notFound, `${description} does not exist`);
 }
 
-export function alreadyExists(what: string): QuorateError {
-  const message = `${what} already exists: pass { overwrite: true } to replace it`;
+export function alreadyExists(description: string): QuorateError {
+  const message = `${description} already exists: pass { overwrite: true } to replace it`;
   return new QuorateError("ALREADY_EXISTS", GrpcStatus.alreadyExists, message);
 }
 
@@ -23,8 +23,8 @@ export function corrupt(message: string): QuorateError {
   return new QuorateError("DATA_CORRUPT", GrpcStatus.dataLoss, message);
 }
 
-export function uploadExpired(what: string): QuorateError {
-  const message = `the session of the upload of ${what} has ended, so nothing was changed: upload it again`;
+export function uploadExpired(description: string): QuorateError {
+  const message = `the session of the upload of ${description} has ended, so nothing was changed: upload it again`;
   return new QuorateError("SESSION_LOST", GrpcStatus.aborted, message, { retryable: true });
 }
 

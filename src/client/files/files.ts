@@ -192,7 +192,7 @@ export class Files {
   }
 
   #context(options: CallOptions): OperationContext {
-    return new OperationContext(this.#catalog.store.clock, { ...options, what: this.#catalog.layout.what });
+    return new OperationContext(this.#catalog.store.clock, { ...options, label: this.#catalog.layout.description });
   }
 
   #infoIn({ key, value, revision }: Entry): FileInfo {
@@ -204,7 +204,7 @@ export class Files {
     const load = defaultStorages.get(this.#catalog.store);
     if (load !== undefined) return [await load()];
     throw invalidArgument(
-      `${this.#catalog.layout.what} has no storage, and only an embedded single member without peer URLs has a default: ` +
+      `${this.#catalog.layout.description} has no storage, and only an embedded single member without peer URLs has a default: ` +
         'pass { storage } that every client can reach, such as directory(path) or s3(options) from "quorate/files"',
     );
   }

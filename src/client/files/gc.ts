@@ -101,7 +101,7 @@ export class Collector {
       this.#ctx,
     );
     if ((await this.#currentFolder()) !== this.#ownFolder) {
-      const message = `the metadata of ${layout.what} was replaced during gc: check the endpoints and run it again`;
+      const message = `the metadata of ${layout.description} was replaced during gc: check the endpoints and run it again`;
       throw new QuorateError("CLUSTER_CHANGED", GrpcStatus.aborted, message);
     }
     const now = unreferencedAt(store.clock.wallClock());

@@ -4,7 +4,7 @@ import type { Random } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../shared/wire/kv.ts";
-import { described, namePrefix } from "../kv/names.ts";
+import { describeNamed, namePrefix } from "../kv/names.ts";
 import type { FileInfo } from "./types.ts";
 
 /** The stored metadata of a file. */
@@ -68,7 +68,7 @@ export function infoOf({ path, size, checksum, revision, modifiedAt, object }: F
 
 export class Layout {
   /** For messages: `file set "reports"`. */
-  readonly what: string;
+  readonly description: string;
   readonly id: ByteString;
   readonly files: ByteString;
   readonly states: ByteString;
@@ -76,7 +76,7 @@ export class Layout {
 
   constructor(name: string) {
     const prefix = namePrefix("files", name);
-    this.what = described("file set", name);
+    this.description = describeNamed("file set", name);
     this.id = `${prefix}id`;
     this.files = `${prefix}f/`;
     this.states = `${prefix}o/`;
@@ -92,7 +92,7 @@ export class Layout {
   }
 
   describe(path: string): string {
-    return `${JSON.stringify(path)} in ${this.what}`;
+    return `${JSON.stringify(path)} in ${this.description}`;
   }
 
   /** @throws QuorateError `MALFORMED`, so that a name written by another program never reaches a storage */

@@ -27,13 +27,13 @@ export function problemKind(error: unknown): FileProblem["kind"] {
 
 export class Reader {
   readonly file: FileVersion;
-  readonly what: string;
+  readonly description: string;
   readonly #storages: readonly FileStorage[];
   #digests: Uint8Array | null;
 
   constructor(file: FileVersion, what: string, storages: readonly FileStorage[]) {
     this.file = file;
-    this.what = what;
+    this.description = what;
     this.#storages = storages;
     this.#digests = file.digests === undefined ? null : bytesOfHex(file.digests);
   }
@@ -136,13 +136,13 @@ export class Reader {
     const reasons = [...failures].map(([storage, error]) => `${storage.name}: ${messageOf(error)}`).join("; ");
     const cause = [...failures.values()].find((error) => problemKind(error) === "unreadable");
     if (cause instanceof QuorateError) {
-      return new QuorateError(cause.code, cause.status, `cannot read ${this.what} (${reasons})`, {
+      return new QuorateError(cause.code, cause.status, `cannot read ${this.description} (${reasons})`, {
         cause,
         retryable: cause.retryable,
       });
     }
     return corrupt(
-      `no storage has an intact copy of ${this.what} (${reasons}): check that these are the storages it was written to, or upload it again`,
+      `no storage has an intact copy of ${this.description} (${reasons}): check that these are the storages it was written to, or upload it again`,
     );
   }
 }

@@ -28,7 +28,7 @@ const MAX_BUFFER_BYTES = 2 ** 31;
 const MAX_TEXT_BYTES = 500 * 2 ** 20;
 
 export function storedFile(reader: Reader, clock: Clock): StoredFile {
-  const { file, what } = reader;
+  const { file, description } = reader;
 
   function rangeOf(call: string, options?: FileReadOptions): FileReadOptions & { start: number; end: number } {
     const { start = 0, end = Number.POSITIVE_INFINITY, ...rest } = checkOptions(call, options, READ);
@@ -39,8 +39,10 @@ export function storedFile(reader: Reader, clock: Clock): StoredFile {
   async function buffer(call: string, limit: number, options?: FileReadOptions): Promise<Uint8Array> {
     const { start, end, ...rest } = rangeOf(call, options);
     if (end - start > limit)
-      throw invalidArgument(`${call}: ${end - start} bytes of ${what} exceed the limit of ${limit}: use stream()`);
-    using ctx = new OperationContext(clock, { ...rest, what });
+      throw invalidArgument(
+        `${call}: ${end - start} bytes of ${description} exceed the limit of ${limit}: use stream()`,
+      );
+    using ctx = new OperationContext(clock, { ...rest, label: description });
     const all = new ByteBuffer(end - start);
     for await (const block of reader.range(start, end, ctx)) all.append(block);
     return all.bytes;
@@ -50,7 +52,7 @@ export function storedFile(reader: Reader, clock: Clock): StoredFile {
     const { start, end, ...rest } = rangeOf("file.stream", options);
     const cancelled = new AbortController();
     const blocks = (async function* (): AsyncGenerator<Uint8Array> {
-      using callerCtx = new OperationContext(clock, { ...rest, what });
+      using callerCtx = new OperationContext(clock, { ...rest, label: description });
       using ctx = new OperationContext(clock, { signal: cancelled.signal }, callerCtx);
       yield* reader.range(start, end, ctx);
     })();

@@ -18,10 +18,10 @@ import { type ByteString, type KeyValue, SortOrder, SortTarget } from "../../sha
 import { clusterGeneration } from "../connection/cluster-change.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
-import { Entry, type Reading } from "./entry.ts";
+import { type DecodeOptions, Entry } from "./entry.ts";
 import { closedCache } from "./errors.ts";
 import { type Key, keyIn } from "./key-range.ts";
-import { applyEvent, follow, type KeyRange } from "./list-and-watch.ts";
+import { applyEvent, type KeyRange, listAndWatch } from "./list-and-watch.ts";
 import { getOp, rangeAt } from "./requests.ts";
 
 /**
@@ -31,10 +31,10 @@ import { getOp, rangeAt } from "./requests.ts";
 export class Cache<Out> implements AsyncDisposable {
   readonly #store: Store;
   readonly #range: KeyRange;
-  readonly #reading: Reading<Out>;
-  readonly #end = new AbortController();
+  readonly #decoding: DecodeOptions<Out>;
+  readonly #abortController = new AbortController();
   readonly #waiting = new Set<() => void>();
-  readonly #following: Promise<void>;
+  readonly #syncTask: Promise<void>;
   readonly #kvs = new Map<ByteString, KeyValue>();
   #revision = 0;
   #generation = 0;
@@ -44,13 +44,13 @@ export class Cache<Out> implements AsyncDisposable {
   static async open<Out>(
     store: Store,
     range: KeyRange,
-    reading: Reading<Out>,
+    decoding: DecodeOptions<Out>,
     options?: CallOptions,
   ): Promise<Cache<Out>> {
     using ctx = new OperationContext(store.clock, options);
-    const cache = new Cache(store, range, reading);
+    const cache = new Cache(store, range, decoding);
     try {
-      await cache.#until(() => cache.#revision > 0, ctx);
+      await cache.#waitUntil(() => cache.#revision > 0, ctx);
       return cache;
     } catch (error) {
       await cache.close();
@@ -58,11 +58,11 @@ export class Cache<Out> implements AsyncDisposable {
     }
   }
 
-  private constructor(store: Store, range: KeyRange, reading: Reading<Out>) {
+  private constructor(store: Store, range: KeyRange, decoding: DecodeOptions<Out>) {
     this.#store = store;
     this.#range = range;
-    this.#reading = reading;
-    this.#following = this.#follow();
+    this.#decoding = decoding;
+    this.#syncTask = this.#sync();
   }
 
   /** The revision that the cache reflects. */
@@ -81,16 +81,16 @@ export class Cache<Out> implements AsyncDisposable {
 
   /** Returns the entry, or null if the key does not exist. @throws QuorateError if the cache has stopped */
   get(key: Key): Entry<Out> | null {
-    this.#check();
-    const kv = this.#kvs.get(keyIn(this.#reading.prefix, key));
-    return kv === undefined ? null : new Entry(kv, this.#reading);
+    this.#throwIfFailed();
+    const kv = this.#kvs.get(keyIn(this.#decoding.prefix, key));
+    return kv === undefined ? null : new Entry(kv, this.#decoding);
   }
 
   /** Returns all entries in key order. @throws QuorateError if the cache has stopped */
   entries(): readonly Entry<Out>[] {
-    this.#check();
+    this.#throwIfFailed();
     const sorted = [...this.#kvs.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
-    return sorted.map((kv) => new Entry(kv, this.#reading));
+    return sorted.map((kv) => new Entry(kv, this.#decoding));
   }
 
   /** Waits until the cache includes every write acknowledged to any client before this call. */
@@ -113,7 +113,7 @@ export class Cache<Out> implements AsyncDisposable {
       (this.#revision >= lastPut && this.#kvs.size === count && this.#lastPut() === lastPut);
     // Revisions of different generations cannot be compared. A later generation was loaded after this call began.
     const generation = clusterGeneration(this.#store);
-    await this.#until(() => this.#generation > generation || (this.#generation === generation && isCurrent()), ctx);
+    await this.#waitUntil(() => this.#generation > generation || (this.#generation === generation && isCurrent()), ctx);
   }
 
   /** The revision of the newest cached key. A restore may have undone that write. */
@@ -125,19 +125,19 @@ export class Cache<Out> implements AsyncDisposable {
 
   async close(): Promise<void> {
     this.#failed ??= closedCache();
-    this.#end.abort();
+    this.#abortController.abort();
     this.#wake();
-    await this.#following;
+    await this.#syncTask;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  async #follow(): Promise<void> {
+  async #sync(): Promise<void> {
     try {
-      const options = { signal: this.#end.signal, background: true };
-      for await (const { events, revision, generation } of follow(this.#store, this.#range, options)) {
+      const options = { signal: this.#abortController.signal, background: true };
+      for await (const { events, revision, generation } of listAndWatch(this.#store, this.#range, options)) {
         for (const event of events) applyEvent(this.#kvs, event);
         this.#revision = revision;
         this.#generation = generation;
@@ -150,9 +150,9 @@ export class Cache<Out> implements AsyncDisposable {
     this.#wake();
   }
 
-  async #until(done: () => boolean, ctx: OperationContext): Promise<void> {
+  async #waitUntil(done: () => boolean, ctx: OperationContext): Promise<void> {
     for (;;) {
-      this.#check();
+      this.#throwIfFailed();
       if (done()) return;
       const { promise, resolve } = Promise.withResolvers<void>();
       this.#waiting.add(resolve);
@@ -160,7 +160,7 @@ export class Cache<Out> implements AsyncDisposable {
     }
   }
 
-  #check(): void {
+  #throwIfFailed(): void {
     if (this.#failed !== null) throw this.#failed;
   }
 

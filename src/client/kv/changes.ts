@@ -4,7 +4,7 @@ import type { WatchEvent } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { isRetryable, OperationContext } from "../context/operation-context.ts";
-import { Change, type Reading } from "./entry.ts";
+import { Change, type DecodeOptions } from "./entry.ts";
 import { closedSince, type KeyRange } from "./list-and-watch.ts";
 
 /** Options for `Kv.watch`. */
@@ -20,7 +20,7 @@ export interface WatchOptions extends Pick<CallOptions, "signal"> {
 export async function* changes<Out>(
   store: Store,
   range: KeyRange,
-  reading: Reading<Out>,
+  decoding: DecodeOptions<Out>,
   { signal, from = 0, previous = false, without = [] }: WatchOptions,
 ): AsyncGenerator<Change<Out>, void, undefined> {
   using ctx = new OperationContext(store.clock, signal === undefined ? {} : { signal });
@@ -36,7 +36,7 @@ export async function* changes<Out>(
       if (startRevision === 0) startRevision = await ctx.race(watch.ready);
       for await (const { events, revision } of watch) {
         backoff.reset();
-        for (const event of events) yield new Change(event, reading);
+        for (const event of events) yield new Change(event, decoding);
         startRevision = revision + 1;
       }
       return;

@@ -4,13 +4,13 @@ import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { decodeWith, json } from "./codec.ts";
 
 test("stored JSON is decoded and validated alike whether it is short, long or not ASCII", () => {
-  const refusing = json({
+  const rejectingCodec = json({
     "~standard": { version: 1, vendor: "test", validate: () => ({ issues: [{ message: "no" }] }) },
   });
   for (const text of ["a", "é😀", "a".repeat(2_000)]) {
     const stored = byteStringOfText(JSON.stringify(text));
     assert.equal(decodeWith(json(), stored), text);
-    assert.throws(() => decodeWith(refusing, stored), { code: "INVALID_VALUE" });
+    assert.throws(() => decodeWith(rejectingCodec, stored), { code: "INVALID_VALUE" });
   }
   for (const stored of ["", "{", '"\xff"', "9007199254740993"])
     assert.throws(() => decodeWith(json(), stored), { code: "NOT_JSON" });

@@ -126,11 +126,11 @@ function validate<Out>(schema: Schema<unknown, Out>, value: unknown, where: stri
 }
 
 /** What the store takes. @throws QuorateError `INVALID_ARGUMENT` for what is neither text nor bytes */
-export function byteStringOf(value: Encoded, what: string): ByteString {
-  if (typeof value === "string") return byteStringOfText(is.text(value, "text encoding", what));
+export function byteStringOf(value: Encoded, description: string): ByteString {
+  if (typeof value === "string") return byteStringOfText(is.text(value, "text encoding", description));
   if (value instanceof Uint8Array) return byteString(value);
   throw invalidArgument(
-    `${what} is of type ${typeof value}: pass a string or a Uint8Array, or use a codec (kv.of(json()))`,
+    `${description} is of type ${typeof value}: pass a string or a Uint8Array, or use a codec (kv.of(json()))`,
   );
 }
 

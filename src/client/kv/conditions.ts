@@ -16,7 +16,7 @@ import type { ByteString, Compare, LeaseId, RequestOp, ResponseOp } from "../../
 import type { Store } from "../connection/store.ts";
 import { type Codec, encodeWith } from "./codec.ts";
 import { Entry } from "./entry.ts";
-import { badAnswer } from "./errors.ts";
+import { badResponse } from "./errors.ts";
 import { type Key, type Keys, keyIn, keysIn, keysToDelete } from "./key-range.ts";
 import { comparison, deleteRequest, putRequest, type Relation, rangeRequest } from "./requests.ts";
 
@@ -177,7 +177,7 @@ export function resultOf<In, Out>(
   if (operation.does === "delete" && response?.type === "deleteRange") {
     return { did: "delete", deleted: response.result.deleted };
   }
-  if (response?.type !== "range") throw badAnswer(operation.does, response?.type);
+  if (response?.type !== "range") throw badResponse(operation.does, response?.type);
   const entries = response.result.kvs.map((kv) => new Entry(kv, scope));
   return operation.does === "get" ? { did: "get", entry: entries[0] ?? null } : { did: "range", entries };
 }

@@ -6,7 +6,7 @@ import type { ByteString, KeyValue, LeaseId, WatchEvent } from "../../shared/wir
 import { type Codec, decodeWith, parseJson, text } from "./codec.ts";
 
 /** How keys and values are read: of which namespace, with which codec. */
-export interface Reading<Out> {
+export interface DecodeOptions<Out> {
   /** Keys are told without it. */
   readonly prefix: ByteString;
   readonly codec: Codec<never, Out>;
@@ -33,16 +33,16 @@ export class Entry<Out = string> {
   }
 
   readonly #kv: KeyValue;
-  readonly #reading: Reading<Out>;
+  readonly #decoding: DecodeOptions<Out>;
 
-  constructor(kv: KeyValue, reading: Reading<Out>) {
+  constructor(kv: KeyValue, decoding: DecodeOptions<Out>) {
     this.#kv = kv;
-    this.#reading = reading;
+    this.#decoding = decoding;
   }
 
   /** The key as text, without the namespace. Invalid UTF-8 becomes U+FFFD, with one warning: `keyBytes` is exact. */
   get key(): string {
-    const stored = this.#kv.key.slice(this.#reading.prefix.length);
+    const stored = this.#kv.key.slice(this.#decoding.prefix.length);
     const key = textOf(stored);
     if (key.includes("\ufffd") && byteStringOfText(key) !== stored) {
       warnOnce(
@@ -55,7 +55,7 @@ export class Entry<Out = string> {
 
   /** The key as bytes, without the namespace. */
   get keyBytes(): Uint8Array {
-    return bytesOf(this.#kv.key.slice(this.#reading.prefix.length));
+    return bytesOf(this.#kv.key.slice(this.#decoding.prefix.length));
   }
 
   /** The revision of the last modification. Use it in a condition for compare-and-set. */
@@ -80,7 +80,7 @@ export class Entry<Out = string> {
 
   /** The decoded value; a string by default. @throws QuorateError `NOT_TEXT`, `NOT_JSON`, `INVALID_VALUE` */
   get value(): Out {
-    return decodeWith(this.#reading.codec, this.#kv.value);
+    return decodeWith(this.#decoding.codec, this.#kv.value);
   }
 
   bytes(): Uint8Array {
@@ -99,11 +99,11 @@ export class Entry<Out = string> {
 
   toJSON(): EntryView {
     const { key, revision, createRevision, version } = this;
-    return { key, value: this.#readable(), revision, createRevision, version };
+    return { key, value: this.#displayValue(), revision, createRevision, version };
   }
 
   /** Somebody looks at what cannot be read: that is no time to throw. */
-  #readable(): unknown {
+  #displayValue(): unknown {
     try {
       return this.value;
     } catch {
@@ -125,14 +125,14 @@ export class Change<Out = string> {
   readonly previous: Entry<Out> | null;
   readonly #key: ByteString;
 
-  constructor({ type, kv, prevKv }: WatchEvent, reading: Reading<Out>) {
-    const entry = new Entry(kv, reading);
+  constructor({ type, kv, prevKv }: WatchEvent, decoding: DecodeOptions<Out>) {
+    const entry = new Entry(kv, decoding);
     this.type = type;
-    this.#key = kv.key.slice(reading.prefix.length);
+    this.#key = kv.key.slice(decoding.prefix.length);
     this.key = entry.key;
     this.revision = kv.modRevision;
     this.entry = type === "put" ? entry : null;
-    this.previous = prevKv === null ? null : new Entry(prevKv, reading);
+    this.previous = prevKv === null ? null : new Entry(prevKv, decoding);
   }
 
   /** The exact key, for keys that are not valid UTF-8. */

@@ -40,20 +40,24 @@ export function closedCache(): QuorateError {
   return new QuorateError("CLOSED", GrpcStatus.cancelled, "the cache or its store is closed: open a new one");
 }
 
-export function badAnswer(wanted: string, found: string | undefined): QuorateError {
-  const what = found === undefined ? "nothing" : `a ${found}`;
-  return new QuorateError("BAD_ANSWER", GrpcStatus.internal, `a transaction's ${wanted} operation returned ${what}`);
+export function badResponse(expected: string, found: string | undefined): QuorateError {
+  const actual = found === undefined ? "nothing" : `a ${found}`;
+  return new QuorateError(
+    "BAD_ANSWER",
+    GrpcStatus.internal,
+    `a transaction's ${expected} operation returned ${actual}`,
+  );
 }
 
 export function awaitedBuilder(): QuorateError {
   return invalidArgument("a transaction was awaited before it was committed: end it with .commit()");
 }
 
-export function malformed(what: string, cause?: unknown): QuorateError {
+export function malformed(description: string, cause?: unknown): QuorateError {
   return new QuorateError(
     "MALFORMED",
     GrpcStatus.dataLoss,
-    `${what} is malformed: check whether another application writes to this key`,
+    `${description} is malformed: check whether another application writes to this key`,
     { cause },
   );
 }

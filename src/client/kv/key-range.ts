@@ -20,10 +20,10 @@ export type Keys =
 
 /** A key of a namespace. @throws QuorateError `INVALID_ARGUMENT` if it is empty, or neither text nor bytes */
 export function keyIn(namespace: ByteString, key: Key): ByteString {
-  const inside = byteStringOf(key, "a key");
-  if (inside === "" && namespace === "")
+  const relativeKey = byteStringOf(key, "a key");
+  if (relativeKey === "" && namespace === "")
     throw invalidArgument('a key is empty: use at least one character, or { prefix: "" } for all keys');
-  return namespace + inside;
+  return namespace + relativeKey;
 }
 
 /** Keys of a namespace. @throws QuorateError `INVALID_ARGUMENT` */
@@ -54,8 +54,8 @@ export function isWithin({ key, rangeEnd }: KeyRange, candidate: ByteString): bo
  */
 export function keysToDelete(namespace: ByteString, keys: Keys): KeyRange {
   const range = keysIn(namespace, keys);
-  const ends = typeof keys === "string" || keys instanceof Uint8Array || "prefix" in keys ? null : keys;
-  if (ends !== null && ends.from === undefined && ends.to === undefined) {
+  const bounds = typeof keys === "string" || keys instanceof Uint8Array || "prefix" in keys ? null : keys;
+  if (bounds !== null && bounds.from === undefined && bounds.to === undefined) {
     throw invalidArgument('the range to delete has neither `from` nor `to`: to delete all keys, pass { prefix: "" }');
   }
   return range;

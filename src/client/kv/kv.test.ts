@@ -7,7 +7,7 @@ import { type MemoryClient, MemoryWorld } from "../connection/testing/memory-wor
 import { bytes, json, type Schema } from "./codec.ts";
 import { get, getAll, put, remove } from "./conditions.ts";
 import { Kv } from "./kv.ts";
-import { follow } from "./list-and-watch.ts";
+import { listAndWatch } from "./list-and-watch.ts";
 
 function connected(): { readonly world: MemoryWorld; readonly kv: Kv } & MemoryClient {
   const world = new MemoryWorld();
@@ -16,9 +16,9 @@ function connected(): { readonly world: MemoryWorld; readonly kv: Kv } & MemoryC
 }
 
 /** All that an iterable gives, or its error's code at the end. */
-async function all<T>(iterable: AsyncIterable<T>): Promise<T[]> {
+async function collect<T>(iterable: AsyncIterable<T>): Promise<T[]> {
   const found: T[] = [];
-  for await (const one of iterable) found.push(one);
+  for await (const item of iterable) found.push(item);
   return found;
 }
 
@@ -34,49 +34,49 @@ const numberSchema: Schema<number> = {
 
 test("values are text unless a codec says otherwise", async () => {
   const { world, kv } = connected();
-  await world.play(kv.put("a", "grüße"));
-  const entry = await world.play(kv.get("a"));
+  await world.runUntil(kv.put("a", "grüße"));
+  const entry = await world.runUntil(kv.get("a"));
   assert.equal(entry?.value, "grüße");
   assert.deepEqual(entry.bytes(), new TextEncoder().encode("grüße"));
   assert.deepEqual([entry.key, entry.version, entry.lease], ["a", 1, 0n]);
-  assert.equal(await world.play(kv.get("b")), null);
+  assert.equal(await world.runUntil(kv.get("b")), null);
 
   const binary = kv.of(bytes);
-  await world.play(binary.put("b", Uint8Array.of(0, 255)));
-  assert.deepEqual((await world.play(binary.get("b")))?.value, Uint8Array.of(0, 255));
-  const foreign = await world.play(kv.get("b"));
+  await world.runUntil(binary.put("b", Uint8Array.of(0, 255)));
+  assert.deepEqual((await world.runUntil(binary.get("b")))?.value, Uint8Array.of(0, 255));
+  const foreign = await world.runUntil(kv.get("b"));
   assert.throws(() => foreign?.value, { code: "NOT_TEXT" });
 
   const objects = kv.of(json<{ n: number }>());
-  await world.play(objects.put("c", { n: 1 }));
-  assert.deepEqual((await world.play(objects.get("c")))?.value, { n: 1 });
+  await world.runUntil(objects.put("c", { n: 1 }));
+  assert.deepEqual((await world.runUntil(objects.get("c")))?.value, { n: 1 });
   assert.throws(() => entry.json(), { code: "NOT_JSON" });
 });
 
 test("an entry can be looked at, on the console and as JSON", async () => {
   const { world, kv } = connected();
-  await world.play(kv.put("a", "1"));
-  const entry = await world.play(kv.get("a"));
-  const seen = { key: "a", value: "1", revision: 2, createRevision: 2, version: 1 };
-  assert.deepEqual(JSON.parse(JSON.stringify(entry)), seen);
-  assert.equal(inspect(entry), inspect(seen));
-  await world.play(kv.of(bytes).put("a", Uint8Array.of(65, 255)));
-  assert.match(inspect(await world.play(kv.get("a"))), /value: 'A\ufffd'/, "what is no text is no reason to throw");
+  await world.runUntil(kv.put("a", "1"));
+  const entry = await world.runUntil(kv.get("a"));
+  const expected = { key: "a", value: "1", revision: 2, createRevision: 2, version: 1 };
+  assert.deepEqual(JSON.parse(JSON.stringify(entry)), expected);
+  assert.equal(inspect(entry), inspect(expected));
+  await world.runUntil(kv.of(bytes).put("a", Uint8Array.of(65, 255)));
+  assert.match(inspect(await world.runUntil(kv.get("a"))), /value: 'A\ufffd'/, "what is no text is no reason to throw");
 });
 
 test("a schema checks what is written and what is read, and says where it is wrong", async () => {
   const { world, kv } = connected();
   const numbers = kv.of(json(numberSchema));
-  await world.play(numbers.put("n", 7));
-  assert.equal((await world.play(numbers.get("n")))?.value, 7);
-  await world.play(kv.put("n", '"seven"'));
-  const entry = await world.play(numbers.get("n"));
+  await world.runUntil(numbers.put("n", 7));
+  assert.equal((await world.runUntil(numbers.get("n")))?.value, 7);
+  await world.runUntil(kv.put("n", '"seven"'));
+  const entry = await world.runUntil(numbers.get("n"));
   assert.throws(() => entry?.value, { code: "INVALID_VALUE", message: /a\.b: no number/ });
   await assert.rejects(numbers.put("n", "x" as unknown as number), { code: "INVALID_VALUE" });
-  const later: Schema<number> = {
+  const asyncSchema: Schema<number> = {
     "~standard": { version: 1, vendor: "slow", validate: async () => ({ value: 1 }) },
   };
-  await assert.rejects(kv.of(json(later)).put("n", 1), {
+  await assert.rejects(kv.of(json(asyncSchema)).put("n", 1), {
     code: "INVALID_ARGUMENT",
     message: /slow schema validates asynchronously/,
   });
@@ -107,13 +107,13 @@ test("what is no lease is refused, and not taken for none", async () => {
     await assert.rejects(kv.put("a", "1", options), { code: "INVALID_ARGUMENT", message: /put: lease is / });
     assert.throws(() => put("a", "1", options), { code: "INVALID_ARGUMENT" });
   }
-  assert.equal(await world.play(kv.count({})), 0);
+  assert.equal(await world.runUntil(kv.count({})), 0);
 });
 
 test("what names no keys is refused, and not taken for all of them", async () => {
   const { world, kv } = connected();
-  await world.play(kv.put("a", "1"));
-  const entry = await world.play(kv.get("a"));
+  await world.runUntil(kv.put("a", "1"));
+  const entry = await world.runUntil(kv.get("a"));
   for (const keys of [
     ["a"],
     { prefx: "a" },
@@ -125,7 +125,7 @@ test("what names no keys is refused, and not taken for all of them", async () =>
   ]) {
     await assert.rejects(kv.delete(keys as unknown as string), { code: "INVALID_ARGUMENT", message: /^keys are / });
   }
-  assert.equal(await world.play(kv.count({})), 1);
+  assert.equal(await world.runUntil(kv.count({})), 1);
 });
 
 test("a limit that is no number of entries is refused", async () => {
@@ -140,47 +140,48 @@ test("a limit that is no number of entries is refused", async () => {
 
 test("a page that is more than the store takes is asked for in halves", async () => {
   const { world, kv, store } = connected();
-  for (let n = 0; n < 10; n++) await world.play(kv.put(`p/${n}`, `${n}`));
-  const asked: number[] = [];
+  for (let n = 0; n < 10; n++) await world.runUntil(kv.put(`p/${n}`, `${n}`));
+  const requestedLimits: number[] = [];
   const range = store.range.bind(store);
   store.range = async (request, options) => {
-    asked.push(request.limit);
-    const answer = await range(request, options);
-    if (answer.kvs.length > 3) throw new QuorateError("RESPONSE_TOO_LARGE", GrpcStatus.resourceExhausted, "too large");
-    return answer;
+    requestedLimits.push(request.limit);
+    const response = await range(request, options);
+    if (response.kvs.length > 3)
+      throw new QuorateError("RESPONSE_TOO_LARGE", GrpcStatus.resourceExhausted, "too large");
+    return response;
   };
-  const found = await world.play(all(kv.range({ prefix: "p/" }, { pageSize: 9 })));
+  const found = await world.runUntil(collect(kv.range({ prefix: "p/" }, { pageSize: 9 })));
   assert.equal(found.map(({ value }) => value).join(""), "0123456789");
-  assert.deepEqual(asked, [9, 5, 3, 3, 3, 3]);
+  assert.deepEqual(requestedLimits, [9, 5, 3, 3, 3, 3]);
   store.range = async () => {
     throw new QuorateError("RESPONSE_TOO_LARGE", GrpcStatus.resourceExhausted, "too large");
   };
-  await assert.rejects(world.play(all(kv.range({ prefix: "p/" }))), { code: "RESPONSE_TOO_LARGE" });
+  await assert.rejects(world.runUntil(collect(kv.range({ prefix: "p/" }))), { code: "RESPONSE_TOO_LARGE" });
 });
 
 test("a range that may be old goes on when its next member has not come as far as its first", async () => {
   const { world, kv, store } = connected();
-  for (let n = 0; n < 6; n++) await world.play(kv.put(`p/${n}`, `${n}`));
-  const asked: unknown[] = [];
+  for (let n = 0; n < 6; n++) await world.runUntil(kv.put(`p/${n}`, `${n}`));
+  const consistencies: unknown[] = [];
   const range = store.range.bind(store);
   store.range = async (request, options) => {
-    asked.push(options?.consistency);
+    consistencies.push(options?.consistency);
     if (request.revision > 0 && options?.consistency === "serializable") throw etcdErrors.futureRevision();
     return await range(request, options);
   };
-  const found = await world.play(all(kv.range({ prefix: "p/" }, { pageSize: 2, consistency: "serializable" })));
+  const found = await world.runUntil(collect(kv.range({ prefix: "p/" }, { pageSize: 2, consistency: "serializable" })));
   assert.equal(found.map(({ value }) => value).join(""), "012345");
-  assert.deepEqual(asked, ["serializable", "serializable", "linearizable", "linearizable"]);
-  const ahead = all(kv.range({ prefix: "p/" }, { revision: 1_000, consistency: "serializable" }));
-  await assert.rejects(world.play(ahead), { code: "FUTURE_REVISION" });
+  assert.deepEqual(consistencies, ["serializable", "serializable", "linearizable", "linearizable"]);
+  const ahead = collect(kv.range({ prefix: "p/" }, { revision: 1_000, consistency: "serializable" }));
+  await assert.rejects(world.runUntil(ahead), { code: "FUTURE_REVISION" });
 });
 
 test("a range comes in pages of one revision, in either order", async () => {
   const { world, kv } = connected();
-  for (let n = 0; n < 10; n++) await world.play(kv.put(`p/${n}`, `${n}`));
-  await world.play(kv.put("q", "x"));
+  for (let n = 0; n < 10; n++) await world.runUntil(kv.put(`p/${n}`, `${n}`));
+  await world.runUntil(kv.put("q", "x"));
   const keys = async (iterable: AsyncIterable<{ key: string }>): Promise<string> =>
-    (await world.play(all(iterable))).map(({ key }) => key.slice(2)).join("");
+    (await world.runUntil(collect(iterable))).map(({ key }) => key.slice(2)).join("");
   assert.equal(await keys(kv.range({ prefix: "p/" }, { pageSize: 3 })), "0123456789");
   assert.equal(await keys(kv.range({ prefix: "p/" }, { pageSize: 3, reverse: true })), "9876543210");
   assert.equal(await keys(kv.range({ prefix: "p/" }, { pageSize: 3, limit: 7 })), "0123456");
@@ -188,86 +189,86 @@ test("a range comes in pages of one revision, in either order", async () => {
   assert.equal(await keys(kv.range({ from: "p/8" })), "89");
   assert.equal(await keys(kv.range({ to: "p/2" })), "01");
   assert.equal(await keys(kv.range("p/5")), "5");
-  assert.equal(await world.play(kv.count({ prefix: "p/" })), 10);
+  assert.equal(await world.runUntil(kv.count({ prefix: "p/" })), 10);
 
   const pages = kv.range({ prefix: "p/" }, { pageSize: 2 });
-  await world.play(pages.next());
-  await world.play(kv.delete({ prefix: "p/" }));
+  await world.runUntil(pages.next());
+  await world.runUntil(kv.delete({ prefix: "p/" }));
   assert.equal(await keys(pages), "123456789", "the rest of what was there when it began");
 });
 
 test("a namespace is a keyspace of its own", async () => {
   const { world, kv } = connected();
   const inner = kv.namespace("app/").namespace("x/");
-  await world.play(inner.put("a", "1"));
-  await world.play(kv.put("app/y", "2"));
-  assert.equal((await world.play(kv.get("app/x/a")))?.text(), "1");
+  await world.runUntil(inner.put("a", "1"));
+  await world.runUntil(kv.put("app/y", "2"));
+  assert.equal((await world.runUntil(kv.get("app/x/a")))?.text(), "1");
   assert.deepEqual(
-    (await world.play(all(inner.range({})))).map(({ key }) => key),
+    (await world.runUntil(collect(inner.range({})))).map(({ key }) => key),
     ["a"],
   );
   assert.deepEqual(
-    (await world.play(all(inner.range({ prefix: "" })))).map(({ key }) => key),
+    (await world.runUntil(collect(inner.range({ prefix: "" })))).map(({ key }) => key),
     ["a"],
   );
-  const { deleted } = await world.play(inner.delete({ from: "a" }, { previous: true }));
+  const { deleted } = await world.runUntil(inner.delete({ from: "a" }, { previous: true }));
   assert.equal(deleted, 1);
-  assert.equal(await world.play(kv.count({ prefix: "app/" })), 1);
+  assert.equal(await world.runUntil(kv.count({ prefix: "app/" })), 1);
 });
 
 test("puts and deletes tell what was there, and hang on leases", async () => {
   const { world, kv, store } = connected();
-  const { id } = await world.play(store.grantLease(5));
-  await world.play(kv.put("a", "1", { lease: { id } }));
-  const { previous, revision } = await world.play(kv.put("a", "2", { previous: true, lease: id }));
+  const { id } = await world.runUntil(store.grantLease(5));
+  await world.runUntil(kv.put("a", "1", { lease: { id } }));
+  const { previous, revision } = await world.runUntil(kv.put("a", "2", { previous: true, lease: id }));
   assert.equal(previous?.value, "1");
-  const deleted = await world.play(kv.delete("a", { previous: true }));
+  const deleted = await world.runUntil(kv.delete("a", { previous: true }));
   assert.deepEqual([deleted.revision, deleted.deleted, deleted.previous[0]?.value], [revision + 1, 1, "2"]);
-  await world.play(kv.put("a", "3", { lease: id }));
-  await world.pass(6_000);
-  assert.equal(await world.play(kv.get("a")), null);
-  assert.equal((await world.play(kv.get("a", { revision })))?.value, "2");
+  await world.runUntil(kv.put("a", "3", { lease: id }));
+  await world.advance(6_000);
+  assert.equal(await world.runUntil(kv.get("a")), null);
+  assert.equal((await world.runUntil(kv.get("a", { revision })))?.value, "2");
 });
 
 test("a watch tells every change once and in order, through whatever passes", async () => {
   const { world, kv, store } = connected();
-  const told: string[] = [];
+  const received: string[] = [];
   const end = new AbortController();
   const watching = (async () => {
     for await (const change of kv.namespace("w/").watch({ prefix: "" }, { signal: end.signal, previous: true })) {
-      told.push(`${change.type} ${change.key} ${change.text()} ${change.previous?.text() ?? "-"}`);
+      received.push(`${change.type} ${change.key} ${change.text()} ${change.previous?.text() ?? "-"}`);
     }
   })();
-  await world.pass(10);
+  await world.advance(10);
   const other = Kv.on(world.client().store);
   for (let n = 0; n < 4; n++) {
-    await world.play(other.put("w/a", `${n}`));
+    await world.runUntil(other.put("w/a", `${n}`));
     store.faults.cutWatches();
   }
-  await world.play(other.delete("w/a"));
-  await world.pass(2_000);
+  await world.runUntil(other.delete("w/a"));
+  await world.advance(2_000);
   end.abort();
-  await world.play(watching);
-  assert.deepEqual(told, ["put a 0 -", "put a 1 0", "put a 2 1", "put a 3 2", "delete a null 3"]);
+  await world.runUntil(watching);
+  assert.deepEqual(received, ["put a 0 -", "put a 1 0", "put a 2 1", "put a 3 2", "delete a null 3"]);
 });
 
 test("closing the store ends a watch and who follows a range without an error, at whatever moment", async () => {
   for (let ms = 0; ms < 4; ms += 0.25) {
     const { world, kv, store } = connected();
-    const watching = all(kv.watch("a"));
-    const following = all(follow(store, { key: "a", rangeEnd: "" }));
-    await world.pass(ms);
+    const watching = collect(kv.watch("a"));
+    const following = collect(listAndWatch(store, { key: "a", rangeEnd: "" }));
+    await world.advance(ms);
     await store.close();
-    assert.deepEqual(await world.play(watching), [], `a watch closed after ${ms} ms`);
-    assert.ok((await world.play(following)).length <= 1);
+    assert.deepEqual(await world.runUntil(watching), [], `a watch closed after ${ms} ms`);
+    assert.ok((await world.runUntil(following)).length <= 1);
   }
 });
 
 test("a watch whose past is compacted says so, and is not silently deaf", async () => {
   const { world, kv } = connected();
-  for (const value of ["1", "2", "3"]) await world.play(kv.put("a", value));
+  for (const value of ["1", "2", "3"]) await world.runUntil(kv.put("a", value));
   world.server.compact();
-  await assert.rejects(world.play(all(kv.watch("a", { from: 2 }))), { code: "COMPACTED" });
+  await assert.rejects(world.runUntil(collect(kv.watch("a", { from: 2 }))), { code: "COMPACTED" });
 });
 
 test("if … then … else does all at once, or the other", async () => {
@@ -276,14 +277,14 @@ test("if … then … else does all at once, or the other", async () => {
     .if({ key: "a", exists: false })
     .then(put("a", "1"), put("b", "1"))
     .else(get("a"), getAll({ prefix: "" }));
-  assert.equal((await world.play(create.commit())).succeeded, true);
-  const again = await world.play(create.commit());
+  assert.equal((await world.runUntil(create.commit())).succeeded, true);
+  const again = await world.runUntil(create.commit());
   assert.equal(again.succeeded, false);
   const [one, many] = again.results;
   assert.ok(one?.did === "get" && one.entry?.value === "1");
   assert.ok(many?.did === "range" && many.entries.length === 2);
 
-  const { revision } = (await world.play(kv.get("a"))) ?? { revision: 0 };
+  const { revision } = (await world.runUntil(kv.get("a"))) ?? { revision: 0 };
   const conditions = [
     { key: "a", revision },
     { key: "a", createRevision: revision + 1, is: "<" },
@@ -292,7 +293,7 @@ test("if … then … else does all at once, or the other", async () => {
     { key: "a", lease: 0n },
     { key: "b", exists: true },
   ] as const;
-  const { succeeded, results } = await world.play(
+  const { succeeded, results } = await world.runUntil(
     kv
       .if(...conditions)
       .then(remove({ prefix: "" }))

@@ -21,7 +21,7 @@ import { Cache } from "./cache.ts";
 import { changes, type WatchOptions } from "./changes.ts";
 import { type Codec, type Encoded, encodeWith, plain } from "./codec.ts";
 import { type Condition, LEASE, leaseIdOf, type Scope } from "./conditions.ts";
-import { type Change, Entry, type Reading } from "./entry.ts";
+import { type Change, type DecodeOptions, Entry } from "./entry.ts";
 import { type Key, type Keys, keyIn, keysIn, keysToDelete } from "./key-range.ts";
 import { entries, type RangeOptions } from "./pages.ts";
 import { putRequest, rangeRequest } from "./requests.ts";
@@ -113,35 +113,35 @@ export class Kv<In = Encoded, Out = string> {
   }
 
   /** Returns the entry, or null if the key does not exist. */
-  async get(key: Key, given: GetOptions = {}): Promise<Entry<Out> | null> {
-    const { revision = 0, ...options } = checkOptions("kv.get", given, GET);
+  async get(key: Key, rawOptions: GetOptions = {}): Promise<Entry<Out> | null> {
+    const { revision = 0, ...options } = checkOptions("kv.get", rawOptions, GET);
     const { kvs } = await this.store.range(rangeRequest(keyIn(this.#prefix, key), { revision }), options);
-    return kvs[0] === undefined ? null : new Entry(kvs[0], this.#reading);
+    return kvs[0] === undefined ? null : new Entry(kvs[0], this.#decoding);
   }
 
-  async put(key: Key, value: In, given: PutOptions = {}): Promise<Written<Out>> {
-    const { lease = 0n, previous = false, ...options } = checkOptions("kv.put", given, PUT);
+  async put(key: Key, value: In, rawOptions: PutOptions = {}): Promise<Written<Out>> {
+    const { lease = 0n, previous = false, ...options } = checkOptions("kv.put", rawOptions, PUT);
     const request = putRequest(keyIn(this.#prefix, key), encodeWith(this.#codec, value), leaseIdOf(lease));
     const { header, prevKv } = await this.store.put({ ...request, prevKv: previous }, options);
-    return { revision: header.revision, previous: prevKv === null ? null : new Entry(prevKv, this.#reading) };
+    return { revision: header.revision, previous: prevKv === null ? null : new Entry(prevKv, this.#decoding) };
   }
 
   /** Atomically deletes a key or a range, such as `{ prefix: "a/" }`. */
-  async delete(keys: Keys, given: DeleteOptions = {}): Promise<Deleted<Out>> {
-    const { previous = false, ...options } = checkOptions("kv.delete", given, DELETE);
+  async delete(keys: Keys, rawOptions: DeleteOptions = {}): Promise<Deleted<Out>> {
+    const { previous = false, ...options } = checkOptions("kv.delete", rawOptions, DELETE);
     const request = { ...keysToDelete(this.#prefix, keys), prevKv: previous };
     const { header, deleted, prevKvs } = await this.store.deleteRange(request, options);
-    return { revision: header.revision, deleted, previous: prevKvs.map((kv) => new Entry(kv, this.#reading)) };
+    return { revision: header.revision, deleted, previous: prevKvs.map((kv) => new Entry(kv, this.#decoding)) };
   }
 
   /** Yields the entries of a range in key order. They are fetched in pages, all at the same revision. */
   range(keys: Keys, options: RangeOptions = {}): AsyncGenerator<Entry<Out>, void, undefined> {
-    return entries(this.store, keysIn(this.#prefix, keys), this.#reading, options);
+    return entries(this.store, keysIn(this.#prefix, keys), this.#decoding, options);
   }
 
   /** Returns the number of keys in a range. */
-  async count(keys: Keys, given: GetOptions = {}): Promise<number> {
-    const { revision = 0, ...options } = checkOptions("kv.count", given, GET);
+  async count(keys: Keys, rawOptions: GetOptions = {}): Promise<number> {
+    const { revision = 0, ...options } = checkOptions("kv.count", rawOptions, GET);
     const { key, rangeEnd } = keysIn(this.#prefix, keys);
     const { count } = await this.store.range(rangeRequest(key, { rangeEnd, revision, countOnly: true }), options);
     return count;
@@ -155,7 +155,7 @@ export class Kv<In = Encoded, Out = string> {
   watch(keys: Keys, options: WatchOptions = {}): AsyncGenerator<Change<Out>, void, undefined> {
     options = checkOptions("kv.watch", options, WATCH);
     const range = keysIn(this.#prefix, keys);
-    return stoppable(options.signal, (signal) => changes(this.store, range, this.#reading, { ...options, signal }));
+    return stoppable(options.signal, (signal) => changes(this.store, range, this.#decoding, { ...options, signal }));
   }
 
   /**
@@ -181,7 +181,7 @@ export class Kv<In = Encoded, Out = string> {
   /** Opens a local cache of a range, updated by a watch. Resolves when the initial load is complete. */
   async cache(keys: Keys, options: CallOptions = {}): Promise<Cache<Out>> {
     options = checkOptions("kv.cache", options, is.CALL);
-    return await Cache.open(this.store, keysIn(this.#prefix, keys), this.#reading, options);
+    return await Cache.open(this.store, keysIn(this.#prefix, keys), this.#decoding, options);
   }
 
   /** The store, namespace and codec of this view, for features built on it. */
@@ -189,7 +189,7 @@ export class Kv<In = Encoded, Out = string> {
     return { store: this.store, prefix: this.#prefix, codec: this.#codec };
   }
 
-  get #reading(): Reading<Out> {
+  get #decoding(): DecodeOptions<Out> {
     return { prefix: this.#prefix, codec: this.#codec };
   }
 }

@@ -24,7 +24,7 @@ export interface KeyRange {
 }
 
 /** What a range holds at a revision. */
-export interface Followed {
+export interface RangeState {
   readonly revision: number;
   /** The `clusterGeneration` that the revision belongs to. */
   readonly generation: number;
@@ -35,11 +35,11 @@ export interface Followed {
 }
 
 /** States of a range until `signal` is aborted, which is no error. @param options as for the watch that is in it */
-export async function* follow(
+export async function* listAndWatch(
   store: Store,
   range: KeyRange,
   { signal, background = false }: WatchCall = {},
-): AsyncGenerator<Followed, void, undefined> {
+): AsyncGenerator<RangeState, void, undefined> {
   const kvs = new Map<ByteString, KeyValue>();
   const watching = new AbortController();
   using ctx = new OperationContext(store.clock, signal === undefined ? {} : { signal });
@@ -54,7 +54,7 @@ export async function* follow(
         const { kvs: found, header } = await ctx.race(store.range(rangeRequest(range.key, range), ctx.callOptions()));
         if (generation !== clusterGeneration(store)) continue;
         const { revision } = header;
-        const events = replace(kvs, found, revision);
+        const events = reconcile(kvs, found, revision);
         yield { revision, generation, kvs, events };
         // No watch was open to report a change of cluster while the consumer ran.
         if (generation !== clusterGeneration(store)) continue;
@@ -103,13 +103,13 @@ function isSame(a: KeyValue, b: KeyValue): boolean {
 }
 
 /** Brings `kvs` to what was found, and says what that changed. */
-function replace(kvs: Map<ByteString, KeyValue>, found: readonly KeyValue[], revision: number): WatchEvent[] {
+function reconcile(kvs: Map<ByteString, KeyValue>, found: readonly KeyValue[], revision: number): WatchEvent[] {
   const events: WatchEvent[] = [];
-  const there = new Set(found.map(({ key }) => key));
+  const foundKeys = new Set(found.map(({ key }) => key));
   for (const [key, kv] of kvs) {
-    if (there.has(key)) continue;
-    const gone = { ...kv, createRevision: 0, modRevision: revision, version: 0, value: "", lease: 0n };
-    events.push({ type: "delete", kv: gone, prevKv: kv });
+    if (foundKeys.has(key)) continue;
+    const tombstone = { ...kv, createRevision: 0, modRevision: revision, version: 0, value: "", lease: 0n };
+    events.push({ type: "delete", kv: tombstone, prevKv: kv });
   }
   for (const kv of found) {
     const before = kvs.get(kv.key) ?? null;

@@ -16,8 +16,8 @@ export function namePrefix(kind: string, name: string): ByteString {
 }
 
 /** What a program calls something, as one part of a key: without slashes, ASCII. @throws QuorateError `INVALID_ARGUMENT` */
-export function keyPart(text: string, what: string): ByteString {
-  return encodeURIComponent(identifier(text, "key encoding", what));
+export function keyPart(text: string, description: string): ByteString {
+  return encodeURIComponent(identifier(text, "key encoding", description));
 }
 
 /** `keyPart` undone. */
@@ -25,23 +25,23 @@ export function textOfPart(part: ByteString): string {
   return decodeURIComponent(part);
 }
 
-const LONGEST_PART = 512;
+const MAX_PART_LENGTH = 512;
 
 /** An ID, key or name that `keyPart` can encode. */
 export const identifier: Rule = (value, call, name) => {
-  if (typeof value !== "string" || value === "" || value.length > LONGEST_PART) {
-    throw badValue(value, call, name, `give a string of 1 to ${LONGEST_PART} characters`);
+  if (typeof value !== "string" || value === "" || value.length > MAX_PART_LENGTH) {
+    throw badValue(value, call, name, `give a string of 1 to ${MAX_PART_LENGTH} characters`);
   }
   return is.text(value, call, name);
 };
 
 /** Something with a name, for people: `queue "mail"`. */
-export function described(kind: string, name: string): string {
+export function describeNamed(kind: string, name: string): string {
   return `${kind} ${JSON.stringify(is.string(name, kind, "name"))}`;
 }
 
 /** The prefix that the caller gave, or else the one derived from the name. */
-export function prefixOf(kind: string, name: string, given: string | undefined): ByteString {
-  if (given === undefined) return namePrefix(kind, name);
-  return byteStringOfText(given);
+export function prefixOf(kind: string, name: string, explicitPrefix: string | undefined): ByteString {
+  if (explicitPrefix === undefined) return namePrefix(kind, name);
+  return byteStringOfText(explicitPrefix);
 }

@@ -15,57 +15,57 @@
 import type { Clock, Random } from "../../environment.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 
-const PER_MS = 2_048;
+const STAMPS_PER_MS = 2_048;
 /** Digits of a stamp. */
 export const STAMP_LENGTH = 14;
 /** 64 bits to the base of 36. */
-const OWN_LENGTH = 13;
-export const TOKEN_LENGTH: number = STAMP_LENGTH + OWN_LENGTH;
+const SUFFIX_LENGTH = 13;
+export const ORDERED_ID_LENGTH: number = STAMP_LENGTH + SUFFIX_LENGTH;
 
 export class OrderedIds {
   readonly #clock: Clock;
-  readonly #own: ByteString;
+  readonly #suffix: ByteString;
   #last = 0;
 
   constructor({ clock, random }: { readonly clock: Clock; readonly random: Random }) {
     this.#clock = clock;
-    this.#own = random.uint64().toString(36).padStart(OWN_LENGTH, "0");
+    this.#suffix = random.uint64().toString(36).padStart(SUFFIX_LENGTH, "0");
   }
 
   /** A token that is greater than all that this object gave or has seen. */
   next(): ByteString {
-    return `${this.nextStamp()}${this.#own}`;
+    return `${this.nextStamp()}${this.#suffix}`;
   }
 
   /** A stamp alone: others may give the same. */
   nextStamp(): ByteString {
-    this.#last = Math.max(this.#last + 1, Math.floor(this.#clock.wallClock()) * PER_MS);
+    this.#last = Math.max(this.#last + 1, Math.floor(this.#clock.wallClock()) * STAMPS_PER_MS);
     return hex(this.#last, STAMP_LENGTH);
   }
 
   /** The next token is greater than this one, too. */
-  seen(token: ByteString): void {
-    const stamp = Number.parseInt(token.slice(0, STAMP_LENGTH), 16);
+  seen(id: ByteString): void {
+    const stamp = Number.parseInt(id.slice(0, STAMP_LENGTH), 16);
     if (Number.isSafeInteger(stamp)) this.#last = Math.max(this.#last, stamp);
   }
 }
 
 /** The first stamp of a moment; ms of Unix time. */
 export function stampOfTime(ms: number): ByteString {
-  return hex(Math.max(0, Math.ceil(ms)) * PER_MS, STAMP_LENGTH);
+  return hex(Math.max(0, Math.ceil(ms)) * STAMPS_PER_MS, STAMP_LENGTH);
 }
 
 /** When a stamp was given, ms of Unix time. */
 export function timeOfStamp(stamp: ByteString): number {
-  return Math.floor(Number.parseInt(stamp.slice(0, STAMP_LENGTH), 16) / PER_MS);
+  return Math.floor(Number.parseInt(stamp.slice(0, STAMP_LENGTH), 16) / STAMPS_PER_MS);
 }
 
 /** A moment as part of a key; ms of Unix time. */
-export function moment(ms: number): ByteString {
+export function encodeKeyTime(ms: number): ByteString {
   return hex(Math.max(0, Math.ceil(ms)), 12);
 }
 
-export function momentOf(part: ByteString): number {
+export function decodeKeyTime(part: ByteString): number {
   return Number.parseInt(part, 16);
 }
 

@@ -5,7 +5,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { SortOrder } from "../../shared/wire/kv.ts";
 import type { ReadOptions, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
-import { Entry, type Reading } from "./entry.ts";
+import { type DecodeOptions, Entry } from "./entry.ts";
 import type { KeyRange } from "./list-and-watch.ts";
 import { rangeRequest } from "./requests.ts";
 
@@ -38,7 +38,7 @@ const DEFAULT_PAGE_SIZE = 500;
 export async function* entries<Out>(
   store: Store,
   range: KeyRange,
-  reading: Reading<Out>,
+  decoding: DecodeOptions<Out>,
   options: RangeOptions,
 ): AsyncGenerator<Entry<Out>, void, undefined> {
   options = checkOptions("kv.range", options, RANGE);
@@ -48,27 +48,27 @@ export async function* entries<Out>(
   let { key, rangeEnd } = range;
   let revision = options.revision ?? 0;
   /** Of the first page, and not asked for. */
-  const isOwn = revision === 0;
-  let left = limit ?? Number.POSITIVE_INFINITY;
-  let size = Math.min(left, pageSize);
-  while (left > 0) {
+  const isImplicitRevision = revision === 0;
+  let remaining = limit ?? Number.POSITIVE_INFINITY;
+  let size = Math.min(remaining, pageSize);
+  while (remaining > 0) {
     const order = reverse ? { sortOrder: SortOrder.descend } : {};
-    const request = rangeRequest(key, { rangeEnd, revision, limit: Math.min(left, size), keysOnly, ...order });
+    const request = rangeRequest(key, { rangeEnd, revision, limit: Math.min(remaining, size), keysOnly, ...order });
     const call = consistency === undefined ? ctx.callOptions() : { ...ctx.callOptions(), consistency };
     const page = await ctx.race(store.range(request, call)).catch((error: unknown) => {
       if (hasCode(error, "RESPONSE_TOO_LARGE") && size > 1) size = Math.ceil(size / 2);
       // Another member than before, which has not come so far yet: the cluster has.
-      else if (hasCode(error, "FUTURE_REVISION") && isOwn && consistency === "serializable")
+      else if (hasCode(error, "FUTURE_REVISION") && isImplicitRevision && consistency === "serializable")
         consistency = "linearizable";
       else throw error;
       return null;
     });
     if (page === null) continue;
     const { kvs, more, header } = page;
-    for (const kv of kvs) yield new Entry(kv, reading);
+    for (const kv of kvs) yield new Entry(kv, decoding);
     const last = kvs.at(-1);
     if (!more || last === undefined) return;
-    left -= kvs.length;
+    remaining -= kvs.length;
     revision = revision > 0 ? revision : header.revision;
     if (reverse) rangeEnd = last.key;
     else key = `${last.key}\0`;

@@ -103,12 +103,12 @@ export function isCreatedAt(key: ByteString, createRevision: number): Compare {
 /** What the range at this place of a transaction answered. */
 export function rangeAt(
   responses: readonly ResponseOp[],
-  at: number,
+  index: number,
 ): Extract<ResponseOp, { type: "range" }>["result"] {
-  const response = responses[at < 0 ? responses.length + at : at];
+  const response = responses[index < 0 ? responses.length + index : index];
   if (response?.type !== "range") {
     const found = response?.type ?? "missing";
-    throw new QuorateError("BAD_ANSWER", GrpcStatus.internal, `transaction response ${at} is ${found}, not a range`);
+    throw new QuorateError("BAD_ANSWER", GrpcStatus.internal, `transaction response ${index} is ${found}, not a range`);
   }
   return response.result;
 }

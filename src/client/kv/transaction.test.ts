@@ -10,7 +10,7 @@ test("transfers of many clients keep the sum, whoever is quicker", async () => {
   const accounts = ["a", "b", "c"];
   const bank = (): Kv<number, number> => Kv.on(world.client().store).of(json<number>());
   const first = bank();
-  for (const account of accounts) await world.play(first.put(account, 100));
+  for (const account of accounts) await world.runUntil(first.put(account, 100));
   const transfers = [0, 1, 2, 3].map(async (client) => {
     const kv = bank();
     for (let n = 0; n < 5; n++) {
@@ -22,84 +22,84 @@ test("transfers of many clients keep the sum, whoever is quicker", async () => {
       });
     }
   });
-  await world.play(Promise.all(transfers));
+  await world.runUntil(Promise.all(transfers));
   let sum = 0;
-  for (const account of accounts) sum += (await world.play(first.get(account)))?.value ?? 0;
+  for (const account of accounts) sum += (await world.runUntil(first.get(account)))?.value ?? 0;
   assert.equal(sum, 300);
-  const { revision } = (await world.play(first.get("a"))) ?? { revision: 0 };
+  const { revision } = (await world.runUntil(first.get("a"))) ?? { revision: 0 };
   assert.ok(revision > 4);
 });
 
 test("all reads are of one revision, also of work that will be run again", async () => {
   const world = new MemoryWorld();
   const kv = Kv.on(world.client().store);
-  const both = async (value: string): Promise<void> => {
+  const writeBoth = async (value: string): Promise<void> => {
     await kv.transaction(async (tx) => {
       tx.put("x", value);
       tx.put("y", value);
     });
   };
-  await world.play(both("1"));
+  await world.runUntil(writeBoth("1"));
   let runs = 0;
   const seen: string[] = [];
   const result = kv.transaction(async (tx) => {
     const x = (await tx.get("x"))?.value;
-    if (runs++ === 0) await both("2");
+    if (runs++ === 0) await writeBoth("2");
     const y = (await tx.get("y"))?.value;
     seen.push(`${x}${y}`);
     tx.put("z", `${x}${y}`);
     return `${x}${y}`;
   });
-  assert.equal(await world.play(result), "22");
+  assert.equal(await world.runUntil(result), "22");
   assert.deepEqual(seen, ["11", "22"]);
 });
 
 test("reads that are begun together are of one revision, too", async () => {
   const world = new MemoryWorld();
   const [kv, other] = [Kv.on(world.client().store), world.client()];
-  const both = (value: string): Promise<unknown> => kv.if().then(put("x", value), put("y", value)).commit();
-  await world.play(both("1"));
+  const writeBoth = (value: string): Promise<unknown> => kv.if().then(put("x", value), put("y", value)).commit();
+  await world.runUntil(writeBoth("1"));
   // The first question comes at once, the second one late.
-  const ways = [0.5, 20];
-  other.store.faults.latencyMs = () => ways.shift() ?? 0.5;
+  const latencies = [0.5, 20];
+  other.store.faults.latencyMs = () => latencies.shift() ?? 0.5;
   const reading = Kv.on(other.store).transaction(async (tx) => {
     const [x, y] = await Promise.all([tx.get("x"), tx.get("y")]);
     return `${x?.value}${y?.value}`;
   });
-  await world.pass(5);
-  await world.play(both("2"));
-  assert.equal(await world.play(reading), "11");
+  await world.advance(5);
+  await world.runUntil(writeBoth("2"));
+  assert.equal(await world.runUntil(reading), "11");
 });
 
 test("a key that comes into a range that was read together with others is a conflict", async () => {
   const world = new MemoryWorld();
   const [kv, other] = [Kv.on(world.client().store), world.client()];
   // The range is read first, and its answer comes last.
-  const ways = [0.5, 8, 30, 0.5];
-  other.store.faults.latencyMs = () => ways.shift() ?? 0.5;
+  const latencies = [0.5, 8, 30, 0.5];
+  other.store.faults.latencyMs = () => latencies.shift() ?? 0.5;
   const counted = Kv.on(other.store).transaction(async (tx) => {
     const [entries] = await Promise.all([tx.range({ prefix: "r/" }), tx.get("x")]);
     tx.put("count", `${entries.length}`);
   });
-  await world.pass(5);
-  await world.play(kv.put("r/1", "1"));
-  await world.play(counted);
-  assert.equal((await world.play(kv.get("count")))?.value, "1");
+  await world.advance(5);
+  await world.runUntil(kv.put("r/1", "1"));
+  await world.runUntil(counted);
+  assert.equal((await world.runUntil(kv.get("count")))?.value, "1");
 });
 
 test("a key that comes into a range that was read, or leaves it, is a conflict", async () => {
-  for (const disturb of ["put", "delete"] as const) {
+  for (const concurrentWrite of ["put", "delete"] as const) {
     const world = new MemoryWorld();
     const kv = Kv.on(world.client().store);
-    await world.play(kv.put("r/1", "1"));
+    await world.runUntil(kv.put("r/1", "1"));
     let runs = 0;
     const counted = kv.transaction(async (tx) => {
       const entries = await tx.range({ prefix: "r/" });
-      if (runs++ === 0) await (disturb === "put" ? kv.put("r/2", "2") : kv.delete("r/1"));
+      if (runs++ === 0) await (concurrentWrite === "put" ? kv.put("r/2", "2") : kv.delete("r/1"));
       tx.put("count", `${entries.length}`);
     });
-    await world.play(counted);
-    assert.equal((await world.play(kv.get("count")))?.value, disturb === "put" ? "2" : "0");
+    await world.runUntil(counted);
+    assert.equal((await world.runUntil(kv.get("count")))?.value, concurrentWrite === "put" ? "2" : "0");
     assert.equal(runs, 2);
   }
 });
@@ -107,8 +107,8 @@ test("a key that comes into a range that was read, or leaves it, is a conflict",
 test("it reads what it has written, and writes nothing when its work fails", async () => {
   const world = new MemoryWorld();
   const kv = Kv.on(world.client().store);
-  await world.play(kv.put("a/1", "old"));
-  await world.play(
+  await world.runUntil(kv.put("a/1", "old"));
+  await world.runUntil(
     kv.transaction(async (tx) => {
       tx.put("a/2", "new");
       tx.delete("a/1");
@@ -123,15 +123,15 @@ test("it reads what it has written, and writes nothing when its work fails", asy
     tx.put("a/3", "never");
     throw new Error("changed my mind");
   });
-  await assert.rejects(world.play(failing), /changed my mind/);
-  assert.equal(await world.play(kv.count({ prefix: "a/" })), 1);
+  await assert.rejects(world.runUntil(failing), /changed my mind/);
+  assert.equal(await world.runUntil(kv.count({ prefix: "a/" })), 1);
 });
 
 test("it gives up after so many attempts, and tells an unknown outcome", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const kv = Kv.on(store);
-  const disturbed = kv.transaction(
+  const conflicting = kv.transaction(
     async (tx) => {
       await tx.get("a");
       await kv.put("a", "quicker");
@@ -139,10 +139,10 @@ test("it gives up after so many attempts, and tells an unknown outcome", async (
     },
     { attempts: 3 },
   );
-  await assert.rejects(world.play(disturbed), { code: "CONFLICT", message: /each of 3 attempts/ });
+  await assert.rejects(world.runUntil(conflicting), { code: "CONFLICT", message: /each of 3 attempts/ });
   store.faults.nextWrites("applied");
   const unknown = kv.transaction(async (tx) => tx.put("a", "1"));
-  await assert.rejects(world.play(unknown), { code: "OUTCOME_UNKNOWN" });
+  await assert.rejects(world.runUntil(unknown), { code: "OUTCOME_UNKNOWN" });
   await assert.rejects(
     kv.transaction(async () => undefined, { attempts: 0 }),
     { code: "INVALID_ARGUMENT" },
@@ -152,7 +152,7 @@ test("it gives up after so many attempts, and tells an unknown outcome", async (
 test("a transaction that is used after its end says so", async () => {
   const world = new MemoryWorld();
   const kv = Kv.on(world.client().store);
-  const escaped = await world.play(kv.transaction(async (tx) => tx));
+  const escaped = await world.runUntil(kv.transaction(async (tx) => tx));
   assert.throws(() => escaped.put("a", "1"), /this transaction has finished/);
 });
 
@@ -162,14 +162,14 @@ test("a function that does not wait for what it reads changes nothing, and is to
   const late: Promise<string>[] = [];
   const run = kv.transaction(async (tx) => {
     tx.put("all", "paid");
-    const pay = async (who: string): Promise<void> => {
-      await tx.get(who);
-      tx.put(who, "paid");
+    const pay = async (account: string): Promise<void> => {
+      await tx.get(account);
+      tx.put(account, "paid");
     };
     // As `forEach` would.
-    for (const who of ["ada", "bob"]) late.push(pay(who).then(String, String));
+    for (const account of ["ada", "bob"]) late.push(pay(account).then(String, String));
   });
-  await assert.rejects(world.play(run), { code: "INVALID_ARGUMENT", message: /of its reads in flight/ });
-  for (const said of await world.play(Promise.all(late))) assert.match(said, /this transaction has finished/);
-  assert.equal(await world.play(kv.get("all")), null);
+  await assert.rejects(world.runUntil(run), { code: "INVALID_ARGUMENT", message: /of its reads in flight/ });
+  for (const message of await world.runUntil(Promise.all(late))) assert.match(message, /this transaction has finished/);
+  assert.equal(await world.runUntil(kv.get("all")), null);
 });

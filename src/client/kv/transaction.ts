@@ -40,23 +40,23 @@ export const TRANSACTION: Spec<TransactionOptions> = { ...is.CALL, attempts: is.
 const DEFAULT_ATTEMPTS = 50;
 
 /** A write that is kept back; null: the key is deleted. */
-type Kept = { readonly value: ByteString; readonly lease: LeaseId } | null;
+type BufferedWrite = { readonly value: ByteString; readonly lease: LeaseId } | null;
 
 /** The handle passed to a `Kv.transaction` callback. It is valid only until the callback finishes. */
 export class Transaction<In, Out> {
   readonly #scope: Scope<In, Out>;
   readonly #ctx: OperationContext;
   /** What was read; null: there was none. */
-  readonly #read = new Map<ByteString, KeyValue | null>();
+  readonly #reads = new Map<ByteString, KeyValue | null>();
   readonly #ranges: KeyRange[] = [];
-  readonly #writes = new Map<ByteString, Kept>();
+  readonly #writes = new Map<ByteString, BufferedWrite>();
   /** Of all that is read; 0: not known before the first answer. */
   #revision = 0;
   /** Settled with the read whose answer says it. */
-  #beginning: Promise<void> | null = null;
+  #firstRead: Promise<void> | null = null;
   /** Reads that were not answered yet. */
-  #asking = 0;
-  #over = false;
+  #readsInFlight = 0;
+  #finished = false;
 
   constructor(scope: Scope<In, Out>, ctx: OperationContext) {
     this.#scope = scope;
@@ -65,30 +65,30 @@ export class Transaction<In, Out> {
 
   /** Reads a key from the transaction's snapshot, including its own writes. Returns null if the key does not exist. */
   async get(key: Key): Promise<Entry<Out> | null> {
-    this.#check();
+    this.#throwIfFinished();
     const name = keyIn(this.#scope.prefix, key);
-    const kept = this.#writes.get(name);
-    if (kept !== undefined) return this.#entry(this.#withKept(name, kept));
-    if (!this.#read.has(name)) {
+    const write = this.#writes.get(name);
+    if (write !== undefined) return this.#entry(this.#toKeyValue(name, write));
+    if (!this.#reads.has(name)) {
       const [kv = null] = await this.#fetch({ key: name, rangeEnd: "" });
-      this.#read.set(name, kv);
+      this.#reads.set(name, kv);
     }
-    return this.#entry(this.#read.get(name) ?? null);
+    return this.#entry(this.#reads.get(name) ?? null);
   }
 
   /** Reads a range in key order, from the same snapshot as `get`. */
   async range(keys: Keys): Promise<readonly Entry<Out>[]> {
-    this.#check();
+    this.#throwIfFinished();
     const range = keysIn(this.#scope.prefix, keys);
     const found = new Map<ByteString, KeyValue>();
     for (const kv of await this.#fetch(range)) {
-      this.#read.set(kv.key, kv);
+      this.#reads.set(kv.key, kv);
       found.set(kv.key, kv);
     }
     this.#ranges.push(range);
-    for (const [key, kept] of this.#writes) {
+    for (const [key, write] of this.#writes) {
       if (!isWithin(range, key)) continue;
-      const kv = this.#withKept(key, kept);
+      const kv = this.#toKeyValue(key, write);
       if (kv === null) found.delete(key);
       else found.set(key, kv);
     }
@@ -98,34 +98,34 @@ export class Transaction<In, Out> {
 
   put(key: Key, value: In, options: { readonly lease?: LeaseId | { readonly id: LeaseId } } = {}): void {
     const { lease = 0n } = checkOptions("tx.put", options, LEASE);
-    this.#check();
-    const kept = { value: encodeWith(this.#scope.codec, value), lease: leaseIdOf(lease) };
-    this.#writes.set(keyIn(this.#scope.prefix, key), kept);
+    this.#throwIfFinished();
+    const write = { value: encodeWith(this.#scope.codec, value), lease: leaseIdOf(lease) };
+    this.#writes.set(keyIn(this.#scope.prefix, key), write);
   }
 
   /** Deletes one key. To delete a range, read it and delete each key. */
   delete(key: Key): void {
-    this.#check();
+    this.#throwIfFinished();
     this.#writes.set(keyIn(this.#scope.prefix, key), null);
   }
 
   /** Commits the writes, or returns false on a conflict. `Kv.transaction` calls this for you. */
   async commit(): Promise<boolean> {
-    this.#over = true;
-    if (this.#asking > 0) {
+    this.#finished = true;
+    if (this.#readsInFlight > 0) {
       throw invalidArgument(
-        `the transaction callback returned with ${this.#asking} of its reads in flight: await every read`,
+        `the transaction callback returned with ${this.#readsInFlight} of its reads in flight: await every read`,
       );
     }
     // What was read was true at one revision: nothing is left to be done.
     if (this.#writes.size === 0) return true;
     const compare: Compare[] = [];
-    for (const [key, kv] of this.#read) compare.push(comparison(key, { modRevision: kv?.modRevision ?? 0 }));
+    for (const [key, kv] of this.#reads) compare.push(comparison(key, { modRevision: kv?.modRevision ?? 0 }));
     for (const { key, rangeEnd } of this.#ranges) {
       compare.push(comparison(key, { modRevision: this.#revision + 1 }, "<", rangeEnd));
     }
     const success = [...this.#writes].map(
-      ([key, kept]): RequestOp => (kept === null ? deleteOp(key) : putOp(key, kept.value, kept.lease)),
+      ([key, write]): RequestOp => (write === null ? deleteOp(key) : putOp(key, write.value, write.lease)),
     );
     try {
       // Not raced with the wait: its signal goes with the call, and a write that has left is told as such.
@@ -147,52 +147,52 @@ export class Transaction<In, Out> {
 
   /** Reads that are begun together wait for the answer of the first, or each would be of a revision of its own. */
   async #fetch(range: KeyRange): Promise<readonly KeyValue[]> {
-    while (this.#revision === 0 && this.#beginning !== null) await this.#beginning;
-    if (this.#revision > 0) return (await this.#ask(range)).kvs;
+    while (this.#revision === 0 && this.#firstRead !== null) await this.#firstRead;
+    if (this.#revision > 0) return (await this.#readRange(range)).kvs;
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#beginning = promise;
+    this.#firstRead = promise;
     try {
-      const { kvs, header } = await this.#ask(range);
+      const { kvs, header } = await this.#readRange(range);
       this.#revision = header.revision;
       return kvs;
     } finally {
-      this.#beginning = null;
+      this.#firstRead = null;
       resolve();
     }
   }
 
-  async #ask({ key, rangeEnd }: KeyRange): Promise<Reply<RangeResult>> {
+  async #readRange({ key, rangeEnd }: KeyRange): Promise<Reply<RangeResult>> {
     const request = rangeRequest(key, { rangeEnd, revision: this.#revision });
-    this.#asking += 1;
+    this.#readsInFlight += 1;
     try {
       return await this.#ctx.race(this.#scope.store.range(request, this.#ctx.callOptions()));
     } finally {
-      this.#asking -= 1;
+      this.#readsInFlight -= 1;
     }
   }
 
   /** What a key will be, as far as that can be said before it is: of no revision. */
-  #withKept(key: ByteString, kept: Kept): KeyValue | null {
-    if (kept === null) return null;
-    return { key, value: kept.value, lease: kept.lease, createRevision: 0, modRevision: 0, version: 0 };
+  #toKeyValue(key: ByteString, write: BufferedWrite): KeyValue | null {
+    if (write === null) return null;
+    return { key, value: write.value, lease: write.lease, createRevision: 0, modRevision: 0, version: 0 };
   }
 
   #entry(kv: KeyValue | null): Entry<Out> | null {
     return kv === null ? null : new Entry(kv, this.#scope);
   }
 
-  #check(): void {
-    if (this.#over) throw invalidArgument("this transaction has finished: use `tx` only inside its callback");
+  #throwIfFinished(): void {
+    if (this.#finished) throw invalidArgument("this transaction has finished: use `tx` only inside its callback");
   }
 }
 
 export async function runTransaction<In, Out, T>(
   scope: Scope<In, Out>,
   work: (tx: Transaction<In, Out>) => Promise<T>,
-  given: TransactionOptions,
+  rawOptions: TransactionOptions,
 ): Promise<T> {
   is.callback(work, "kv.transaction", "work");
-  const { attempts = DEFAULT_ATTEMPTS, ...options } = checkOptions("kv.transaction", given, TRANSACTION);
+  const { attempts = DEFAULT_ATTEMPTS, ...options } = checkOptions("kv.transaction", rawOptions, TRANSACTION);
   const { clock, random } = scope.store;
   using ctx = new OperationContext(clock, options);
   const backoff = new Backoff(random, 2, 200);

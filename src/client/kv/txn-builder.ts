@@ -79,7 +79,7 @@ export class TxnBuilder<In, Out> {
   /** Decodes a response to `request`. */
   outcome({ succeeded, responses }: TxnResult, revision: number): TxnOutcome<Out> {
     const operations = succeeded ? this.#then : this.#else;
-    const results = operations.map((operation, at) => resultOf(this.#scope, operation, responses[at]));
+    const results = operations.map((operation, index) => resultOf(this.#scope, operation, responses[index]));
     return { succeeded, revision, results };
   }
 }

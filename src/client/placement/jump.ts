@@ -5,8 +5,15 @@
  * J. Lamping, E. Veach, "A fast, minimal memory, consistent hash algorithm" (2014).
  */
 
-import { mixed, murmur3 } from "./murmur3.ts";
-import { checkNodes, type Placement, type PlacementKey, type PlacementNode, refuse, weightOf } from "./placement.ts";
+import { hashUint32, murmur3 } from "./murmur3.ts";
+import {
+  checkNodes,
+  type Placement,
+  type PlacementKey,
+  type PlacementNode,
+  throwInvalidArgument,
+  weightOf,
+} from "./placement.ts";
 
 /**
  * Creates a jump consistent hash over the nodes **in the order given**. Add and remove nodes only at the end.
@@ -16,7 +23,7 @@ export function jump(nodes: readonly PlacementNode[]): Placement {
   nodes = checkNodes(nodes, "jump");
   for (const node of nodes) {
     if (weightOf(node) !== 1) {
-      refuse(
+      throwInvalidArgument(
         `node ${JSON.stringify(node.id)} has weight ${weightOf(node)}, but jump hashing does not support weights: use ring()`,
       );
     }
@@ -32,27 +39,27 @@ class Jump implements Placement {
   }
 
   locate(key: PlacementKey): PlacementNode | null {
-    return this.nodes[bucketOf(murmur3(key, LOW), murmur3(key, HIGH), this.nodes.length)] ?? null;
+    return this.nodes[bucketOf(murmur3(key, LOW_SEED), murmur3(key, HIGH_SEED), this.nodes.length)] ?? null;
   }
 
   /** Behind the key's own bucket those of its hash's hashes; what is left at last, in the nodes' order. */
   *preference(key: PlacementKey): Iterable<PlacementNode> {
-    let low = murmur3(key, LOW);
-    let high = murmur3(key, HIGH);
-    const left = new Set(this.nodes);
-    for (let tries = 0; left.size > 0 && tries < 4 * this.nodes.length; tries++) {
+    let low = murmur3(key, LOW_SEED);
+    let high = murmur3(key, HIGH_SEED);
+    const remaining = new Set(this.nodes);
+    for (let tries = 0; remaining.size > 0 && tries < 4 * this.nodes.length; tries++) {
       const node = this.nodes[bucketOf(low, high, this.nodes.length)] as PlacementNode;
-      if (left.delete(node)) yield node;
-      low = mixed(low, LOW);
-      high = mixed(high, HIGH);
+      if (remaining.delete(node)) yield node;
+      low = hashUint32(low, LOW_SEED);
+      high = hashUint32(high, HIGH_SEED);
     }
-    yield* left;
+    yield* remaining;
   }
 }
 
 /** Seeds of the two halves of a key's hash. */
-const LOW = 0x10_2030;
-const HIGH = 0x40_5060;
+const LOW_SEED = 0x10_2030;
+const HIGH_SEED = 0x40_5060;
 /** 2862933555777941757. */
 const FACTOR_LOW = 0x87b0_b0fd;
 const FACTOR_HIGH = 0x27bb_2ee6;

@@ -4,22 +4,22 @@ import fc from "fast-check";
 import { QuorateError } from "../../errors.ts";
 import { locateBounded } from "./bounded-load.ts";
 import { bucketOf, jump } from "./jump.ts";
-import { mixed, murmur3, murmur53 } from "./murmur3.ts";
+import { hashUint32, murmur3, murmur53 } from "./murmur3.ts";
 import { type Placement, type PlacementNode, weightOf } from "./placement.ts";
 import { rendezvous } from "./rendezvous.ts";
 import { replicas } from "./replicas.ts";
 import { ring } from "./ring.ts";
 
 const KEYS = Array.from({ length: 20_000 }, (_, n) => `key/${n}`);
-const named = (count: number): PlacementNode[] => Array.from({ length: count }, (_, n) => ({ id: `node-${n}` }));
+const makeNodes = (count: number): PlacementNode[] => Array.from({ length: count }, (_, n) => ({ id: `node-${n}` }));
 
-function shares(placement: Placement, keys: readonly string[] = KEYS): Map<string, number> {
-  const found = new Map(placement.nodes.map(({ id }) => [id, 0]));
+function countKeysByNode(placement: Placement, keys: readonly string[] = KEYS): Map<string, number> {
+  const counts = new Map(placement.nodes.map(({ id }) => [id, 0]));
   for (const key of keys) {
     const id = placement.locate(key)?.id ?? "";
-    found.set(id, (found.get(id) ?? 0) + 1);
+    counts.set(id, (counts.get(id) ?? 0) + 1);
   }
-  return found;
+  return counts;
 }
 
 describe("MurmurHash3", () => {
@@ -46,7 +46,7 @@ describe("MurmurHash3", () => {
     fc.assert(
       fc.property(fc.nat(0xffffffff), fc.nat(0xffffffff), (value, seed) => {
         const bytes = new Uint8Array(new Uint32Array([value]).buffer);
-        assert.equal(mixed(value, seed), murmur3(bytes, seed));
+        assert.equal(hashUint32(value, seed), murmur3(bytes, seed));
       }),
     );
   });
@@ -61,13 +61,13 @@ describe("MurmurHash3", () => {
   });
 });
 
-const WAYS = { ring: (nodes: readonly PlacementNode[]) => ring(nodes), rendezvous, jump };
-for (const [name, place] of Object.entries(WAYS)) {
+const ALGORITHMS = { ring: (nodes: readonly PlacementNode[]) => ring(nodes), rendezvous, jump };
+for (const [name, createPlacement] of Object.entries(ALGORITHMS)) {
   describe(name, () => {
     test("keys are spread evenly", () => {
       for (const count of [2, 3, 10, 50]) {
         const fair = KEYS.length / count;
-        for (const [id, share] of shares(place(named(count)))) {
+        for (const [id, share] of countKeysByNode(createPlacement(makeNodes(count)))) {
           assert(Math.abs(share - fair) < 0.3 * fair, `${id} of ${count} has ${share} keys instead of ${fair}`);
         }
       }
@@ -75,15 +75,15 @@ for (const [name, place] of Object.entries(WAYS)) {
 
     test("the last node that leaves takes at most its share and 5 % with it, and no key moves between those that stay", () => {
       for (const count of [2, 3, 10, 50]) {
-        const before = place(named(count));
-        const after = place(named(count - 1));
-        const gone = `node-${count - 1}`;
+        const before = createPlacement(makeNodes(count));
+        const after = createPlacement(makeNodes(count - 1));
+        const removed = `node-${count - 1}`;
         let moved = 0;
         for (const key of KEYS) {
           const from = before.locate(key)?.id;
           const to = after.locate(key)?.id;
           if (from === to) continue;
-          assert.equal(from, gone, `${key} moved from ${from} to ${to}`);
+          assert.equal(from, removed, `${key} moved from ${from} to ${to}`);
           moved++;
         }
         assert(
@@ -95,7 +95,7 @@ for (const [name, place] of Object.entries(WAYS)) {
 
     test("the order of preference begins with the key's node and has each node once", () => {
       for (const count of [0, 1, 2, 7]) {
-        const placement = place(named(count));
+        const placement = createPlacement(makeNodes(count));
         for (const key of KEYS.slice(0, 200)) {
           const order = [...placement.preference(key)].map(({ id }) => id);
           assert.equal(order[0], placement.locate(key)?.id);
@@ -105,44 +105,44 @@ for (const [name, place] of Object.entries(WAYS)) {
     });
 
     test("bytes are placed as the text they spell", () => {
-      const placement = place(named(9));
+      const placement = createPlacement(makeNodes(9));
       for (const key of KEYS.slice(0, 100)) {
         assert.equal(placement.locate(new TextEncoder().encode(key)), placement.locate(key));
       }
     });
 
     test("nobody has a key where there is nobody", () => {
-      assert.equal(place([]).locate("a"), null);
-      assert.deepEqual(replicas(place([]), "a", 3), []);
+      assert.equal(createPlacement([]).locate("a"), null);
+      assert.deepEqual(replicas(createPlacement([]), "a", 3), []);
       assert.equal(
-        locateBounded(place([]), "a", () => 0),
+        locateBounded(createPlacement([]), "a", () => 0),
         null,
       );
     });
 
     test("what cannot be placed on is refused by name", () => {
-      const refused = (nodes: PlacementNode[], text: RegExp): void =>
+      const assertRejected = (nodes: PlacementNode[], text: RegExp): void =>
         assert.throws(
-          () => place(nodes),
+          () => createPlacement(nodes),
           (error) => error instanceof QuorateError && error.code === "INVALID_ARGUMENT" && text.test(error.message),
         );
-      refused([{ id: "" }], /the id of a node is "": give a non-empty string/);
-      refused([{ id: "a" }, { id: "a" }], /two nodes have the id "a"/);
+      assertRejected([{ id: "" }], /the id of a node is "": give a non-empty string/);
+      assertRejected([{ id: "a" }, { id: "a" }], /two nodes have the id "a"/);
       for (const weight of [0, -1, Number.NaN, Number.POSITIVE_INFINITY, 1_001]) {
-        refused([{ id: "b", weight }], /the weight of node "b" is/);
+        assertRejected([{ id: "b", weight }], /the weight of node "b" is/);
       }
     });
   });
 }
 
-const ANY_ORDER = { ring: (nodes: readonly PlacementNode[]) => ring(nodes, { points: 2_048 }), rendezvous };
-for (const [name, place] of Object.entries(ANY_ORDER)) {
+const ORDER_INDEPENDENT = { ring: (nodes: readonly PlacementNode[]) => ring(nodes, { points: 2_048 }), rendezvous };
+for (const [name, createPlacement] of Object.entries(ORDER_INDEPENDENT)) {
   describe(`${name}, nodes of any order`, () => {
     test("the order of joins makes no difference", () => {
       fc.assert(
-        fc.property(fc.shuffledSubarray(named(8), { minLength: 1 }), (nodes) => {
+        fc.property(fc.shuffledSubarray(makeNodes(8), { minLength: 1 }), (nodes) => {
           const sorted = [...nodes].sort((a, b) => (a.id < b.id ? -1 : 1));
-          const [one, other] = [place(nodes), place(sorted)];
+          const [one, other] = [createPlacement(nodes), createPlacement(sorted)];
           for (const key of KEYS.slice(0, 300)) assert.equal(one.locate(key)?.id, other.locate(key)?.id);
         }),
         { numRuns: 30 },
@@ -150,12 +150,12 @@ for (const [name, place] of Object.entries(ANY_ORDER)) {
     });
 
     test("any node that leaves moves its own keys only, each to the next in its order", () => {
-      const nodes = named(10);
-      const before = place(nodes);
-      for (const { id: gone } of nodes) {
-        const after = place(nodes.filter(({ id }) => id !== gone));
+      const nodes = makeNodes(10);
+      const before = createPlacement(nodes);
+      for (const { id: removed } of nodes) {
+        const after = createPlacement(nodes.filter(({ id }) => id !== removed));
         for (const key of KEYS.slice(0, 2_000)) {
-          const order = [...before.preference(key)].map(({ id }) => id).filter((id) => id !== gone);
+          const order = [...before.preference(key)].map(({ id }) => id).filter((id) => id !== removed);
           assert.deepEqual(
             [...after.preference(key)].map(({ id }) => id),
             order,
@@ -166,19 +166,19 @@ for (const [name, place] of Object.entries(ANY_ORDER)) {
 
     test("shares are as the weights", () => {
       const nodes = [1, 2, 3, 0.5].map((weight, n) => ({ id: `n${n}`, weight }));
-      const found = shares(place(nodes));
+      const counts = countKeysByNode(createPlacement(nodes));
       for (const { id, weight } of nodes) {
         const fair = (KEYS.length * weight) / 6.5;
         assert(
-          Math.abs((found.get(id) ?? 0) - fair) < 0.25 * fair,
-          `${id} has ${found.get(id)} keys instead of ${fair}`,
+          Math.abs((counts.get(id) ?? 0) - fair) < 0.25 * fair,
+          `${id} has ${counts.get(id)} keys instead of ${fair}`,
         );
       }
     });
 
     test("a weight that grows draws keys from the others, and moves none between them", () => {
-      const before = place(named(6));
-      const after = place(named(6).map((node) => (node.id === "node-2" ? { ...node, weight: 2 } : node)));
+      const before = createPlacement(makeNodes(6));
+      const after = createPlacement(makeNodes(6).map((node) => (node.id === "node-2" ? { ...node, weight: 2 } : node)));
       for (const key of KEYS) {
         const to = after.locate(key)?.id;
         if (before.locate(key)?.id !== to) assert.equal(to, "node-2");
@@ -188,32 +188,35 @@ for (const [name, place] of Object.entries(ANY_ORDER)) {
 }
 
 describe("a node more or less, of any number, weights and order", () => {
-  const FEW = KEYS.slice(0, 4_000);
+  const SAMPLE_KEYS = KEYS.slice(0, 4_000);
   /** Weights up to 4, and the number of the one that leaves. */
   const settings = fc
     .array(fc.integer({ min: 1, max: 4 }), { minLength: 2, maxLength: 40 })
     .chain((weights) => fc.tuple(fc.constant(weights), fc.nat({ max: weights.length - 1 })));
 
   // Two nodes of 256 points each are now and then more uneven than 5 % of all keys.
-  const ways = { ring: (nodes: readonly PlacementNode[]) => ring(nodes, { points: 1_024 }), rendezvous };
-  for (const [name, place] of Object.entries(ways)) {
+  const algorithms = { ring: (nodes: readonly PlacementNode[]) => ring(nodes, { points: 1_024 }), rendezvous };
+  for (const [name, createPlacement] of Object.entries(algorithms)) {
     test(`${name}: at most its share and 5 % of the keys move, and none between nodes that stay`, () => {
       fc.assert(
         fc.property(settings, ([weights, leaving]) => {
           const nodes = weights.map((weight, n) => ({ id: `10.0.0.${n}:8080`, weight }));
-          const gone = nodes[leaving];
-          const stay = nodes.filter((node) => node !== gone).reverse();
-          const [all, fewer] = [place(nodes), place(stay)];
+          const removed = nodes[leaving];
+          const remaining = nodes.filter((node) => node !== removed).reverse();
+          const [all, fewer] = [createPlacement(nodes), createPlacement(remaining)];
           let moved = 0;
-          for (const key of FEW) {
-            const [home, other] = [all.locate(key), fewer.locate(key)];
-            if (home?.id === other?.id) continue;
+          for (const key of SAMPLE_KEYS) {
+            const [owner, other] = [all.locate(key), fewer.locate(key)];
+            if (owner?.id === other?.id) continue;
             // Read from the other side it is the node that joins: keys move to it alone.
-            assert.equal(home?.id, gone?.id, `${key} moved from ${home?.id} to ${other?.id}`);
+            assert.equal(owner?.id, removed?.id, `${key} moved from ${owner?.id} to ${other?.id}`);
             moved++;
           }
-          const share = (gone?.weight ?? 0) / weights.reduce((sum, weight) => sum + weight, 0);
-          assert(moved <= (share + 0.05) * FEW.length, `${moved} of ${FEW.length} moved; its share is ${share}`);
+          const share = (removed?.weight ?? 0) / weights.reduce((sum, weight) => sum + weight, 0);
+          assert(
+            moved <= (share + 0.05) * SAMPLE_KEYS.length,
+            `${moved} of ${SAMPLE_KEYS.length} moved; its share is ${share}`,
+          );
         }),
         { numRuns: 15 },
       );
@@ -224,13 +227,16 @@ describe("a node more or less, of any number, weights and order", () => {
     fc.assert(
       fc.property(settings, ([weights]) => {
         const nodes = weights.map((weight, n) => ({ id: `10.0.0.${n}:8080`, weight }));
-        const found = shares(ring(nodes), FEW);
+        const counts = countKeysByNode(ring(nodes), SAMPLE_KEYS);
         const sum = weights.reduce((total, weight) => total + weight, 0);
         for (const { id, weight } of nodes) {
-          const fair = (FEW.length * weight) / sum;
-          const off = Math.abs((found.get(id) ?? 0) - fair);
+          const fair = (SAMPLE_KEYS.length * weight) / sum;
+          const deviation = Math.abs((counts.get(id) ?? 0) - fair);
           // Of few keys chance alone takes or gives a handful.
-          assert(off <= Math.max(fair / 3, 5 * Math.sqrt(fair)), `${id} has ${found.get(id)} keys instead of ${fair}`);
+          assert(
+            deviation <= Math.max(fair / 3, 5 * Math.sqrt(fair)),
+            `${id} has ${counts.get(id)} keys instead of ${fair}`,
+          );
         }
       }),
       { numRuns: 15 },
@@ -264,15 +270,15 @@ describe("jump's buckets", () => {
 describe("ring", () => {
   test("options that cannot be used are refused by name", () => {
     for (const points of [0, -1, 1.5, 10_001])
-      assert.throws(() => ring(named(1), { points }), /^QuorateError: ring: points is/);
+      assert.throws(() => ring(makeNodes(1), { points }), /^QuorateError: ring: points is/);
     for (const seed of [-1, 0.5, 2 ** 32])
-      assert.throws(() => ring(named(1), { seed }), /^QuorateError: ring: seed is/);
+      assert.throws(() => ring(makeNodes(1), { seed }), /^QuorateError: ring: seed is/);
     const heavy = Array.from({ length: 40 }, (_, n) => ({ id: `${n}`, weight: 1_000 }));
     assert.throws(() => ring(heavy), /would have 10240000 points/);
   });
 
   test("another seed is another ring", () => {
-    const [one, other] = [ring(named(10)), ring(named(10), { seed: 1 })];
+    const [one, other] = [ring(makeNodes(10)), ring(makeNodes(10), { seed: 1 })];
     const same = KEYS.filter((key) => one.locate(key)?.id === other.locate(key)?.id).length;
     assert(same < KEYS.length / 5, `${same} of ${KEYS.length} keys are at the same node`);
   });
@@ -290,44 +296,45 @@ describe("replicas", () => {
           const nodes = zones.map(({ zone }, n) => (zone === undefined ? { id: `n${n}` } : { id: `n${n}`, zone }));
           const placement = ring(nodes, { points: 16 });
           const chosen = replicas(placement, key, count);
-          const zonesThere = new Set(nodes.map(({ id, zone }) => zone ?? `alone ${id}`));
+          const allZones = new Set(nodes.map(({ id, zone }) => zone ?? `alone ${id}`));
           assert.equal(chosen.length, Math.min(count, nodes.length));
           assert.equal(new Set(chosen).size, chosen.length);
           assert.equal(chosen[0], placement.locate(key) ?? undefined);
           const zonesChosen = new Set(chosen.map(({ id, zone }) => zone ?? `alone ${id}`));
-          assert.equal(zonesChosen.size, Math.min(count, zonesThere.size));
+          assert.equal(zonesChosen.size, Math.min(count, allZones.size));
         },
       ),
     );
   });
 
   test("a count that is none is refused", () => {
-    for (const count of [0, -1, 1.5]) assert.throws(() => replicas(ring(named(2)), "a", count), /replicas: count is/);
+    for (const count of [0, -1, 1.5])
+      assert.throws(() => replicas(ring(makeNodes(2)), "a", count), /replicas: count is/);
   });
 });
 
 describe("bounded loads", () => {
   test("no node has more than its fill, and most keys are at home", () => {
-    const nodes = named(10).map((node, n) => ({ ...node, weight: n < 5 ? 1 : 2 }));
+    const nodes = makeNodes(10).map((node, n) => ({ ...node, weight: n < 5 ? 1 : 2 }));
     const placement = ring(nodes, { points: 8 });
     const loads = new Map<PlacementNode, number>();
     const load = (node: PlacementNode): number => loads.get(node) ?? 0;
-    let atHome = 0;
+    let onOwner = 0;
     KEYS.slice(0, 5_000).forEach((key, n) => {
       const node = locateBounded(placement, key, load, { factor: 1.25 });
       assert(node !== null);
-      if (node === placement.locate(key)) atHome++;
+      if (node === placement.locate(key)) onOwner++;
       loads.set(node, load(node) + 1);
       assert(
         load(node) <= Math.ceil((1.25 * (n + 1) * weightOf(node)) / 15),
         `${node.id} has ${load(node)} of ${n + 1}`,
       );
     });
-    assert(atHome > 3_500, `${atHome} of 5000 are at home`);
+    assert(onOwner > 3_500, `${onOwner} of 5000 are at home`);
   });
 
   test("who is excluded gets nothing, and a factor of 1 or less is refused", () => {
-    const placement = ring(named(3));
+    const placement = ring(makeNodes(3));
     const chosen = locateBounded(placement, "a", () => 0, { isExcluded: ({ id }) => id !== "node-1" });
     assert.equal(chosen?.id, "node-1");
     assert.equal(

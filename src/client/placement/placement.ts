@@ -63,17 +63,17 @@ export function checkNodes<T extends PlacementNode>(nodes: readonly T[], call = 
     is.nonEmptyText(id, call, "the id of a node");
     nodeWeight(weight, call, `the weight of node ${JSON.stringify(id)}`);
     validZone(zone || "", call, "the zone of a node");
-    if (seen.has(id)) refuse(`two nodes have the id ${JSON.stringify(id)}: ids must be unique`);
+    if (seen.has(id)) throwInvalidArgument(`two nodes have the id ${JSON.stringify(id)}: ids must be unique`);
     seen.add(id);
   }
   return nodes;
 }
 
 /** Sorted, so that the order in which nodes joined makes no difference. By code units: the same everywhere. */
-export function inOrder(nodes: readonly PlacementNode[]): PlacementNode[] {
+export function sortedById(nodes: readonly PlacementNode[]): PlacementNode[] {
   return [...nodes].sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
 }
 
-export function refuse(message: string): never {
+export function throwInvalidArgument(message: string): never {
   throw invalidArgument(message);
 }

@@ -7,7 +7,14 @@
  */
 
 import { murmur3, murmur53 } from "./murmur3.ts";
-import { checkNodes, inOrder, type Placement, type PlacementKey, type PlacementNode, weightOf } from "./placement.ts";
+import {
+  checkNodes,
+  type Placement,
+  type PlacementKey,
+  type PlacementNode,
+  sortedById,
+  weightOf,
+} from "./placement.ts";
 
 /**
  * Creates a rendezvous hashing placement. The order of the nodes does not matter.
@@ -15,7 +22,7 @@ import { checkNodes, inOrder, type Placement, type PlacementKey, type PlacementN
  */
 export function rendezvous(nodes: readonly PlacementNode[]): Placement {
   nodes = checkNodes(nodes, "rendezvous");
-  return new Rendezvous(inOrder(nodes));
+  return new Rendezvous(sortedById(nodes));
 }
 
 class Rendezvous implements Placement {

@@ -11,14 +11,14 @@
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { mixed, murmur3 } from "./murmur3.ts";
+import { hashUint32, murmur3 } from "./murmur3.ts";
 import {
   checkNodes,
-  inOrder,
   type Placement,
   type PlacementKey,
   type PlacementNode,
-  refuse,
+  sortedById,
+  throwInvalidArgument,
   weightOf,
 } from "./placement.ts";
 
@@ -35,7 +35,7 @@ const MAX_POINTS_PER_NODE = 10_000;
 /** Points of all nodes together: 64 MiB of memory. */
 const MAX_POINTS = 2 ** 23;
 /** A point is sorted as one number: its place above, its node's number in these bits below. 32 and 21 make 53. */
-const NODE_BITS = 2 ** 21;
+const MAX_NODES = 2 ** 21;
 
 const RING: Spec<RingOptions> = { points: is.integer(1, MAX_POINTS_PER_NODE), seed: is.integer(0, 2 ** 32 - 1) };
 
@@ -52,14 +52,14 @@ export function ring(nodes: readonly PlacementNode[], options: RingOptions = {})
   options = checkOptions("ring", options, RING);
   const { points = DEFAULT_POINTS, seed = 0 } = options;
   nodes = checkNodes(nodes, "ring");
-  return new Ring(inOrder(nodes), points, seed);
+  return new Ring(sortedById(nodes), points, seed);
 }
 
 class Ring implements Placement {
   readonly nodes: readonly PlacementNode[];
   readonly #seed: number;
   /** Places of the points, in ascending order, and whose they are. */
-  readonly #places: Uint32Array;
+  readonly #positions: Uint32Array;
   readonly #owners: Uint32Array;
   /** The circle in arcs of one length: the first point at or behind the beginning of each. */
   readonly #starts: Uint32Array;
@@ -68,51 +68,53 @@ class Ring implements Placement {
   constructor(nodes: readonly PlacementNode[], pointsPerWeight: number, seed: number) {
     const counts = nodes.map((node) => Math.max(1, Math.round(weightOf(node) * pointsPerWeight)));
     const total = counts.reduce((sum, count) => sum + count, 0);
-    if (total > MAX_POINTS || nodes.length > NODE_BITS) {
-      refuse(`the ring would have ${total} points, more than ${MAX_POINTS}: use fewer points or smaller weights`);
+    if (total > MAX_POINTS || nodes.length > MAX_NODES) {
+      throwInvalidArgument(
+        `the ring would have ${total} points, more than ${MAX_POINTS}: use fewer points or smaller weights`,
+      );
     }
     const points = new Float64Array(total);
-    let at = 0;
+    let index = 0;
     nodes.forEach(({ id }, owner) => {
-      const name = murmur3(id, seed);
+      const idHash = murmur3(id, seed);
       // Two ids may have one hash; another hash of the same id tells them apart.
       const tag = murmur3(id, ~seed >>> 0);
       for (let n = 0; n < (counts[owner] ?? 0); n++) {
-        points[at++] = mixed(mixed(n, name), tag) * NODE_BITS + owner;
+        points[index++] = hashUint32(hashUint32(n, idHash), tag) * MAX_NODES + owner;
       }
     });
     // Two points in one place are in the order of their nodes' ids: also that is the same everywhere.
     points.sort();
     this.nodes = nodes;
     this.#seed = seed;
-    this.#places = new Uint32Array(total);
+    this.#positions = new Uint32Array(total);
     this.#owners = new Uint32Array(total);
     for (let n = 0; n < total; n++) {
       const point = points[n] as number;
-      this.#places[n] = Math.floor(point / NODE_BITS);
-      this.#owners[n] = point % NODE_BITS;
+      this.#positions[n] = Math.floor(point / MAX_NODES);
+      this.#owners[n] = point % MAX_NODES;
     }
     this.#shift = shiftFor(total);
     this.#starts = new Uint32Array(2 ** (32 - this.#shift));
     for (let arc = 0, point = 0; arc < this.#starts.length; arc++) {
-      while (point < total && (this.#places[point] as number) >>> this.#shift < arc) point++;
+      while (point < total && (this.#positions[point] as number) >>> this.#shift < arc) point++;
       this.#starts[arc] = point;
     }
   }
 
   locate(key: PlacementKey): PlacementNode | null {
-    return this.#owners.length === 0 ? null : this.#ownerAt(this.#behind(murmur3(key, this.#seed)));
+    return this.#owners.length === 0 ? null : this.#ownerAt(this.#successor(murmur3(key, this.#seed)));
   }
 
   *preference(key: PlacementKey): Iterable<PlacementNode> {
     const total = this.#owners.length;
     if (total === 0) return;
-    const first = this.#behind(murmur3(key, this.#seed));
-    const told = new Set<PlacementNode>();
-    for (let n = 0; n < total && told.size < this.nodes.length; n++) {
+    const first = this.#successor(murmur3(key, this.#seed));
+    const seen = new Set<PlacementNode>();
+    for (let n = 0; n < total && seen.size < this.nodes.length; n++) {
       const node = this.#ownerAt((first + n) % total);
-      if (told.has(node)) continue;
-      told.add(node);
+      if (seen.has(node)) continue;
+      seen.add(node);
       yield node;
     }
   }
@@ -122,11 +124,11 @@ class Ring implements Placement {
   }
 
   /** The first point at this place or behind it; behind the last comes the first. */
-  #behind(place: number): number {
-    const places = this.#places;
-    let at = this.#starts[place >>> this.#shift] as number;
-    while (at < places.length && (places[at] as number) < place) at++;
-    return at === places.length ? 0 : at;
+  #successor(position: number): number {
+    const positions = this.#positions;
+    let index = this.#starts[position >>> this.#shift] as number;
+    while (index < positions.length && (positions[index] as number) < position) index++;
+    return index === positions.length ? 0 : index;
   }
 }
 

@@ -2,17 +2,17 @@
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
 
-export function lost(lease: LeaseId, why: string, cause?: unknown): QuorateError {
+export function sessionLost(lease: LeaseId, reason: string, cause?: unknown): QuorateError {
   return new QuorateError(
     "SESSION_LOST",
     GrpcStatus.aborted,
-    `session ${lease.toString(16)} was lost (${why}): other clients may now hold its locks; retry with a new session`,
+    `session ${lease.toString(16)} was lost (${reason}): other clients may now hold its locks; retry with a new session`,
     { retryable: true, cause: cause ?? undefined },
   );
 }
 
 /** Nobody answered: whether there is a lease that nobody knows of makes no difference. */
-export function notOpened(cause: unknown): QuorateError {
+export function sessionNotOpened(cause: unknown): QuorateError {
   return new QuorateError(
     "UNAVAILABLE",
     GrpcStatus.unavailable,
@@ -21,7 +21,7 @@ export function notOpened(cause: unknown): QuorateError {
   );
 }
 
-export function closedError(lease: LeaseId): QuorateError {
+export function sessionClosed(lease: LeaseId): QuorateError {
   return new QuorateError(
     "SESSION_CLOSED",
     GrpcStatus.cancelled,
@@ -30,15 +30,15 @@ export function closedError(lease: LeaseId): QuorateError {
 }
 
 /** Everything of one `Quorate` was closed. */
-export function closedSharing(): QuorateError {
+export function clientClosed(): QuorateError {
   return new QuorateError("CLOSED", GrpcStatus.cancelled, "the client is closed: connect again");
 }
 
-export function outcomeUnknown(what: string, cause: unknown): QuorateError {
+export function outcomeUnknown(description: string, cause: unknown): QuorateError {
   return new QuorateError(
     "OUTCOME_UNKNOWN",
     GrpcStatus.unknown,
-    `${what} may or may not have been applied: check the current state before retrying, or pass an id for deduplication`,
+    `${description} may or may not have been applied: check the current state before retrying, or pass an id for deduplication`,
     { cause, retryable: false },
   );
 }
@@ -53,10 +53,10 @@ export function isRefusal(error: unknown): boolean {
 
 const REFUSALS: readonly number[] = [GrpcStatus.invalidArgument, GrpcStatus.permissionDenied, GrpcStatus.notFound];
 
-export function fenced(what: string): QuorateError {
+export function fenced(description: string): QuorateError {
   return new QuorateError(
     "FENCED",
     GrpcStatus.failedPrecondition,
-    `${what} is no longer held, so nothing was written: acquire it again, and re-read the data that it protects`,
+    `${description} is no longer held, so nothing was written: acquire it again, and re-read the data that it protects`,
   );
 }

@@ -56,20 +56,20 @@ export interface Refused {
   readonly refused: QuorateError;
 }
 
-export class SettledWrites {
+export class ExactlyOnceWriter {
   readonly #session: Leaseholder;
-  readonly #gate: ByteString;
+  readonly #generationKey: ByteString;
   /** The gate's modification revision, as far as this side knows. */
-  #gateRevision = 0;
+  #generationRevision = 0;
   /** The latest that an answer was of: what the next transaction leaves is later. */
   #lastRevision = 0;
-  #moving: Promise<void> | null = null;
+  #advancing: Promise<void> | null = null;
   /** The last transaction that leaves its mark at a key, as long as it is under way. */
-  readonly #last = new PendingMap<Promise<void>, ByteString>();
+  readonly #lastByMarkerKey = new PendingMap<Promise<void>, ByteString>();
 
   constructor(session: Leaseholder) {
     this.#session = session;
-    this.#gate = `session/${session.id.toString(16)}`;
+    this.#generationKey = `session/${session.id.toString(16)}`;
   }
 
   /**
@@ -78,29 +78,29 @@ export class SettledWrites {
    * @param caller once it is over, nothing more is sent than what finds the outcome out
    * @throws QuorateError if the session ends before the outcome is known, or the store refuses the transaction
    */
-  async transact(request: TxnRequest, mark: Mark, callerCtx?: OperationContext): Promise<Settled> {
-    const settled = await this.attempt(request, mark, callerCtx);
+  async transact(request: TxnRequest, marker: Mark, callerCtx?: OperationContext): Promise<Settled> {
+    const settled = await this.attempt(request, marker, callerCtx);
     if ("refused" in settled) throw settled.refused;
     return settled;
   }
 
   /** `transact` for who can go on with another session where this one's lease was gone before. */
-  async attempt(request: TxnRequest, mark: Mark, callerCtx?: OperationContext): Promise<Settled | Refused> {
-    const before = this.#last.get(mark.key);
+  async attempt(request: TxnRequest, marker: Mark, callerCtx?: OperationContext): Promise<Settled | Refused> {
+    const previous = this.#lastByMarkerKey.get(marker.key);
     const { promise: done, resolve: finish } = Promise.withResolvers<void>();
-    this.#last.set(mark.key, done);
+    this.#lastByMarkerKey.set(marker.key, done);
     try {
-      await before;
-      return await this.#transact(request, mark, callerCtx);
+      await previous;
+      return await this.#transact(request, marker, callerCtx);
     } finally {
-      if (this.#last.get(mark.key) === done) this.#last.delete(mark.key);
+      if (this.#lastByMarkerKey.get(marker.key) === done) this.#lastByMarkerKey.delete(marker.key);
       finish();
     }
   }
 
   async #transact(
     request: TxnRequest,
-    mark: Mark,
+    marker: Mark,
     callerCtx: OperationContext | undefined,
   ): Promise<Settled | Refused> {
     const { store } = this.#session;
@@ -110,37 +110,37 @@ export class SettledWrites {
     for (;;) {
       // Nothing is under way here: who has given up, and was told so, must not find it made long after.
       callerCtx?.throwIfDone();
-      const gate = this.#gateRevision;
+      const generationRevision = this.#generationRevision;
       const { compare, success, failure } = request;
       try {
         const reply = await ctx.race(
           store.txn(
             {
-              compare: [comparison(this.#gate, { modRevision: gate }), ...compare],
-              success: [...success, putOp(mark.key, mark.value, this.#session.id)],
-              failure: [...failure, getOp(this.#gate)],
+              compare: [comparison(this.#generationKey, { modRevision: generationRevision }), ...compare],
+              success: [...success, putOp(marker.key, marker.value, this.#session.id)],
+              failure: [...failure, getOp(this.#generationKey)],
             },
             ctx.callOptions(),
           ),
         );
         const { revision } = reply.header;
-        this.#answered(revision);
+        this.#recordRevision(revision);
         if (reply.succeeded) return { applied: true, revision, responses: reply.responses };
         const found = rangeAt(reply.responses, -1).kvs[0]?.modRevision ?? 0;
-        if (found === gate) return { applied: false, revision, responses: reply.responses };
+        if (found === generationRevision) return { applied: false, revision, responses: reply.responses };
         // Moved meanwhile, perhaps by a put of the gate that came late. Modification revisions never come back.
-        if (found > this.#gateRevision) this.#gateRevision = found;
-        else if (this.#gateRevision === gate) await this.#move();
+        if (found > this.#generationRevision) this.#generationRevision = found;
+        else if (this.#generationRevision === generationRevision) await this.#advanceGeneration();
       } catch (error) {
         ctx.throwIfDone();
         if (hasCode(error, "LEASE_NOT_FOUND")) {
           // Its own is one of those that the transaction may name.
-          await this.#lookAfterLease(error);
+          await this.#checkLease(error);
           if (ctx.isDone) return { refused: ctx.signal.reason as QuorateError };
           throw error;
         }
         if (hasCode(error, "OUTCOME_UNKNOWN")) {
-          const revision = await this.#findOut(error, mark, before, ctx);
+          const revision = await this.#resolveOutcome(error, marker, before, ctx);
           if (revision !== null) return { applied: true, revision, responses: null };
           const noSpace = noSpaceOf(error);
           if (noSpace !== null) throw noSpace;
@@ -156,20 +156,20 @@ export class SettledWrites {
    * Resolves an unknown outcome. Returns the transaction's revision, or null if it was not applied and never will be.
    * @throws QuorateError the reason for the session's end; `OUTCOME_UNKNOWN` if the store refuses the calls that would tell
    */
-  async #findOut(unknown: unknown, mark: Mark, before: number, ctx: OperationContext): Promise<number | null> {
+  async #resolveOutcome(cause: unknown, marker: Mark, before: number, ctx: OperationContext): Promise<number | null> {
     const backoff = new Backoff(this.#session.store.random);
     // A transaction that was answered with NOSPACE is no longer in flight, so the gate need not move.
-    const wasAnswered = noSpaceOf(unknown) !== null;
+    const hasResponse = noSpaceOf(cause) !== null;
     try {
       for (;;) {
-        const isFinal = wasAnswered || (await this.#tryMove());
-        const kv = await this.#read(mark.key);
-        if (this.#isOwn(kv, mark, before)) return kv.modRevision;
+        const isFinal = hasResponse || (await this.#tryAdvanceGeneration());
+        const kv = await this.#read(marker.key);
+        if (this.#isOwnMarker(kv, marker, before)) return kv.modRevision;
         if (isFinal) break;
         await ctx.sleep(backoff.next());
       }
       // A missing mark proves nothing if it has expired with the lease.
-      await this.#lookAfterLease(unknown);
+      await this.#checkLease(cause);
       ctx.throwIfDone();
       return null;
     } catch (error) {
@@ -179,9 +179,9 @@ export class SettledWrites {
   }
 
   /** Moves the gate. Returns false if the store is too full for that. */
-  async #tryMove(): Promise<boolean> {
+  async #tryAdvanceGeneration(): Promise<boolean> {
     try {
-      await this.#move();
+      await this.#advanceGeneration();
       return true;
     } catch (error) {
       if (noSpaceOf(error) === null) throw error;
@@ -190,15 +190,15 @@ export class SettledWrites {
   }
 
   /** `transact` for a caller who may give up: then the mark's key is deleted as soon as it was put. */
-  async take(request: TxnRequest, mark: Mark, ctx: OperationContext): Promise<Settled> {
-    const taking = this.transact(request, mark, ctx);
+  async take(request: TxnRequest, marker: Mark, ctx: OperationContext): Promise<Settled> {
+    const taking = this.transact(request, marker, ctx);
     try {
       return await ctx.race(taking);
     } catch (error) {
       const undo = async (): Promise<void> => {
         const settled = await taking;
         // As it was left: it may have been taken over from a session before, and be older than that.
-        if (settled.applied) await this.deleteIf(mark.key, comparison(mark.key, { modRevision: settled.revision }));
+        if (settled.applied) await this.deleteIf(marker.key, comparison(marker.key, { modRevision: settled.revision }));
       };
       undo().catch(() => undefined);
       throw error;
@@ -214,8 +214,8 @@ export class SettledWrites {
   }
 
   /** As `discard`, for any condition. */
-  async deleteIf(key: ByteString, isSame: Compare): Promise<void> {
-    const request = { compare: [isSame], success: [deleteOp(key)], failure: [] };
+  async deleteIf(key: ByteString, condition: Compare): Promise<void> {
+    const request = { compare: [condition], success: [deleteOp(key)], failure: [] };
     const { store } = this.#session;
     using ctx = new OperationContext(store.clock, {}, this.#session);
     const backoff = new Backoff(store.random);
@@ -236,43 +236,43 @@ export class SettledWrites {
    * Whether a transaction that was sent after an answer of the revision `before` has left this. The value alone does not
    * say it: who was there already, with the same name, may have put the same.
    */
-  #isOwn(found: KeyValue | null, { value }: Mark, before: number): found is KeyValue {
+  #isOwnMarker(found: KeyValue | null, { value }: Mark, before: number): found is KeyValue {
     return found !== null && found.lease === this.#session.id && found.modRevision > before && found.value === value;
   }
 
-  #answered(revision: number): void {
+  #recordRevision(revision: number): void {
     this.#lastRevision = Math.max(this.#lastRevision, revision);
   }
 
   /** Puts the gate, so that no transaction that is under way can be applied any more. Shared by all who need it. */
-  #move(): Promise<void> {
-    this.#moving ??= this.#putGate().finally(() => {
-      this.#moving = null;
+  #advanceGeneration(): Promise<void> {
+    this.#advancing ??= this.#putGenerationKey().finally(() => {
+      this.#advancing = null;
     });
-    return this.#moving;
+    return this.#advancing;
   }
 
-  async #putGate(): Promise<void> {
+  async #putGenerationKey(): Promise<void> {
     const { store, id } = this.#session;
-    const reply = await this.#repeat((ctx) => store.put(putRequest(this.#gate, "", id), ctx.callOptions()));
-    this.#gateRevision = reply.header.revision;
-    this.#answered(reply.header.revision);
+    const reply = await this.#retry((ctx) => store.put(putRequest(this.#generationKey, "", id), ctx.callOptions()));
+    this.#generationRevision = reply.header.revision;
+    this.#recordRevision(reply.header.revision);
   }
 
   /** Ends the session if it was its lease that the store did not find. */
-  async #lookAfterLease(error: unknown): Promise<void> {
+  async #checkLease(error: unknown): Promise<void> {
     const { store, id } = this.#session;
-    const { ttlSeconds } = await this.#repeat((ctx) => store.leaseState(id, false, ctx.callOptions()));
+    const { ttlSeconds } = await this.#retry((ctx) => store.leaseState(id, false, ctx.callOptions()));
     if (ttlSeconds < 0) this.#session.gone(error);
   }
 
   async #read(key: ByteString): Promise<KeyValue | null> {
-    const { kvs } = await this.#repeat((ctx) => this.#session.store.range(rangeRequest(key), ctx.callOptions()));
+    const { kvs } = await this.#retry((ctx) => this.#session.store.range(rangeRequest(key), ctx.callOptions()));
     return kvs[0] ?? null;
   }
 
   /** Something that may be done more than once, until it is. @throws QuorateError when the session ends */
-  async #repeat<T>(run: (ctx: OperationContext) => Promise<T>): Promise<T> {
+  async #retry<T>(run: (ctx: OperationContext) => Promise<T>): Promise<T> {
     const { store } = this.#session;
     using ctx = new OperationContext(store.clock, {}, this.#session);
     const backoff = new Backoff(store.random);

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { KeyValue, RangeRequest } from "../../shared/wire/kv.ts";
 import { deleteOp, isAbsent, isCreatedAt, putOp } from "../kv/requests.ts";
-import { traceOf } from "./infer-outcome.ts";
+import { inferOutcome } from "./infer-outcome.ts";
 
-const THEN = 50;
+const TXN_REVISION = 50;
 
 /** Keys with [created at, modified at]. */
 function reader(keys: Readonly<Record<string, readonly [number, number]>>) {
@@ -25,7 +25,7 @@ const claim = { compare: [isAbsent("c"), isCreatedAt("m", 20)], success: [putOp(
 const settle = { compare: [isCreatedAt("c", 40)], success: [deleteOp("m"), deleteOp("c")], failure: [] };
 
 const cases = [
-  ["a claim that is there since then was made", claim, { c: [THEN, THEN], m: [20, 20] }, true],
+  ["a claim that is there since then was made", claim, { c: [TXN_REVISION, TXN_REVISION], m: [20, 20] }, true],
   ["another's claim that was there before: it was not", claim, { c: [49, 49], m: [20, 20] }, false],
   ["a claim of later: nobody knows", claim, { c: [51, 51], m: [20, 20] }, null],
   ["no claim any more: nobody knows", claim, { m: [20, 20] }, null],
@@ -49,6 +49,6 @@ const cases = [
 
 for (const [name, request, keys, expected] of cases) {
   test(name, async () => {
-    assert.equal(await traceOf(request, THEN, reader(keys)), expected);
+    assert.equal(await inferOutcome(request, TXN_REVISION, reader(keys)), expected);
   });
 }

@@ -17,7 +17,7 @@ import {
 import { rangeRequest } from "../kv/requests.ts";
 
 /** Of a range that was to be empty: one key that was there then is enough. */
-const MOST_LOOKED_AT = 16;
+const MAX_KEYS_READ = 16;
 
 type Read = (request: RangeRequest) => Promise<readonly KeyValue[]>;
 
@@ -26,7 +26,11 @@ type Read = (request: RangeRequest) => Promise<readonly KeyValue[]>;
  * @param read linearizable, of the present
  * @returns whether the step's conditions held then; null: nothing that is there says so
  */
-export async function traceOf({ compare, success }: TxnRequest, revision: number, read: Read): Promise<boolean | null> {
+export async function inferOutcome(
+  { compare, success }: TxnRequest,
+  revision: number,
+  read: Read,
+): Promise<boolean | null> {
   for (const op of success) {
     if (op.type !== "put" && (op.type !== "deleteRange" || op.request.rangeEnd !== "")) continue;
     const [kv] = await read(rangeRequest(op.request.key, { keysOnly: true }));
@@ -34,25 +38,25 @@ export async function traceOf({ compare, success }: TxnRequest, revision: number
     if (op.type === "put" && kv.modRevision <= revision) return kv.modRevision === revision;
     if (op.type === "deleteRange" && kv.createRevision < revision) return false;
   }
-  let all = true;
-  for (const one of compare) {
-    const held = await heldThen(one, revision, read);
+  let allHeld = true;
+  for (const condition of compare) {
+    const held = await inferCondition(condition, revision, read);
     if (held === false) return false;
-    all &&= held === true;
+    allHeld &&= held === true;
   }
-  return all ? true : null;
+  return allHeld ? true : null;
 }
 
 /** Of "created at", "modified at" and "absent", the last also of ranges. */
-async function heldThen(
-  { key, rangeEnd, target, ...wanted }: Compare,
+async function inferCondition(
+  { key, rangeEnd, target, ...expected }: Compare,
   revision: number,
   read: Read,
 ): Promise<boolean | null> {
-  const of = (kv: Pick<KeyValue, "createRevision" | "modRevision">): number =>
+  const revisionOf = (kv: Pick<KeyValue, "createRevision" | "modRevision">): number =>
     target === CompareTarget.create ? kv.createRevision : kv.modRevision;
   // What has not been touched since is what was there then.
-  const kvs = await read(rangeRequest(key, { rangeEnd, limit: MOST_LOOKED_AT, keysOnly: true }));
-  const then = kvs.find((kv) => of(kv) < revision);
-  return then === undefined ? null : of(then) === of(wanted);
+  const kvs = await read(rangeRequest(key, { rangeEnd, limit: MAX_KEYS_READ, keysOnly: true }));
+  const olderKey = kvs.find((kv) => revisionOf(kv) < revision);
+  return olderKey === undefined ? null : revisionOf(olderKey) === revisionOf(expected);
 }

@@ -26,7 +26,7 @@ const RENEWALS_PER_TTL = 3;
 const RETRIES_PER_RENEWAL = 4;
 /** Allows for clock drift, and for the holder's reaction to the loss. */
 const MARGIN_MS = 100;
-const MARGIN_SHARE = 0.02;
+const MARGIN_FRACTION = 0.02;
 
 export class Renewal {
   ttlMs = 0;
@@ -40,7 +40,7 @@ export class Renewal {
   constructor(clock: Clock, granted: Validity, lease: Renewable) {
     this.#clock = clock;
     this.#lease = lease;
-    this.#renewed(granted);
+    this.#onRenewed(granted);
   }
 
   stop(): void {
@@ -51,44 +51,44 @@ export class Renewal {
   /** Moves the deadline. Also for a renewal that succeeded after its attempt timed out. */
   extend({ sentAt, ttlMs }: Validity): void {
     this.ttlMs = ttlMs;
-    const marginMs = MARGIN_MS + MARGIN_SHARE * ttlMs;
+    const marginMs = MARGIN_MS + MARGIN_FRACTION * ttlMs;
     this.heldUntil = Math.max(this.heldUntil, sentAt + ttlMs - marginMs);
   }
 
-  #renewed(validity: Validity): void {
+  #onRenewed(validity: Validity): void {
     this.extend(validity);
-    this.#plan(Math.min(validity.sentAt + validity.ttlMs / RENEWALS_PER_TTL, this.heldUntil));
+    this.#scheduleRenewal(Math.min(validity.sentAt + validity.ttlMs / RENEWALS_PER_TTL, this.heldUntil));
   }
 
-  #at(time: number, run: () => void): Scheduled {
+  #scheduleAt(time: number, run: () => void): Scheduled {
     return this.#clock.after(Math.min(Math.max(0, time - this.#clock.now()), MAX_TIMER_MS), run);
   }
 
   #watchExpiry(): void {
-    this.#expiry = this.#at(this.heldUntil, () => {
+    this.#expiry = this.#scheduleAt(this.heldUntil, () => {
       if (this.#lease.check()) this.#watchExpiry();
     });
   }
 
-  #plan(time: number): void {
-    this.#next = this.#at(time, () => void this.#renew());
+  #scheduleRenewal(time: number): void {
+    this.#next = this.#scheduleAt(time, () => void this.#renew());
   }
 
   async #renew(): Promise<void> {
-    const begun = this.#clock.now();
+    const startedAt = this.#clock.now();
     if (!this.#lease.check()) return;
     // Most per-hold leases are released before their first renewal and never need this timer.
     if (this.#expiry === null) this.#watchExpiry();
     const intervalMs = this.ttlMs / RENEWALS_PER_TTL;
     try {
-      const renewed = await this.#lease.renew(Math.min(intervalMs, this.heldUntil - begun, MAX_TIMER_MS));
+      const renewed = await this.#lease.renew(Math.min(intervalMs, this.heldUntil - startedAt, MAX_TIMER_MS));
       if (renewed === null || !this.#lease.check()) return;
       this.lastError = null;
-      this.#renewed(renewed);
+      this.#onRenewed(renewed);
     } catch (error) {
       if (!this.#lease.check()) return;
       this.lastError = isError(error) ? error : new Error(String(error));
-      this.#plan(begun + intervalMs / RETRIES_PER_RENEWAL);
+      this.#scheduleRenewal(startedAt + intervalMs / RETRIES_PER_RENEWAL);
     }
   }
 }

@@ -5,110 +5,110 @@ import { putRequest, rangeRequest } from "../kv/requests.ts";
 import { Session } from "./session.ts";
 import { SharedSession } from "./shared-session.ts";
 
-async function opened(ttlMs = 6_000) {
+async function openSession(ttlMs = 6_000) {
   const world = new MemoryWorld();
   const client = world.client();
-  const session = await world.play(Session.open(client.store, { ttlMs }));
-  const alive = (): boolean => world.server.keyspace.leases.get(session.id) !== null;
-  return { world, ...client, session, alive };
+  const session = await world.runUntil(Session.open(client.store, { ttlMs }));
+  const leaseExists = (): boolean => world.server.keyspace.leases.get(session.id) !== null;
+  return { world, ...client, session, leaseExists };
 }
 
 test("a session lives as long as its process, and ends with it", async () => {
-  const { world, process, session, alive } = await opened();
-  await world.pass(60_000);
-  assert.ok(session.check() && alive());
+  const { world, process, session, leaseExists } = await openSession();
+  await world.advance(60_000);
+  assert.ok(session.check() && leaseExists());
   process.kill();
-  await world.pass(7_000);
-  assert.equal(alive(), false);
+  await world.advance(7_000);
+  assert.equal(leaseExists(), false);
 });
 
 test("it is over on this side before it is at the store, when renewals do not get through", async () => {
-  const { world, store, session, alive } = await opened();
+  const { world, store, session, leaseExists } = await openSession();
   let aliveAtEnd: boolean | null = null;
   session.signal.addEventListener("abort", () => {
-    aliveAtEnd = alive();
+    aliveAtEnd = leaseExists();
   });
   store.faults.refuse(20_000);
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.equal(aliveAtEnd, true);
-  assert.equal(alive(), false);
+  assert.equal(leaseExists(), false);
   assert.equal((session.signal.reason as { code: string }).code, "SESSION_LOST");
   assert.throws(() => session.assertHeld(), { code: "SESSION_LOST" });
 });
 
 test("its time counts from when a renewal left, not from when the answer came", async () => {
-  const { world, store, session, alive } = await opened();
+  const { world, store, session, leaseExists } = await openSession();
   store.faults.latencyMs = () => 900;
-  await world.pass(20_000);
+  await world.advance(20_000);
   assert.ok(session.check());
   let aliveAtEnd: boolean | null = null;
   session.signal.addEventListener("abort", () => {
-    aliveAtEnd = alive();
+    aliveAtEnd = leaseExists();
   });
   store.faults.refuse(30_000);
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.equal(aliveAtEnd, true);
 });
 
 test("a process that was paused beyond its lease learns of it with the first use, not only from a timer", async () => {
-  const { world, process, session } = await opened();
-  await world.pass(1_000);
+  const { world, process, session } = await openSession();
+  await world.advance(1_000);
   process.pause();
-  await world.pass(10_000);
+  await world.advance(10_000);
   // Nothing of the process has run since.
   assert.throws(() => session.assertHeld(), { code: "SESSION_LOST" });
   assert.ok(session.signal.aborted);
 });
 
 test("an outage shorter than the time to live costs nothing, and is told", async () => {
-  const { world, store, session } = await opened();
+  const { world, store, session } = await openSession();
   store.faults.refuse(4_500);
-  await world.pass(4_400);
+  await world.advance(4_400);
   assert.equal((session.lastError as { code?: string } | null)?.code, "TIMEOUT");
-  await world.pass(20_000);
+  await world.advance(20_000);
   assert.ok(session.check());
   assert.equal(session.lastError, null);
 });
 
 test("a lease that the store ended is lost with the next renewal", async () => {
-  const { world, session, server } = await opened().then((all) => ({ ...all, server: all.world.server }));
+  const { world, session, server } = await openSession().then((all) => ({ ...all, server: all.world.server }));
   server.expire(session.id);
-  await world.pass(2_100);
+  await world.advance(2_100);
   assert.equal(session.check(), false);
 });
 
 test("a clock that is two percent slower than the store's does no harm", async () => {
-  const { world, store, rate, session, alive } = await opened();
+  const { world, store, rate, session, leaseExists } = await openSession();
   rate.rate = 0.981;
-  await world.pass(2_500);
+  await world.advance(2_500);
   store.faults.refuse(20_000);
   let aliveAtEnd: boolean | null = null;
   session.signal.addEventListener("abort", () => {
-    aliveAtEnd = alive();
+    aliveAtEnd = leaseExists();
   });
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.equal(aliveAtEnd, true);
 });
 
 test("closing revokes the lease, and does not wait for ever for a store that does not answer", async () => {
-  const first = await opened();
-  await first.world.play(first.session.close());
-  assert.equal(first.alive(), false);
+  const first = await openSession();
+  await first.world.runUntil(first.session.close());
+  assert.equal(first.leaseExists(), false);
   assert.equal((first.session.signal.reason as { code: string }).code, "SESSION_CLOSED");
 
-  const second = await opened();
+  const second = await openSession();
   second.store.faults.nextWrites("lost");
-  await second.world.play(second.session.close());
-  await second.world.pass(6_000);
-  assert.equal(second.alive(), false);
+  await second.world.runUntil(second.session.close());
+  await second.world.advance(6_000);
+  assert.equal(second.leaseExists(), false);
 });
 
 test("a grant with an unknown outcome is asked for anew", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   store.faults.nextWrites("applied", "lost");
-  const session = await world.play(Session.open(store));
-  await world.pass(60_000);
+  const session = await world.runUntil(Session.open(store));
+  await world.advance(60_000);
   assert.deepEqual(
     world.server.keyspace.leases.list().map(({ id }) => id),
     [session.id],
@@ -119,23 +119,23 @@ test("members that do not answer at all are no reason to read before one tries a
   const world = new MemoryWorld();
   const { store } = world.client();
   store.faults.nextWrites("lost", "applied", "lost");
-  await assert.rejects(world.play(Session.open(store)), { code: "UNAVAILABLE", retryable: true });
+  await assert.rejects(world.runUntil(Session.open(store)), { code: "UNAVAILABLE", retryable: true });
 });
 
 test("a session of months is renewed with a time that a store takes", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
-  const asked: (number | undefined)[] = [];
+  const timeouts: (number | undefined)[] = [];
   const ttlSeconds = 100 * 86_400;
   store.grantLease = async () => ({ id: 1n, ttlSeconds, sentAt: store.clock.now() });
   store.keepLeaseAlive = async (_, options) => {
-    asked.push(options?.timeoutMs);
+    timeouts.push(options?.timeoutMs);
     return { ttlSeconds, sentAt: store.clock.now() };
   };
-  const session = await world.play(Session.open(store, { ttlMs: 1_000 * ttlSeconds }));
-  await world.pass(30 * 86_400_000);
+  const session = await world.runUntil(Session.open(store, { ttlMs: 1_000 * ttlSeconds }));
+  await world.advance(30 * 86_400_000);
   assert.ok(session.check());
-  assert.deepEqual(asked, [2 ** 31 - 1]);
+  assert.deepEqual(timeouts, [2 ** 31 - 1]);
 });
 
 test("a time to live that is no number is refused with what to do", async () => {
@@ -150,13 +150,13 @@ test("all recipes share a session, which is replaced when it was lost", async ()
   const world = new MemoryWorld();
   const { store } = world.client();
   await using shared = new SharedSession(store);
-  const [one, two] = await world.play(Promise.all([shared.current(), shared.current()]));
+  const [one, two] = await world.runUntil(Promise.all([shared.current(), shared.current()]));
   assert.equal(one, two);
   world.server.expire(one.id);
-  await world.pass(5_000);
-  const three = await world.play(shared.current());
+  await world.advance(5_000);
+  const three = await world.runUntil(shared.current());
   assert.notEqual(three.id, one.id);
-  await world.play(shared.close());
+  await world.runUntil(shared.close());
   await assert.rejects(shared.current(), { code: "CLOSED" });
   assert.equal(world.server.keyspace.leases.size, 0);
 });
@@ -167,47 +167,47 @@ test("a shared session that is closed while it is opened keeps nobody waiting, a
   store.faults.latencyMs = () => 2_200;
   const shared = new SharedSession(store);
   const current = assert.rejects(shared.current(), { code: "CLOSED" });
-  await world.pass(10);
-  await world.play(shared.close());
+  await world.advance(10);
+  await world.runUntil(shared.close());
   assert.ok(world.timeline.now < 2_100, `closed after ${world.timeline.now} ms`);
-  await world.play(current);
-  await world.pass(5_000);
+  await world.runUntil(current);
+  await world.advance(5_000);
   assert.equal(world.server.keyspace.leases.size, 0);
 });
 
 test("a write whose answer is lost is made once, whatever became of it", async () => {
-  const { world, store, session } = await opened();
+  const { world, store, session } = await openSession();
   const outcomes = ["applied", "lost", { lateMs: 0.6 }, { lateMs: 3 }, { lateMs: 1_000 }] as const;
   for (const [count, outcome] of outcomes.entries()) {
     store.faults.nextWrites(outcome);
-    const mark = { key: "k", value: `${count}` };
-    const settled = await world.play(session.writes.transact({ compare: [], success: [], failure: [] }, mark));
+    const marker = { key: "k", value: `${count}` };
+    const settled = await world.runUntil(session.writes.transact({ compare: [], success: [], failure: [] }, marker));
     assert.equal(settled.applied, true);
-    await world.pass(2_000);
+    await world.advance(2_000);
     const [kv] = world.server.keyspace.range(rangeRequest("k")).kvs;
     assert.deepEqual([kv?.value, kv?.version], [`${count}`, count + 1], `after ${JSON.stringify(outcome)}`);
   }
 });
 
 test("the gate may be moved with an unknown outcome too", async () => {
-  const { world, store, session } = await opened();
+  const { world, store, session } = await openSession();
   store.faults.nextWrites("lost", { lateMs: 300 }, "applied", { lateMs: 50 }, { lateMs: 40 });
   for (const value of ["1", "2", "3"]) {
     const request = { compare: [], success: [], failure: [] };
-    const settled = await world.play(session.writes.transact(request, { key: "k", value }));
+    const settled = await world.runUntil(session.writes.transact(request, { key: "k", value }));
     assert.equal(settled.applied, true);
-    await world.pass(100);
+    await world.advance(100);
   }
   assert.equal(world.server.keyspace.range(rangeRequest("k")).kvs[0]?.version, 3);
 });
 
 test("what a session discards is gone, and nothing else under that key", async () => {
-  const { world, store, session } = await opened();
-  const first = await world.play(store.put(putRequest("mine", "", session.id)));
+  const { world, store, session } = await openSession();
+  const first = await world.runUntil(store.put(putRequest("mine", "", session.id)));
   store.faults.nextWrites("lost", "applied");
-  await world.play(session.writes.discard("mine", first.header.revision));
+  await world.runUntil(session.writes.discard("mine", first.header.revision));
   assert.equal(world.server.keyspace.range(rangeRequest("mine")).count, 0);
-  await world.play(store.put(putRequest("mine", "")));
-  await world.play(session.writes.discard("mine", first.header.revision));
+  await world.runUntil(store.put(putRequest("mine", "")));
+  await world.runUntil(session.writes.discard("mine", first.header.revision));
   assert.equal(world.server.keyspace.range(rangeRequest("mine")).count, 1);
 });

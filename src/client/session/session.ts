@@ -24,11 +24,11 @@ import { assert, type QuorateError } from "../../errors.ts";
 import { checkOptions, NO_INDEX, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
-import { tell } from "../connection/diagnostics.ts";
+import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions, LeaseGrant, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
-import { closedError, lost, notOpened } from "./errors.ts";
-import { type Leaseholder, SettledWrites } from "./exactly-once-writer.ts";
+import { sessionClosed, sessionLost, sessionNotOpened } from "./errors.ts";
+import { ExactlyOnceWriter, type Leaseholder } from "./exactly-once-writer.ts";
 import { Lifetime } from "./lifetime.ts";
 import { Renewal, type Validity } from "./renewal.ts";
 
@@ -52,7 +52,7 @@ export interface SessionSource {
 
 /** The members of {@link Session} that service registration uses. */
 export interface RegistrySession extends Pick<Session, "id" | "check" | "onEnd"> {
-  readonly writes: Pick<SettledWrites, "transact" | "take" | "discard">;
+  readonly writes: Pick<ExactlyOnceWriter, "transact" | "take" | "discard">;
 }
 
 /** Supplies the session of a service registration. Every {@link SessionSource} qualifies, such as `q.session()`. */
@@ -73,13 +73,13 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   readonly id: LeaseId;
   readonly replaces = false;
   /** Makes writes in this session, and determines their outcome even if a response is lost. */
-  readonly writes: SettledWrites;
+  readonly writes: ExactlyOnceWriter;
   readonly #clock: Clock;
   readonly #controller = new AbortController();
-  readonly #life = new Lifetime();
+  readonly #lifetime = new Lifetime();
   readonly #renewal: Renewal;
   readonly #unlisten: (() => void) | undefined;
-  #numbers = 0;
+  #lastNumber = 0;
   #closing: Promise<void> | null = null;
 
   /** Opens a session. @throws QuorateError if `ttlMs` is not a positive number, or the lease is not granted */
@@ -93,7 +93,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
         ctx.throwIfDone();
         // A lease of which nobody knows the id hurts nobody and ends by itself, so that another one may be asked for.
         if (!hasCode(error, "OUTCOME_UNKNOWN")) throw error;
-        if (attempt === GRANT_ATTEMPTS) throw notOpened(error);
+        if (attempt === GRANT_ATTEMPTS) throw sessionNotOpened(error);
       }
     }
   }
@@ -102,7 +102,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     this.store = store;
     this.id = grant.id;
     this.#clock = store.clock;
-    this.writes = new SettledWrites(this);
+    this.writes = new ExactlyOnceWriter(this);
     const granted = { sentAt: grant.sentAt, ttlMs: 1_000 * grant.ttlSeconds };
     this.#renewal = new Renewal(store.clock, granted, {
       check: () => this.check(),
@@ -110,9 +110,9 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     });
     // The lease is not revoked: in another cluster, its ID may belong to another client.
     this.#unlisten = store.onClusterChange?.((reason) => {
-      if (this.check()) this.#finish(lost(this.id, reason.message, reason));
+      if (this.check()) this.#finish(sessionLost(this.id, reason.message, reason));
     });
-    tell(store, "quorate:session:opened", () => ({ store, lease: grant.id, error: null }));
+    publishDiagnostic(store, "quorate:session:opened", () => ({ store, lease: grant.id, error: null }));
   }
 
   /** The granted TTL in ms. */
@@ -138,21 +138,21 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
 
   /** Returns whether the session is still alive. */
   check(): boolean {
-    if (this.#life.reason === null && this.#clock.now() >= this.#renewal.heldUntil) {
-      this.#finish(lost(this.id, "it could not be renewed in time", this.#renewal.lastError));
+    if (this.#lifetime.reason === null && this.#clock.now() >= this.#renewal.heldUntil) {
+      this.#finish(sessionLost(this.id, "it could not be renewed in time", this.#renewal.lastError));
     }
-    return this.#life.reason === null;
+    return this.#lifetime.reason === null;
   }
 
   /** @throws QuorateError `SESSION_LOST` or `SESSION_CLOSED` if the session has ended */
   assertHeld(): void {
-    if (!this.check() && this.#life.reason !== null) throw this.#life.reason;
+    if (!this.check() && this.#lifetime.reason !== null) throw this.#lifetime.reason;
   }
 
   /** Returns the session's next sequence number, starting at 1, for building unique names. */
   nextNumber(): number {
-    this.#numbers += 1;
-    return this.#numbers;
+    this.#lastNumber += 1;
+    return this.#lastNumber;
   }
 
   async current(): Promise<Session> {
@@ -163,7 +163,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   /** Calls `handle` when the session ends, before `signal` aborts, or now if it has. Returns an unsubscribe function. */
   onEnd(handle: (reason: QuorateError) => void): () => void {
     this.check();
-    return this.#life.onEnd(handle);
+    return this.#lifetime.onEnd(handle);
   }
 
   /** Closes the session and releases all that it holds. Never rejects: if revocation fails, the lease expires. */
@@ -171,7 +171,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     const { signal, timeoutMs = REVOKE_TIMEOUT_MS } = checkOptions("session.close", options, is.CALL);
     this.#closing ??= (async () => {
       if (!this.check()) return;
-      this.#finish(closedError(this.id));
+      this.#finish(sessionClosed(this.id));
       await this.store
         .revokeLease(this.id, { timeoutMs, ...(signal === undefined ? {} : { signal }) })
         .catch(() => undefined);
@@ -186,18 +186,18 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   /** Marks the session as lost because its lease no longer exists or the store is closed. */
   gone(cause?: unknown): void {
     const why = hasCode(cause, "CLOSED") ? "the store is closed" : "its lease expired or was revoked";
-    if (this.check()) this.#finish(lost(this.id, why, cause));
+    if (this.check()) this.#finish(sessionLost(this.id, why, cause));
   }
 
   #finish(reason: QuorateError): void {
-    assert(this.#life.reason === null, "a session ended twice");
+    assert(this.#lifetime.reason === null, "a session ended twice");
     this.#unlisten?.();
     this.#renewal.stop();
-    this.#life.end(reason);
+    this.#lifetime.end(reason);
     this.#controller.abort(reason);
     const { store, id: lease } = this;
     const name = hasCode(reason, "SESSION_CLOSED") ? "quorate:session:closed" : "quorate:session:lost";
-    tell(store, name, () => ({ store, lease, error: reason }));
+    publishDiagnostic(store, name, () => ({ store, lease, error: reason }));
   }
 
   async #renew(timeoutMs: number): Promise<Validity | null> {

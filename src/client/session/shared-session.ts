@@ -6,7 +6,7 @@
 
 import type { CallOptions, Store } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
-import { closedSharing } from "./errors.ts";
+import { clientClosed } from "./errors.ts";
 import { REVOKE_TIMEOUT_MS, Session, type SessionOptions, type SessionSource } from "./session.ts";
 
 export class SharedSession implements SessionSource, AsyncDisposable {
@@ -23,7 +23,7 @@ export class SharedSession implements SessionSource, AsyncDisposable {
   }
 
   async current(options?: CallOptions): Promise<Session> {
-    if (this.#closed) throw closedSharing();
+    if (this.#closed) throw clientClosed();
     if (this.#session?.check() === true) return this.#session;
     // Whoever asks waits for as long as it wants, the opening goes on for all.
     this.#opening ??= this.#open().finally(() => {
@@ -56,7 +56,7 @@ export class SharedSession implements SessionSource, AsyncDisposable {
     this.#session = session;
     if (this.#closed) {
       await session.close();
-      throw closedSharing();
+      throw clientClosed();
     }
     return session;
   }

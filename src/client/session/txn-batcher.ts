@@ -34,35 +34,35 @@ import type { Store } from "../connection/store.ts";
 import { type EndSignal, hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { deleteOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import { isRefusal, outcomeUnknown } from "./errors.ts";
-import { traceOf } from "./infer-outcome.ts";
+import { inferOutcome } from "./infer-outcome.ts";
 import type { Session } from "./session.ts";
 import { SharedState } from "./shared-state.ts";
 
 /** One guarded write. */
-export interface Step {
+export interface BatchedWrite {
   readonly request: TxnRequest;
   /** Keys that are put beside, once for all steps that want the same, whatever becomes of `request`. */
   readonly marks?: readonly ByteString[];
   /** What one of the marks says; else they are empty. */
-  readonly news?: News | null;
+  readonly news?: WakeHint | null;
   /** How many steps it counts as towards `MAX_STEPS`; default 1. */
   readonly weight?: number;
 }
 
 /** A word in the value of a mark, with those of other steps and spaces between. */
-export interface News {
+export interface WakeHint {
   readonly mark: ByteString;
   readonly word: ByteString;
 }
 
 /** What became of a step. `responses` of the branch taken; null: that answer was lost. */
-export interface Stepped {
+export interface WriteResult {
   readonly succeeded: boolean;
   readonly revision: number;
   readonly responses: readonly ResponseOp[] | null;
 }
 
-interface Measured {
+interface WriteFootprint {
   readonly bytes: number;
   /** Operations, as the limit counts them. */
   readonly ops: number;
@@ -72,32 +72,32 @@ interface Measured {
   readonly ranges: readonly DeleteRangeRequest[];
 }
 
-interface Waiting extends Measured {
-  readonly step: Step;
-  readonly resolve: (stepped: Stepped) => void;
+interface PendingWrite extends WriteFootprint {
+  readonly write: BatchedWrite;
+  readonly resolve: (result: WriteResult) => void;
   readonly reject: (error: unknown) => void;
 }
 
 /** Steps and marks in one transaction, the session's mark, and the operations of the largest step: etcd's limit. */
-const MOST_IN_ALL = 128;
+const MAX_TXN_OPS = 128;
 /** Operations of one step. */
-export const MOST_OPS = 64;
+export const MAX_OPS_PER_WRITE = 64;
 /** Larger batches are nested in groups of this size, because the limit counts only the largest group. */
 const GROUP_SIZE = 32;
 /** Bounds the size of a response, in which each step may return a message. */
-export const MAX_STEPS = 256;
-const MOST_BYTES = 1_000_000;
+export const MAX_BATCH_WRITES = 256;
+const MAX_BATCH_BYTES = 1_000_000;
 const OVERHEAD_BYTES = 64;
 /** Room comes when somebody sees to it. */
 const NO_SPACE_PAUSE_MS = 500;
 
-export class Combiner {
+export class TxnBatcher {
   readonly session: Session;
   readonly #store: Store;
   readonly #prefix: ByteString;
   readonly #slots: number[];
-  #waiting: Waiting[] = [];
-  readonly #planned = { afterEvent: false, soon: false };
+  #pending: PendingWrite[] = [];
+  readonly #scheduled = { afterEvent: false, soon: false };
 
   /**
    * @param prefix keys of what is left behind begin with it
@@ -115,26 +115,26 @@ export class Combiner {
    * @throws QuorateError `OUTCOME_UNKNOWN` if the session or the patience ends while it is under way; why, if before: then it
    * is not written
    */
-  add(step: Step, patience?: EndSignal): Promise<Stepped> {
-    return this.#enqueue(step, "afterEvent", patience);
+  add(write: BatchedWrite, endSignal?: EndSignal): Promise<WriteResult> {
+    return this.#enqueue(write, "afterEvent", endSignal);
   }
 
   /** As `add`, but waits for the end of the event-loop iteration, because handlers finish in separate microtasks. */
-  addLater(step: Step): Promise<Stepped> {
-    return this.#enqueue(step, "soon");
+  addLater(write: BatchedWrite): Promise<WriteResult> {
+    return this.#enqueue(write, "soon");
   }
 
-  #enqueue(step: Step, when: "afterEvent" | "soon", patience?: EndSignal): Promise<Stepped> {
-    const { promise, resolve, reject } = Promise.withResolvers<Stepped>();
-    const { bytes, ops, keys, ranges } = measured(step.request);
-    const one: Waiting = { step, bytes, ops, keys, ranges, resolve, reject };
-    this.#waiting.push(one);
-    patience?.onEnd((reason) => reject(withdraw(this.#waiting, one) ? reason : outcomeUnknown("it", reason)));
-    if (!this.#planned[when]) {
-      this.#planned[when] = true;
+  #enqueue(write: BatchedWrite, when: "afterEvent" | "soon", endSignal?: EndSignal): Promise<WriteResult> {
+    const { promise, resolve, reject } = Promise.withResolvers<WriteResult>();
+    const { bytes, ops, keys, ranges } = footprintOf(write.request);
+    const pending: PendingWrite = { write, bytes, ops, keys, ranges, resolve, reject };
+    this.#pending.push(pending);
+    endSignal?.onEnd((reason) => reject(withdraw(this.#pending, pending) ? reason : outcomeUnknown("it", reason)));
+    if (!this.#scheduled[when]) {
+      this.#scheduled[when] = true;
       // What a program does in one turn goes together.
       this.#store.clock[when](() => {
-        this.#planned[when] = false;
+        this.#scheduled[when] = false;
         this.#start();
       });
     }
@@ -145,12 +145,12 @@ export class Combiner {
    * `add` for what is held, and has to be settled somehow: also waits for as long as the store has no room.
    * @throws QuorateError as `add`
    */
-  settle(step: Step): Promise<Stepped> {
-    return this.addLater(step).catch(async (error: unknown) => {
+  settle(write: BatchedWrite): Promise<WriteResult> {
+    return this.addLater(write).catch(async (error: unknown) => {
       if (!hasCode(error, "NO_SPACE")) throw error;
       using ctx = new OperationContext(this.#store.clock, {}, this.session);
       await ctx.sleep(NO_SPACE_PAUSE_MS);
-      return await this.settle(step);
+      return await this.settle(write);
     });
   }
 
@@ -164,10 +164,10 @@ export class Combiner {
   }
 
   #start(): void {
-    while (this.#waiting.length > 0) {
+    while (this.#pending.length > 0) {
       const slot = this.#slots.shift();
       if (slot === undefined) return;
-      const batch = this.#take();
+      const batch = this.#takeBatch();
       void this.#run(batch, slot).finally(() => {
         this.#slots.push(slot);
         this.#start();
@@ -176,64 +176,81 @@ export class Combiner {
   }
 
   /** The first that fit together: no key is written twice in a transaction, and none overtakes one that waits. */
-  #take(): readonly Waiting[] {
+  #takeBatch(): readonly PendingWrite[] {
     const written = new Set<ByteString>();
-    const marked = new Set<ByteString>();
-    const cleared: DeleteRangeRequest[] = [];
+    const batchWakeKeys = new Set<ByteString>();
+    const deletedRanges: DeleteRangeRequest[] = [];
     let bytes = 0;
-    let largest = 0;
+    let maxOps = 0;
     let count = 0;
     let weight = 0;
-    for (const one of this.#waiting) {
-      const { marks = [] } = one.step;
-      largest = Math.max(largest, one.ops);
-      bytes += one.bytes;
-      weight += one.step.weight ?? 1;
+    for (const pending of this.#pending) {
+      const { marks = [] } = pending.write;
+      maxOps = Math.max(maxOps, pending.ops);
+      bytes += pending.bytes;
+      weight += pending.write.weight ?? 1;
       if (count > 0) {
-        const newMarks = marks.filter((key) => !marked.has(key)).length;
+        const newWakeKeys = marks.filter((key) => !batchWakeKeys.has(key)).length;
         const width = Math.min(count + 1, Math.ceil((count + 1) / GROUP_SIZE) + GROUP_SIZE);
-        if (weight > MAX_STEPS || width + marked.size + newMarks + 1 + largest > MOST_IN_ALL || bytes > MOST_BYTES)
+        if (
+          weight > MAX_BATCH_WRITES ||
+          width + batchWakeKeys.size + newWakeKeys + 1 + maxOps > MAX_TXN_OPS ||
+          bytes > MAX_BATCH_BYTES
+        )
           break;
-        if (marks.some((key) => written.has(key)) || one.keys.some((key) => written.has(key) || marked.has(key))) break;
-        if (clearAny(cleared, one.keys) || clearAny(cleared, marks) || clearAny(one.ranges, written)) break;
+        if (
+          marks.some((key) => written.has(key)) ||
+          pending.keys.some((key) => written.has(key) || batchWakeKeys.has(key))
+        )
+          break;
+        if (
+          containsAnyKey(deletedRanges, pending.keys) ||
+          containsAnyKey(deletedRanges, marks) ||
+          containsAnyKey(pending.ranges, written)
+        )
+          break;
       }
       count += 1;
-      cleared.push(...one.ranges);
-      for (const key of one.keys) written.add(key);
-      for (const key of marks) marked.add(key);
+      deletedRanges.push(...pending.ranges);
+      for (const key of pending.keys) written.add(key);
+      for (const key of marks) batchWakeKeys.add(key);
     }
-    return this.#waiting.splice(0, count);
+    return this.#pending.splice(0, count);
   }
 
-  async #run(batch: readonly Waiting[], slot: number): Promise<void> {
+  async #run(batch: readonly PendingWrite[], slot: number): Promise<void> {
     const { session } = this;
-    const marks = new Map(
-      batch.flatMap(({ step }) => step.marks ?? []).map((key): [ByteString, ByteString[]] => [key, []]),
+    const wakeKeys = new Map(
+      batch.flatMap(({ write }) => write.marks ?? []).map((key): [ByteString, ByteString[]] => [key, []]),
     );
-    for (const { step } of batch) if (step.news) marks.get(step.news.mark)?.push(step.news.word);
-    const steps = batch.map(({ step }): RequestOp => ({ type: "txn", request: step.request }));
-    const isGrouped = steps.length > GROUP_SIZE + 1;
+    for (const { write } of batch) if (write.news) wakeKeys.get(write.news.mark)?.push(write.news.word);
+    const writes = batch.map(({ write }): RequestOp => ({ type: "txn", request: write.request }));
+    const isGrouped = writes.length > GROUP_SIZE + 1;
     const success = [
-      ...(isGrouped ? grouped(steps) : steps),
-      ...[...marks].map(([key, words]) => putOp(key, words.join(" "))),
+      ...(isGrouped ? grouped(writes) : writes),
+      ...[...wakeKeys].map(([key, names]) => putOp(key, names.join(" "))),
     ];
-    const mark = { key: `${this.#prefix}${session.id.toString(16)}.${slot}`, value: `${session.nextNumber()}` };
+    const marker = { key: `${this.#prefix}${session.id.toString(16)}.${slot}`, value: `${session.nextNumber()}` };
     let sent = false;
     try {
       session.assertHeld();
       sent = true;
-      const settled = await session.writes.transact({ compare: [], success, failure: [] }, mark);
+      const settled = await session.writes.transact({ compare: [], success, failure: [] }, marker);
       const { revision } = settled;
       const responses = isGrouped
-        ? settled.responses?.flatMap((one) => (one.type === "txn" ? one.result.responses : []))
+        ? settled.responses?.flatMap((groupResponse) =>
+            groupResponse.type === "txn" ? groupResponse.result.responses : [],
+          )
         : settled.responses;
-      for (const [at, one] of batch.entries()) {
-        const response = responses?.[at];
+      for (const [index, pending] of batch.entries()) {
+        const response = responses?.[index];
         if (response?.type === "txn") {
-          one.resolve({ succeeded: response.result.succeeded, revision, responses: response.result.responses });
+          pending.resolve({ succeeded: response.result.succeeded, revision, responses: response.result.responses });
         } else {
           // The transaction was applied: a failed read must neither repeat it nor pass for a rejection.
-          await this.#findOut(one, revision).catch((error: unknown) => one.reject(outcomeUnknown("a write", error)));
+          await this.#resolveBranch(pending, revision).catch((error: unknown) =>
+            pending.reject(outcomeUnknown("a write", error)),
+          );
         }
       }
     } catch (error) {
@@ -244,7 +261,7 @@ export class Combiner {
         return await this.#run(batch.slice(middle), slot);
       }
       const reason = sent && !session.check() ? outcomeUnknown("the session's last write", error) : error;
-      for (const one of batch) one.reject(reason);
+      for (const pending of batch) pending.reject(reason);
     }
   }
 
@@ -272,24 +289,24 @@ export class Combiner {
   }
 
   /** The transaction was made, and its answer lost: which branch was it? One that can't be known harms no other. */
-  async #findOut({ step: { request }, resolve, reject }: Waiting, revision: number): Promise<void> {
+  async #resolveBranch({ write: { request }, resolve, reject }: PendingWrite, revision: number): Promise<void> {
     try {
-      resolve({ succeeded: await this.#held(request, revision - 1), revision, responses: null });
+      resolve({ succeeded: await this.#conditionsHeld(request, revision - 1), revision, responses: null });
     } catch (error) {
       if (!hasCode(error, "COMPACTED")) throw error;
-      const succeeded = await traceOf(request, revision, (range) => this.read(range));
+      const succeeded = await inferOutcome(request, revision, (range) => this.read(range));
       if (succeeded === null) reject(outcomeUnknown("a write whose history was compacted", error));
       else resolve({ succeeded, revision, responses: null });
     }
   }
 
   /** Whether all conditions held at a revision. @throws QuorateError `COMPACTED` */
-  async #held({ compare }: TxnRequest, revision: number): Promise<boolean> {
-    for (const one of compare) if (!(await this.#held1(one, revision))) return false;
+  async #conditionsHeld({ compare }: TxnRequest, revision: number): Promise<boolean> {
+    for (const condition of compare) if (!(await this.#conditionHeld(condition, revision))) return false;
     return true;
   }
 
-  async #held1(compare: Compare, revision: number): Promise<boolean> {
+  async #conditionHeld(compare: Compare, revision: number): Promise<boolean> {
     const { key, rangeEnd, result, target } = compare;
     if (result !== CompareResult.equal || (target !== CompareTarget.create && target !== CompareTarget.mod)) {
       throw new QuorateError("BAD_ANSWER", GrpcStatus.internal, "cannot evaluate a write's condition from history");
@@ -301,39 +318,42 @@ export class Combiner {
   }
 }
 
-const shared = new SharedState<Combiner>();
+const shared = new SharedState<TxnBatcher>();
 
 /**
  * One for all who write in a session's name below a prefix. Several would have to take turns, since what they leave behind
  * would be at the same keys.
  */
-export function sharedCombiner(store: Store, session: Session, prefix: ByteString): Combiner {
-  return shared.get(session, prefix, () => new Combiner(store, session, prefix));
+export function sharedBatcher(store: Store, session: Session, prefix: ByteString): TxnBatcher {
+  return shared.get(session, prefix, () => new TxnBatcher(store, session, prefix));
 }
 
 /** Takes one out of those that wait. Returns whether it was there. */
-export function withdraw<T>(waiting: T[], one: T): boolean {
-  const at = waiting.indexOf(one);
-  if (at >= 0) waiting.splice(at, 1);
-  return at >= 0;
+export function withdraw<T>(waiting: T[], item: T): boolean {
+  const index = waiting.indexOf(item);
+  if (index >= 0) waiting.splice(index, 1);
+  return index >= 0;
 }
 
-function grouped(steps: readonly RequestOp[]): readonly RequestOp[] {
+function grouped(writes: readonly RequestOp[]): readonly RequestOp[] {
   const groups: RequestOp[] = [];
-  for (let at = 0; at < steps.length; at += GROUP_SIZE) {
-    groups.push({ type: "txn", request: { compare: [], success: steps.slice(at, at + GROUP_SIZE), failure: [] } });
+  for (let index = 0; index < writes.length; index += GROUP_SIZE) {
+    groups.push({
+      type: "txn",
+      request: { compare: [], success: writes.slice(index, index + GROUP_SIZE), failure: [] },
+    });
   }
   return groups;
 }
 
 /** Whether a key is in one of the ranges. */
-function clearAny(ranges: readonly DeleteRangeRequest[], keys: Iterable<ByteString>): boolean {
+function containsAnyKey(ranges: readonly DeleteRangeRequest[], keys: Iterable<ByteString>): boolean {
   if (ranges.length === 0) return false;
   for (const key of keys) if (ranges.some((range) => key >= range.key && key < range.rangeEnd)) return true;
   return false;
 }
 
-function measured(request: TxnRequest): Measured {
+function footprintOf(request: TxnRequest): WriteFootprint {
   const keys: ByteString[] = [];
   const ranges: DeleteRangeRequest[] = [];
   let bytes = 0;

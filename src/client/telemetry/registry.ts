@@ -24,13 +24,13 @@ export interface Registry {
 
 const REGISTRY = Symbol.for("opentelemetry.js.api.1");
 const SPAN = Symbol.for("OpenTelemetry Context Key SPAN");
-const NOTHING: Registry = {};
+const EMPTY_REGISTRY: Registry = {};
 
 /** The instrumentation scope of all spans and metrics. */
 export const SCOPE = "quorate";
 
 export function registry(): Registry {
-  return (globalThis as { [REGISTRY]?: Registry })[REGISTRY] ?? NOTHING;
+  return (globalThis as { [REGISTRY]?: Registry })[REGISTRY] ?? EMPTY_REGISTRY;
 }
 
 function contextOf(values: Readonly<Record<symbol, unknown>>): Context {

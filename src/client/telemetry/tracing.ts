@@ -119,7 +119,7 @@ function startSpan(
   destination: Destination,
   type: "send" | "process",
   parent: Context,
-  own: Attributes,
+  extraAttributes: Attributes,
 ): Span | undefined {
   const isSend = type === "send";
   const operation = isSend ? SEND_OPERATIONS[destination.kind] : type;
@@ -131,7 +131,7 @@ function startSpan(
       ...destinationAttributes(destination),
       "messaging.operation.name": operation,
       "messaging.operation.type": type,
-      ...own,
+      ...extraAttributes,
     },
   };
   return guarded(() =>

@@ -17,11 +17,11 @@ import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 
 export function transactionAborted(cause: unknown): QuorateError {
-  const why = isError(cause) ? cause.message : String(cause);
+  const reason = isError(cause) ? cause.message : String(cause);
   return new QuorateError(
     "TRANSACTION_ABORTED",
     GrpcStatus.aborted,
-    `the transaction was aborted, nothing of it was done: ${why}`,
+    `the transaction was aborted, nothing of it was done: ${reason}`,
     { cause, retryable: cause instanceof QuorateError && cause.retryable },
   );
 }
@@ -36,7 +36,7 @@ export function outcomeUnknown(name: string, cause: unknown): QuorateError {
   );
 }
 
-export function transactionOver(): QuorateError {
+export function transactionEnded(): QuorateError {
   return invalidArgument("this transaction has ended: use `tx` only inside the transaction callback");
 }
 
@@ -47,8 +47,8 @@ export function notAwaited(calls: number): QuorateError {
 }
 
 /** @param what for people: `the key "a" of kv` */
-export function conflict(what: string): QuorateError {
-  return new QuorateError("CONFLICT", GrpcStatus.aborted, `${what}: retry the transaction`, { retryable: true });
+export function conflict(description: string): QuorateError {
+  return new QuorateError("CONFLICT", GrpcStatus.aborted, `${description}: retry the transaction`, { retryable: true });
 }
 
 export function contradiction(name: string, recorded: string): QuorateError {
@@ -69,11 +69,11 @@ export function notPrepared(name: string, participants: readonly string[]): Quor
 }
 
 /** @param what the changes that remain, for people */
-export function partiallyCommitted(what: string, cause?: unknown): QuorateError {
+export function partiallyCommitted(description: string, cause?: unknown): QuorateError {
   return new QuorateError(
     "PARTIALLY_COMMITTED",
     GrpcStatus.dataLoss,
-    `the transaction failed and cannot be rolled back completely: ${what}; check and repair that data before retrying`,
+    `the transaction failed and cannot be rolled back completely: ${description}; check and repair that data before retrying`,
     { cause, retryable: false },
   );
 }

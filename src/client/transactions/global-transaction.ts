@@ -10,9 +10,9 @@ import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { Store } from "../connection/store.ts";
 import { hasCode, type OperationContext } from "../context/operation-context.ts";
 import { Kv } from "../kv/kv.ts";
-import { partiallyCommitted, transactionOver } from "./errors.ts";
+import { partiallyCommitted, transactionEnded } from "./errors.ts";
 import { handleOf } from "./handle.ts";
-import { WorkCalls } from "./in-flight-calls.ts";
+import { InFlightCalls } from "./in-flight-calls.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "./isolation.ts";
 import { participantName, validParticipant } from "./names.ts";
 import type { Branch, Participant, TransactionName } from "./participant.ts";
@@ -20,7 +20,7 @@ import type { StoreParticipant } from "./store/store-participant.ts";
 import { TransactionKv, type TransactionKvOptions } from "./store/transaction-kv.ts";
 
 /** A branch that begins, or has begun. */
-export interface Begun {
+export interface EnlistedBranch {
   readonly participant: Participant<object>;
   readonly branch: Promise<Branch<object>>;
   readonly handle: object;
@@ -64,9 +64,9 @@ export interface GlobalTransaction {
 /** The one that is under way. */
 export class RunningTransaction implements GlobalTransaction {
   readonly #context: TransactionContext;
-  readonly #begun = new Map<string, Begun>();
+  readonly #enlisted = new Map<string, EnlistedBranch>();
   readonly #branches = new Map<string, Branch<object>>();
-  readonly #calls = new WorkCalls();
+  readonly #calls = new InFlightCalls();
 
   constructor(context: TransactionContext) {
     this.#context = context;
@@ -82,14 +82,14 @@ export class RunningTransaction implements GlobalTransaction {
 
   on<In, Out>(kv: Kv<In, Out>, options?: TransactionKvOptions): TransactionKv<In, Out>;
   on<Handle extends object>(participant: Participant<Handle>, options?: DatabaseOptions): Handle;
-  on(place: object, options: TransactionKvOptions & DatabaseOptions = {}): object {
-    if (this.#calls.over) throw transactionOver();
-    if (place instanceof Kv) {
-      const participant = this.#context.storeOf(place);
+  on(target: object, options: TransactionKvOptions & DatabaseOptions = {}): object {
+    if (this.#calls.hasEnded) throw transactionEnded();
+    if (target instanceof Kv) {
+      const participant = this.#context.storeOf(target);
       const { branch } = this.#begin(participant);
-      return new TransactionKv(branch as ReturnType<StoreParticipant["begin"]>, place.scope, this.#calls, options);
+      return new TransactionKv(branch as ReturnType<StoreParticipant["begin"]>, target.scope, this.#calls, options);
     }
-    const participant = validParticipant(place, "tx.on", "participant") as Participant<object>;
+    const participant = validParticipant(target, "tx.on", "participant") as Participant<object>;
     const isolation = isolationOf("tx.on", options);
     if (isolation !== undefined && participant.supportsIsolation !== true) {
       throw invalidArgument(`tx.on: ${participant.name} has no isolation levels: remove the isolation option`);
@@ -98,8 +98,8 @@ export class RunningTransaction implements GlobalTransaction {
   }
 
   /** For who runs it: no more work from now on. `unfinished`: calls that the work has not waited for. */
-  finish(): { readonly begun: readonly Begun[]; readonly unfinished: number } {
-    return { begun: [...this.#begun.values()], unfinished: this.#calls.end() };
+  finish(): { readonly enlisted: readonly EnlistedBranch[]; readonly unfinished: number } {
+    return { enlisted: [...this.#enlisted.values()], unfinished: this.#calls.end() };
   }
 
   /** The error to report in place of an abort if a participant has changes that it cannot roll back. */
@@ -112,20 +112,20 @@ export class RunningTransaction implements GlobalTransaction {
     return changes.length === 0 ? null : partiallyCommitted(changes.join("; "), cause);
   }
 
-  #begin(participant: Participant<object>, isolation?: IsolationLevel): Begun {
+  #begin(participant: Participant<object>, isolation?: IsolationLevel): EnlistedBranch {
     const { name } = participant;
     participantName(name, "tx.on", "the participant's name");
-    const found = this.#begun.get(name);
-    if (found !== undefined) {
-      if (found.participant !== participant) {
+    const existing = this.#enlisted.get(name);
+    if (existing !== undefined) {
+      if (existing.participant !== participant) {
         throw invalidArgument(`two participants in this transaction are named ${name}: use unique names`);
       }
-      if (isolation !== undefined && isolation !== found.isolation) {
+      if (isolation !== undefined && isolation !== existing.isolation) {
         throw invalidArgument(
           `tx.on: ${name} is already in use, so its isolation cannot become "${isolation}": set it in the first tx.on()`,
         );
       }
-      return found;
+      return existing;
     }
     const admitted = this.#context.admit?.(participant);
     this.#context.register(participant);
@@ -139,8 +139,13 @@ export class RunningTransaction implements GlobalTransaction {
       (open) => this.#branches.set(name, open),
       () => undefined,
     );
-    const begun: Begun = { participant, branch, isolation, handle: handleOf(participant, branch, this.#calls) };
-    this.#begun.set(name, begun);
-    return begun;
+    const enlisted: EnlistedBranch = {
+      participant,
+      branch,
+      isolation,
+      handle: handleOf(participant, branch, this.#calls),
+    };
+    this.#enlisted.set(name, enlisted);
+    return enlisted;
   }
 }

@@ -6,18 +6,21 @@ import { mariadb } from "./databases/mariadb/mariadb.ts";
 import { postgres } from "./databases/postgres/postgres.ts";
 import { handleOf } from "./handle.ts";
 import { httpParticipant } from "./http/http-participant.ts";
-import { WorkCalls } from "./in-flight-calls.ts";
+import { InFlightCalls } from "./in-flight-calls.ts";
 import type { Branch, Participant } from "./participant.ts";
 
-type Handle = Record<PropertyKey, ((...given: unknown[]) => Promise<unknown>) | undefined>;
+type Handle = Record<PropertyKey, ((...args: unknown[]) => Promise<unknown>) | undefined>;
 
 const PROBES = ["then", "catch", "promise", "toJSON", "release", "getConnection", Symbol.iterator, Symbol.asyncDispose];
 const CUSTOM = { name: "seats" } as Participant<object>;
 
-function pending(participant: Participant<object>): { handle: Handle; begin: (handle: object) => Promise<unknown> } {
+function pendingHandle(participant: Participant<object>): {
+  handle: Handle;
+  begin: (handle: object) => Promise<unknown>;
+} {
   const { promise, resolve } = Promise.withResolvers<Branch<object>>();
   return {
-    handle: handleOf(participant, promise, new WorkCalls()) as Handle,
+    handle: handleOf(participant, promise, new InFlightCalls()) as Handle,
     begin(handle) {
       resolve({ handle } as Branch<object>);
       return promise;
@@ -36,7 +39,7 @@ for (const [participant, method] of [
   [httpParticipant("http", "http://127.0.0.1/unused", { secret: "s".repeat(32) }), "call"],
 ] as const) {
   it(`${participant.name}: the handle has only ${method}, even before the branch has begun`, async () => {
-    const { handle, begin } = pending(participant);
+    const { handle, begin } = pendingHandle(participant);
     assertLacksProbes(handle);
     assert.deepEqual([Object.keys(handle), method in handle], [[method], true]);
     assert.match(inspect(handle), new RegExp(`TransactionHandle { ${method}: `));
@@ -54,7 +57,7 @@ it("a handle without declared methods takes any call until its branch has begun,
       return this.count;
     }
   }
-  const { handle, begin } = pending(CUSTOM);
+  const { handle, begin } = pendingHandle(CUSTOM);
   const early = handle["take"];
   const result = early?.();
   await begin(new Seats());
@@ -64,14 +67,14 @@ it("a handle without declared methods takes any call until its branch has begun,
 });
 
 it("can be awaited, printed and serialized, and does not pass for an options object", async () => {
-  const { handle } = pending(CUSTOM);
+  const { handle } = pendingHandle(CUSTOM);
   assert.equal(await Promise.resolve(handle), handle);
   assert.deepEqual([JSON.stringify(handle), Reflect.apply(String, null, [handle])], ["{}", "[object Object]"]);
   assert.notEqual(handle.constructor.name, "Object");
 });
 
 it("an early call of a missing method rejects and warns, but is no unhandled rejection if it is discarded", async () => {
-  const { handle, begin } = pending(CUSTOM);
+  const { handle, begin } = pendingHandle(CUSTOM);
   const warned = once(process, "warning");
   void handle["promise"]?.();
   const awaited = handle["promise"]?.();
@@ -82,7 +85,7 @@ it("an early call of a missing method rejects and warns, but is no unhandled rej
 
 for (const participant of [postgres("pg", "postgres://127.0.0.1/unused"), mariadb("my", "mysql://127.0.0.1/unused")]) {
   it(`${participant.name}: a callback passed to query gets the error, and the statement is not run`, async () => {
-    const { handle, begin } = pending(participant);
+    const { handle, begin } = pendingHandle(participant);
     await begin({ query: () => assert.fail("the statement was run") });
     const expected = { code: "INVALID_ARGUMENT", message: /query takes no callback/ };
     for (const argumentsWith of [
@@ -98,7 +101,7 @@ for (const participant of [postgres("pg", "postgres://127.0.0.1/unused"), mariad
 }
 
 it("a custom participant's query can take a function", async () => {
-  const { handle, begin } = pending({ ...CUSTOM, handleMethods: ["query"] });
+  const { handle, begin } = pendingHandle({ ...CUSTOM, handleMethods: ["query"] });
   await begin({ query: (select: () => number) => select() });
   assert.equal(await handle["query"]?.(() => 7), 7);
 });

@@ -7,10 +7,10 @@
 
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
-import type { WorkCalls } from "./in-flight-calls.ts";
+import type { InFlightCalls } from "./in-flight-calls.ts";
 import type { Branch, Participant } from "./participant.ts";
 
-type Method = (...given: unknown[]) => Promise<unknown>;
+type Method = (...args: unknown[]) => Promise<unknown>;
 type Callback = (error: unknown) => unknown;
 
 /** The `handleMethods` of the SQL participants. Their drivers' `query` also takes a callback; a handle's does not. */
@@ -21,7 +21,11 @@ class TransactionHandle {
   [method: string]: unknown;
 }
 
-export function handleOf(participant: Participant<object>, branch: Promise<Branch<object>>, calls: WorkCalls): object {
+export function handleOf(
+  participant: Participant<object>,
+  branch: Promise<Branch<object>>,
+  calls: InFlightCalls,
+): object {
   const declared: readonly string[] | null = Array.isArray(participant.handleMethods)
     ? participant.handleMethods
     : null;
@@ -35,13 +39,13 @@ export function handleOf(participant: Participant<object>, branch: Promise<Branc
     () => undefined,
   );
 
-  const call = (name: string, given: unknown[]): Promise<unknown> => {
-    const onError = declared === SQL_METHODS ? callbackOf(given) : undefined;
+  const call = (name: string, args: unknown[]): Promise<unknown> => {
+    const onError = declared === SQL_METHODS ? callbackOf(args) : undefined;
     const result: Promise<unknown> = calls.run(async () => {
       const { handle } = await branch;
       if (onError !== undefined) throw callbackRefused(participant.name);
-      const found: unknown = Reflect.get(handle, name);
-      if (typeof found === "function") return await Reflect.apply(found, handle, given);
+      const method: unknown = Reflect.get(handle, name);
+      if (typeof method === "function") return await Reflect.apply(method, handle, args);
       const problem = `${name} is not a method of the handle of ${participant.name}`;
       // A library that probed for a synchronous method discards this promise, which must not end the process.
       result.catch(() => undefined);
@@ -53,7 +57,7 @@ export function handleOf(participant: Participant<object>, branch: Promise<Branc
     return result;
   };
   const methodOf = (name: string): Method => {
-    const method = methods.get(name) ?? ((...given) => call(name, given));
+    const method = methods.get(name) ?? ((...args) => call(name, args));
     methods.set(name, method);
     return method;
   };
@@ -75,9 +79,9 @@ export function handleOf(participant: Participant<object>, branch: Promise<Branc
 }
 
 /** `pg` also takes the callback as a field of the first argument. */
-function callbackOf(given: readonly unknown[]): Callback | undefined {
-  const { callback }: { readonly callback?: unknown } = Object(given[0]);
-  return [...given, callback].find((one): one is Callback => typeof one === "function");
+function callbackOf(args: readonly unknown[]): Callback | undefined {
+  const { callback }: { readonly callback?: unknown } = Object(args[0]);
+  return [...args, callback].find((argument): argument is Callback => typeof argument === "function");
 }
 
 function callbackRefused(participant: string): Error {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { partsOf, slotName, transactionName } from "./names.ts";
+import { parseTransactionName, slotName, transactionName } from "./names.ts";
 
 test("names last longer than the process that gives the most of them", () => {
   const realm = "0123456789abcdef";
@@ -9,6 +9,6 @@ test("names last longer than the process that gives the most of them", () => {
     const parts = { realm, slot: slotName(2n ** 63n - 1n, number), epoch: 36 ** 9 - 1 };
     const name = transactionName(parts);
     assert.ok(name.length <= 60, name);
-    assert.deepEqual(partsOf(name), parts);
+    assert.deepEqual(parseTransactionName(name), parts);
   }
 });

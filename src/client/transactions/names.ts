@@ -27,7 +27,7 @@ export interface NameParts {
 
 /** A session may open many slots in its life: with 5 digits they were used up by some days of bursts. */
 const NAME = /^quorate-([0-9a-f]{16})-([0-9a-f]{1,16}-[0-9a-z]{1,8})-([0-9a-z]{1,9})$/;
-const LONGEST = 60;
+const MAX_NAME_LENGTH = 60;
 
 export function slotName(lease: LeaseId, number: number): string {
   return `${lease.toString(16)}-${number.toString(36)}`;
@@ -40,12 +40,12 @@ export function leaseOfSlot(slot: string): string {
 
 export function transactionName({ realm, slot, epoch }: NameParts): TransactionName {
   const name = `${TRANSACTION_PREFIX}${realm}-${slot}-${epoch.toString(36)}`;
-  assert(NAME.test(name) && name.length <= LONGEST, `a transaction is called ${name}`);
+  assert(NAME.test(name) && name.length <= MAX_NAME_LENGTH, `a transaction is called ${name}`);
   return name;
 }
 
 /** Null: no name that Quorate's coordinator gives. */
-export function partsOf(name: string): NameParts | null {
+export function parseTransactionName(name: string): NameParts | null {
   const [, realm, slot, epoch] = NAME.exec(name) ?? [];
   if (realm === undefined || slot === undefined || epoch === undefined) return null;
   return { realm, slot, epoch: Number.parseInt(epoch, 36) };
@@ -65,7 +65,7 @@ export function isThreePhase(name: string): boolean {
 
 /** The realm of the coordinator's store, for either protocol; null if the name is invalid. */
 export function realmOf(name: string): string | null {
-  return THREE_PHASE.exec(name)?.[1] ?? partsOf(name)?.realm ?? null;
+  return THREE_PHASE.exec(name)?.[1] ?? parseTransactionName(name)?.realm ?? null;
 }
 
 /** The participant name of the coordinator's own store. */

@@ -17,20 +17,20 @@ import { deleteOp, isAbsent, isCreatedAt, putOp } from "../kv/requests.ts";
 import { clusterContext } from "../session/cluster-context.ts";
 import { outcomeUnknown } from "../session/errors.ts";
 import type { Session, SessionSource } from "../session/session.ts";
-import { Combiner, type Stepped } from "../session/txn-batcher.ts";
+import { TxnBatcher, type WriteResult } from "../session/txn-batcher.ts";
 
 /** A write and its conditions: created at, modified at, absent. */
-export interface Guarded {
+export interface GuardedWrite {
   readonly compare?: readonly Compare[];
   readonly success: readonly RequestOp[];
 }
 
 /** The way by which all owners of one program write: together, in the name of the session that lives. */
-export class Ledger {
+export class SessionWriter {
   readonly store: Store;
   readonly #sessions: SessionSource;
   readonly #prefix: ByteString;
-  #combiner: Combiner | null = null;
+  #batcher: TxnBatcher | null = null;
 
   /** @param prefix keys that it leaves behind as long as the session lives begin with it */
   constructor(sessions: SessionSource, prefix: ByteString) {
@@ -40,14 +40,14 @@ export class Ledger {
   }
 
   /** Of a session that lives. */
-  async current(): Promise<Combiner> {
+  async current(): Promise<TxnBatcher> {
     const session = await this.#sessions.current();
-    if (this.#combiner?.session !== session) this.#combiner = new Combiner(this.store, session, this.#prefix);
-    return this.#combiner;
+    if (this.#batcher?.session !== session) this.#batcher = new TxnBatcher(this.store, session, this.#prefix);
+    return this.#batcher;
   }
 
   /** @throws QuorateError `OUTCOME_UNKNOWN` if the session ends meanwhile */
-  async write({ compare = [], success }: Guarded): Promise<Stepped> {
+  async write({ compare = [], success }: GuardedWrite): Promise<WriteResult> {
     return await (await this.current()).add({ request: { compare, success, failure: [] } });
   }
 
@@ -55,12 +55,12 @@ export class Ledger {
    * What a write gives, for a caller who may give up: it goes on all the same.
    * @throws QuorateError `OUTCOME_UNKNOWN` then
    */
-  async orUnknown<T>(what: string, writing: Promise<T>, options: CallOptions): Promise<T> {
+  async orUnknown<T>(description: string, writing: Promise<T>, options: CallOptions): Promise<T> {
     using ctx = clusterContext(this.store, options);
     try {
       return await ctx.race(writing);
     } catch (error) {
-      throw ctx.isDone ? outcomeUnknown(what, error) : error;
+      throw ctx.isDone ? outcomeUnknown(description, error) : error;
     }
   }
 }
@@ -71,32 +71,36 @@ export class Ownership {
   readonly session: Session;
   /** Greater than that of all owners before. */
   readonly fence: number;
-  readonly #combiner: Combiner;
+  readonly #batcher: TxnBatcher;
 
-  private constructor(combiner: Combiner, key: ByteString, fence: number) {
-    this.#combiner = combiner;
-    this.session = combiner.session;
+  private constructor(batcher: TxnBatcher, key: ByteString, fence: number) {
+    this.#batcher = batcher;
+    this.session = batcher.session;
     this.key = key;
     this.fence = fence;
   }
 
   /** With further writes and conditions; null: it is owned, or a condition does not hold, and nothing was written. */
-  static async claim(ledger: Ledger, key: ByteString, { compare = [], success }: Guarded): Promise<Ownership | null> {
-    const combiner = await ledger.current();
-    const stepped = await combiner.add({
+  static async claim(
+    writer: SessionWriter,
+    key: ByteString,
+    { compare = [], success }: GuardedWrite,
+  ): Promise<Ownership | null> {
+    const batcher = await writer.current();
+    const result = await batcher.add({
       request: {
         compare: [isAbsent(key), ...compare],
-        success: [putOp(key, "", combiner.session.id), ...success],
+        success: [putOp(key, "", batcher.session.id), ...success],
         failure: [],
       },
     });
-    return stepped.succeeded ? new Ownership(combiner, key, stepped.revision) : null;
+    return result.succeeded ? new Ownership(batcher, key, result.revision) : null;
   }
 
   /** Returns the write's revision; null: a condition does not hold, or it is owned no longer. Nothing was written then. */
-  async write({ compare = [], success }: Guarded): Promise<number | null> {
+  async write({ compare = [], success }: GuardedWrite): Promise<number | null> {
     const request = { compare: [isCreatedAt(this.key, this.fence), ...compare], success, failure: [] };
-    const { succeeded, revision } = await this.#combiner.add({ request });
+    const { succeeded, revision } = await this.#batcher.add({ request });
     return succeeded ? revision : null;
   }
 

@@ -36,7 +36,7 @@ test("a request is cancelled only when all of its callers have cancelled", async
   const cancelled = [replace("sent", early.signal), replace("queued", early.signal), replace("b", late.signal)].map(
     (result) => assert.rejects(result, { code: "ABORTED" }),
   );
-  const kept = replace("c");
+  const notCancelled = replace("c");
   early.abort();
   await setImmediate();
   assert.equal(writes[0]?.signal?.aborted, true);
@@ -47,5 +47,5 @@ test("a request is cancelled only when all of its callers have cancelled", async
   assert.deepEqual(writes[1]?.names, ["b", "c"]);
   assert.equal(writes[1]?.signal?.aborted, false);
   writes[1]?.resolve([true, true]);
-  assert.equal(await kept, true);
+  assert.equal(await notCancelled, true);
 });

@@ -83,7 +83,7 @@ export class RecordBatches {
     try {
       const timeoutMs = Math.max(...batch.map((queued) => queued.timeoutMs));
       const written = await this.#write(batch, { timeoutMs, signal: abandoned.signal });
-      for (const [at, { result }] of batch.entries()) result.resolve(written[at] === true);
+      for (const [index, { result }] of batch.entries()) result.resolve(written[index] === true);
     } catch (error) {
       for (const { result } of batch) result.reject(error);
     }
@@ -93,5 +93,5 @@ export class RecordBatches {
 
 /** Splits a list into pieces that fit one request. */
 export function* inBatches<T>(items: readonly T[]): Generator<readonly T[]> {
-  for (let at = 0; at < items.length; at += BATCH_SIZE) yield items.slice(at, at + BATCH_SIZE);
+  for (let offset = 0; offset < items.length; offset += BATCH_SIZE) yield items.slice(offset, offset + BATCH_SIZE);
 }

@@ -19,13 +19,13 @@ import { isError } from "../../errors.ts";
 import { checkOptions, invalidArgument, MISPLACED, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { Backoff } from "../connection/backoff.ts";
-import { tell } from "../connection/diagnostics.ts";
+import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import type { SessionSource } from "../session/session.ts";
 import { type Attempt, type Commit, twoPhaseAttempt } from "./coordinator/attempt.ts";
-import { Realm } from "./coordinator/coordinator-id.ts";
+import { CoordinatorId } from "./coordinator/coordinator-id.ts";
 import {
   Operations,
   oldestFirst,
@@ -33,13 +33,17 @@ import {
   type ResolveOptions,
   type TransactionView,
 } from "./coordinator/operations.ts";
-import { Archive } from "./coordinator/outcome-log.ts";
-import { failedParty, type Party, partyOf } from "./coordinator/participant-adapter.ts";
+import { OutcomeLog } from "./coordinator/outcome-log.ts";
+import {
+  adaptFailedParticipant,
+  adaptParticipant,
+  type ParticipantAdapter,
+} from "./coordinator/participant-adapter.ts";
 import { type Recovered, Recovery } from "./coordinator/recovery.ts";
 import { Slots } from "./coordinator/slots.ts";
-import type { Ending } from "./coordinator/two-phase-run.ts";
+import type { CommitResult } from "./coordinator/two-phase-run.ts";
 import { closedTransactions, notAwaited, outcomeUnknown, transactionAborted } from "./errors.ts";
-import { type Begun, type GlobalTransaction, RunningTransaction } from "./global-transaction.ts";
+import { type EnlistedBranch, type GlobalTransaction, RunningTransaction } from "./global-transaction.ts";
 import { isThreePhase, KV, realmOf, validParticipant } from "./names.ts";
 import type { Branch, Participant, TransactionName } from "./participant.ts";
 import type { Outcome } from "./protocol/machine.ts";
@@ -112,8 +116,8 @@ const ROLLBACK_TIMEOUT_MS = 1_000;
 export class Transactions implements AsyncDisposable {
   readonly #store: Store;
   readonly #participants = new Map<string, Participant<object>>();
-  readonly #underWay = new Map<TransactionName, Promise<void>>();
-  readonly #archive: Archive;
+  readonly #inFlight = new Map<TransactionName, Promise<void>>();
+  readonly #outcomeLog: OutcomeLog;
   readonly #slots: Slots;
   readonly #recovery: Recovery;
   readonly #operations: Operations;
@@ -135,8 +139,8 @@ export class Transactions implements AsyncDisposable {
     }: TransactionsOptions = {},
   ) {
     this.#store = store;
-    this.#archive = new Archive(store, auditMs);
-    const realm = new Realm(store);
+    this.#outcomeLog = new OutcomeLog(store, auditMs);
+    const realm = new CoordinatorId(store);
     this.#slots = new Slots(store, sessions, realm);
     this.#operations = new Operations(store, realm);
     this.#recovery = new Recovery(
@@ -144,14 +148,14 @@ export class Transactions implements AsyncDisposable {
         store,
         realm,
         slots: this.#slots,
-        archive: this.#archive,
+        outcomeLog: this.#outcomeLog,
         participants: this.#participants,
-        isUnderWay: (name) => this.#underWay.has(name),
-        ended: (name, outcome) => this.#noteRecovered(name, outcome),
+        isInFlight: (name) => this.#inFlight.has(name),
+        ended: (name, outcome) => this.#recordRecovered(name, outcome),
       },
       sweepMs,
     );
-    this.#threePhase = new ThreePhaseCoordinator(store, realm, this.#archive);
+    this.#threePhase = new ThreePhaseCoordinator(store, realm, this.#outcomeLog);
     this.#threePhaseContext = {
       clock: store.clock,
       random: store.random,
@@ -159,9 +163,9 @@ export class Transactions implements AsyncDisposable {
       callTimeoutMs: CALL_TIMEOUT_MS,
       // Every cluster calls its own store "kv".
       isForeign: async (participant, name, call) => participant === KV && (await realm.read(call)) !== realmOf(name),
-      isUnderWay: (name) => this.#underWay.has(name),
+      isInFlight: (name) => this.#inFlight.has(name),
       ended: (name, outcome) => {
-        this.#archive.add({
+        this.#outcomeLog.add({
           name,
           outcome,
           at: store.clock.wallClock(),
@@ -170,7 +174,7 @@ export class Transactions implements AsyncDisposable {
           tookMs: null,
           note: "",
         });
-        this.#noteRecovered(name, outcome);
+        this.#recordRecovered(name, outcome);
       },
     };
     this.#sweeper = new Sweeper(this.#threePhaseContext, this.#lifetime);
@@ -206,7 +210,7 @@ export class Transactions implements AsyncDisposable {
     this.#startRecovery();
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#once(work, protocol, ctx, endsAt);
+        return await this.#runAttempt(work, protocol, ctx, endsAt);
       } catch (error) {
         const isConflict = hasCode(error, "TRANSACTION_ABORTED") && hasCode((error as Error).cause, "CONFLICT");
         if (!isConflict || attempt === attempts || ctx.isDone) throw error;
@@ -218,7 +222,7 @@ export class Transactions implements AsyncDisposable {
 
   /** Transaction counts of this client. */
   get stats(): TransactionStats {
-    return { underWay: this.#underWay.size, ...this.#counts };
+    return { underWay: this.#inFlight.size, ...this.#counts };
   }
 
   /**
@@ -229,19 +233,19 @@ export class Transactions implements AsyncDisposable {
   async recover(options?: CallOptions): Promise<Recovered> {
     options = checkOptions("transactions.recover", options, is.CALL);
     using ctx = new OperationContext(this.#store.clock, options, this.#lifetime);
-    const sweeping = this.#sweeper.pass(ctx);
-    const passing = this.#recovery.pass().catch(async (error: unknown) => {
+    const threePhasePass = this.#sweeper.pass(ctx);
+    const twoPhasePass = this.#recovery.pass().catch(async (error: unknown) => {
       // Three-phase recovery works without the cluster, and its result must not be lost.
-      const { committed, aborted, errors } = await sweeping;
+      const { committed, aborted, errors } = await threePhasePass;
       if (committed + aborted + errors.length === 0) throw error;
       return { slots: 0, committed: 0, aborted: 0, errors: [error] };
     });
-    const [two, three] = await ctx.raceKeepingAlive(Promise.all([passing, sweeping]));
+    const [twoPhase, threePhase] = await ctx.raceKeepingAlive(Promise.all([twoPhasePass, threePhasePass]));
     return {
-      slots: two.slots,
-      committed: two.committed + three.committed,
-      aborted: two.aborted + three.aborted,
-      errors: [...two.errors, ...three.errors],
+      slots: twoPhase.slots,
+      committed: twoPhase.committed + threePhase.committed,
+      aborted: twoPhase.aborted + threePhase.aborted,
+      errors: [...twoPhase.errors, ...threePhase.errors],
     };
   }
 
@@ -291,7 +295,8 @@ export class Transactions implements AsyncDisposable {
       ctx.raceKeepingAlive(operations.resolve(name, outcome, options ?? {})),
     );
     const { by, votes, note } = view;
-    if (by === "operator") this.#archive.add({ name, outcome, at: clock.wallClock(), by, votes, tookMs: null, note });
+    if (by === "operator")
+      this.#outcomeLog.add({ name, outcome, at: clock.wallClock(), by, votes, tookMs: null, note });
     return view;
   }
 
@@ -306,11 +311,13 @@ export class Transactions implements AsyncDisposable {
     const { clock } = this.#store;
     const call = { timeoutMs, ...(signal === undefined ? {} : { signal }) };
     using ctx = new OperationContext(clock, call);
-    const ended = Promise.all([this.#recovery.close(), this.#threePhase.drain(), ...this.#underWay.values()]);
+    const ended = Promise.all([this.#recovery.close(), this.#threePhase.drain(), ...this.#inFlight.values()]);
     await ctx.race(ended).catch(() => undefined);
     this.#threePhase.stop();
     if (ctx.isDone) return;
-    await ctx.race(Promise.all([this.#slots.close(), this.#archive.flush(ctx.callOptions())])).catch(() => undefined);
+    await ctx
+      .race(Promise.all([this.#slots.close(), this.#outcomeLog.flush(ctx.callOptions())]))
+      .catch(() => undefined);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -329,7 +336,7 @@ export class Transactions implements AsyncDisposable {
     );
   }
 
-  async #once<T>(
+  async #runAttempt<T>(
     work: (tx: GlobalTransaction) => Promise<T>,
     protocol: "2pc" | "3pc",
     ctx: OperationContext,
@@ -338,13 +345,13 @@ export class Transactions implements AsyncDisposable {
     const attempt = await this.#begin(protocol, ctx);
     const { name } = attempt;
     const { promise: ended, resolve: end } = Promise.withResolvers<void>();
-    this.#underWay.set(name, ended);
-    const leave = (): void => {
-      this.#underWay.delete(name);
+    this.#inFlight.set(name, ended);
+    const release = (): void => {
+      this.#inFlight.delete(name);
       attempt.release?.();
       end();
     };
-    const begunAt = this.#store.clock.now();
+    const startedAt = this.#store.clock.now();
     const since = this.#store.clock.wallClock();
     const tx = new RunningTransaction({
       name,
@@ -355,31 +362,32 @@ export class Transactions implements AsyncDisposable {
     });
     let done: { readonly result: T } | { readonly error: unknown };
     try {
-      done = { result: await ctx.race(perform(work, tx)) };
+      done = { result: await ctx.race(runCallback(work, tx)) };
     } catch (error) {
       done = { error };
     }
-    const { begun, unfinished } = tx.finish();
+    const { enlisted, unfinished } = tx.finish();
     if ("result" in done && unfinished > 0) done = { error: notAwaited(unfinished) };
-    if (begun.length === 0) {
-      leave();
-      if ("error" in done) throw this.#failed(done.error);
+    if (enlisted.length === 0) {
+      release();
+      if ("error" in done) throw this.#abortError(done.error);
       return done.result;
     }
-    const { parties, refusal } = await this.#parties(name, begun, "error" in done ? done : null);
+    const { participants, rejection } = await this.#collectParticipants(name, enlisted, "error" in done ? done : null);
     const voteTimeoutMs = Math.max(1, endsAt - this.#store.clock.now());
-    const run = attempt.commit({ parties, refused: refusal !== null, ctx, voteTimeoutMs, since });
-    void run.ended.then(leave);
+    const run = attempt.commit({ participants, refused: rejection !== null, ctx, voteTimeoutMs, since });
+    void run.ended.then(release);
     const decided = await run.decided;
-    const ending = decided.outcome === "aborted" && refusal !== null ? { ...decided, cause: refusal.error } : decided;
-    const partial = ending.outcome === "aborted" ? tx.partialCommit(ending.cause) : null;
-    this.#noteEnd(name, partial === null ? ending : { outcome: "unknown", cause: partial }, run, begunAt);
+    const result =
+      decided.outcome === "aborted" && rejection !== null ? { ...decided, cause: rejection.error } : decided;
+    const partial = result.outcome === "aborted" ? tx.partialCommit(result.cause) : null;
+    this.#recordResult(name, partial === null ? result : { outcome: "unknown", cause: partial }, run, startedAt);
     if (partial !== null) throw partial;
-    switch (ending.outcome) {
+    switch (result.outcome) {
       case "unknown":
-        throw outcomeUnknown(name, ending.cause);
+        throw outcomeUnknown(name, result.cause);
       case "aborted":
-        throw transactionAborted(ending.cause);
+        throw transactionAborted(result.cause);
       case "committed": {
         using applyCtx = new OperationContext(
           this.#store.clock,
@@ -398,18 +406,21 @@ export class Transactions implements AsyncDisposable {
       const slot = await ctx.race(this.#slots.acquire(ctx.callOptions()));
       return twoPhaseAttempt(this.#store, this.#slots, this.#recovery, slot);
     } catch (error) {
-      throw this.#failed(error);
+      throw this.#abortError(error);
     }
   }
 
   /** What takes part in the vote. Work that failed anywhere is undone everywhere, and refused. */
-  async #parties(
+  async #collectParticipants(
     name: TransactionName,
-    begun: readonly Begun[],
+    enlisted: readonly EnlistedBranch[],
     failure: { readonly error: unknown } | null,
-  ): Promise<{ readonly parties: readonly Party[]; readonly refusal: { readonly error: unknown } | null }> {
+  ): Promise<{
+    readonly participants: readonly ParticipantAdapter[];
+    readonly rejection: { readonly error: unknown } | null;
+  }> {
     const branches = await Promise.all(
-      begun.map(async ({ participant, branch }) => {
+      enlisted.map(async ({ participant, branch }) => {
         try {
           return { participant, branch: await branch };
         } catch (error) {
@@ -417,18 +428,20 @@ export class Transactions implements AsyncDisposable {
         }
       }),
     );
-    const failed = branches.find((one) => "error" in one);
-    const refusal = failure ?? (failed === undefined ? null : { error: failed.error });
-    if (refusal === null) {
+    const failed = branches.find((entry) => "error" in entry);
+    const rejection = failure ?? (failed === undefined ? null : { error: failed.error });
+    if (rejection === null) {
       return {
-        parties: branches.map(({ participant, branch }) => partyOf(participant, branch as Branch<object>, name)),
-        refusal,
+        participants: branches.map(({ participant, branch }) =>
+          adaptParticipant(participant, branch as Branch<object>, name),
+        ),
+        rejection,
       };
     }
     const call = { timeoutMs: ROLLBACK_TIMEOUT_MS };
     // A participant that breaks its promise never to throw here keeps nobody from being told how it ended.
     await Promise.allSettled(branches.map(async ({ branch }) => await branch?.rollback(call)));
-    return { parties: branches.map(({ participant }) => failedParty(participant)), refusal };
+    return { participants: branches.map(({ participant }) => adaptFailedParticipant(participant)), rejection };
   }
 
   #storeOf({ store }: { readonly store: Store }): StoreParticipant {
@@ -440,26 +453,33 @@ export class Transactions implements AsyncDisposable {
     );
   }
 
-  #failed(error: unknown): unknown {
+  #abortError(error: unknown): unknown {
     if (hasCode(error, "CLOSED")) return error;
     this.#counts.aborted += 1;
     return transactionAborted(error);
   }
 
-  #noteEnd(name: TransactionName, { outcome, cause }: Ending, { votes }: Commit, begunAt: number): void {
+  #recordResult(name: TransactionName, { outcome, cause }: CommitResult, { votes }: Commit, startedAt: number): void {
     const { clock } = this.#store;
-    const tookMs = clock.now() - begunAt;
+    const tookMs = clock.now() - startedAt;
     this.#counts[outcome] += 1;
     const note = isError(cause) ? cause.message : "";
-    this.#archive.add({ name, outcome, at: clock.wallClock(), by: "coordinator", votes, tookMs, note });
+    this.#outcomeLog.add({ name, outcome, at: clock.wallClock(), by: "coordinator", votes, tookMs, note });
     const store = this.#store;
-    tell(store, "quorate:transaction:ended", () => ({ store, name, outcome, recovered: false, tookMs, error: cause }));
+    publishDiagnostic(store, "quorate:transaction:ended", () => ({
+      store,
+      name,
+      outcome,
+      recovered: false,
+      tookMs,
+      error: cause,
+    }));
   }
 
-  #noteRecovered(name: TransactionName, outcome: Outcome): void {
+  #recordRecovered(name: TransactionName, outcome: Outcome): void {
     this.#counts[outcome === "committed" ? "recoveredCommitted" : "recoveredAborted"] += 1;
     const store = this.#store;
-    tell(store, "quorate:transaction:ended", () => ({
+    publishDiagnostic(store, "quorate:transaction:ended", () => ({
       store,
       name,
       outcome,
@@ -471,6 +491,6 @@ export class Transactions implements AsyncDisposable {
 }
 
 /** Also an error that it throws at once is a rejection. */
-async function perform<T>(work: (tx: GlobalTransaction) => Promise<T>, tx: GlobalTransaction): Promise<T> {
+async function runCallback<T>(work: (tx: GlobalTransaction) => Promise<T>, tx: GlobalTransaction): Promise<T> {
   return await work(tx);
 }

@@ -14,14 +14,14 @@ import { malformed } from "../kv/errors.ts";
 import { isCreatedAt, prefixEnd, rangeRequest } from "../kv/requests.ts";
 import type { Settled } from "../session/exactly-once-writer.ts";
 import type { Session } from "../session/session.ts";
-import { MOST_OPS } from "../session/txn-batcher.ts";
+import { MAX_OPS_PER_WRITE } from "../session/txn-batcher.ts";
 
 /** Payloads up to this are stored with the message; bytes. */
-const LARGEST_WHOLE = 64 * 1_024;
+const MAX_INLINE_BYTES = 64 * 1_024;
 const CHUNK_BYTES = 256 * 1_024;
-const MOST_CHUNKS = MOST_OPS - 8;
+const MAX_CHUNKS = MAX_OPS_PER_WRITE - 8;
 /** So that an answer is no larger than any store takes. */
-const CHUNKS_AT_ONCE = 8;
+const CHUNKS_PER_READ = 8;
 
 export interface Chunks {
   /** 0: the payload goes with the message. */
@@ -29,14 +29,14 @@ export interface Chunks {
   /** They are as they were put. */
   readonly compare: readonly Compare[];
   /** Takes them off the lease. */
-  readonly release: readonly RequestOp[];
+  readonly detach: readonly RequestOp[];
   /** Deletes them: the message was certainly not written. Never rejects, and goes on as long as the session lives. */
   discard(): Promise<void>;
 }
 
 /** Whether a payload is stored in chunks, which takes additional round trips. */
 export function isChunked(payload: ByteString): boolean {
-  return payload.length > LARGEST_WHOLE;
+  return payload.length > MAX_INLINE_BYTES;
 }
 
 /**
@@ -45,30 +45,30 @@ export function isChunked(payload: ByteString): boolean {
  */
 export async function putChunks(
   session: Session,
-  keyOf: (at: number) => ByteString,
+  keyOf: (index: number) => ByteString,
   payload: ByteString,
   ctx: OperationContext,
 ): Promise<Chunks> {
-  if (!isChunked(payload)) return { count: 0, compare: [], release: [], discard: async () => undefined };
+  if (!isChunked(payload)) return { count: 0, compare: [], detach: [], discard: async () => undefined };
   const count = Math.ceil(payload.length / CHUNK_BYTES);
-  if (count > MOST_CHUNKS) {
+  if (count > MAX_CHUNKS) {
     throw invalidArgument(
-      `message is ${payload.length} bytes, limit is ${MOST_CHUNKS * CHUNK_BYTES}; store the payload externally and send a reference`,
+      `message is ${payload.length} bytes, limit is ${MAX_CHUNKS * CHUNK_BYTES}; store the payload externally and send a reference`,
     );
   }
   const compare: Compare[] = [];
-  const release: RequestOp[] = [];
+  const detach: RequestOp[] = [];
   const puts: { readonly key: ByteString; readonly settled: Promise<Settled> }[] = [];
   const discard = async (): Promise<void> => {
     const discards = puts.map(async ({ key, settled }) => session.writes.discard(key, (await settled).revision));
     // One that was refused is not there, and one whose session has ended goes with it.
     await Promise.allSettled(discards);
   };
-  for (let at = 0; at < count; at++) {
-    const key = keyOf(at);
-    const mark = { key, value: payload.slice(at * CHUNK_BYTES, (at + 1) * CHUNK_BYTES) };
-    const nothing = { compare: [], success: [], failure: [] };
-    const settled = session.writes.transact(nothing, mark);
+  for (let index = 0; index < count; index++) {
+    const key = keyOf(index);
+    const chunk = { key, value: payload.slice(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES) };
+    const emptyTxn = { compare: [], success: [], failure: [] };
+    const settled = session.writes.transact(emptyTxn, chunk);
     puts.push({ key, settled });
     try {
       compare.push(isCreatedAt(key, (await ctx.race(settled)).revision));
@@ -76,10 +76,10 @@ export async function putChunks(
       void discard();
       throw error;
     }
-    const kept = { key, value: "", lease: 0n, prevKv: false, ignoreValue: true, ignoreLease: false };
-    release.push({ type: "put", request: kept });
+    const putWithoutLease = { key, value: "", lease: 0n, prevKv: false, ignoreValue: true, ignoreLease: false };
+    detach.push({ type: "put", request: putWithoutLease });
   }
-  return { count, compare, release, discard };
+  return { count, compare, detach, discard };
 }
 
 /** @throws QuorateError `MALFORMED` if some are gone */
@@ -91,7 +91,7 @@ export async function readChunks(
   const rangeEnd = prefixEnd(prefix);
   const chunks: ByteString[] = [];
   for (let from = prefix; chunks.length < count; ) {
-    const kvs = await read(rangeRequest(from, { rangeEnd, limit: CHUNKS_AT_ONCE }));
+    const kvs = await read(rangeRequest(from, { rangeEnd, limit: CHUNKS_PER_READ }));
     const last = kvs.at(-1);
     if (last === undefined) throw malformed(`a message at ${prefix}, with ${chunks.length} of ${count} chunks,`);
     chunks.push(...kvs.map(({ value }) => value));

@@ -7,19 +7,19 @@ export function endsDelivery(error: unknown): boolean {
   return hasCode(error, "FENCED", "SESSION_LOST", "SESSION_CLOSED", "OUTCOME_UNKNOWN");
 }
 
-export function fenced(what: string): QuorateError {
+export function fenced(description: string): QuorateError {
   return new QuorateError(
     "FENCED",
     GrpcStatus.failedPrecondition,
-    `${what} is no longer held, so nothing was written: stop processing it, another consumer may receive it`,
+    `${description} is no longer held, so nothing was written: stop processing it, another consumer may receive it`,
   );
 }
 
-export function queueFull(what: string, limit: number): QuorateError {
+export function queueFull(description: string, limit: number): QuorateError {
   return new QuorateError(
     "QUEUE_FULL",
     GrpcStatus.resourceExhausted,
-    `${what} is full (${limit} messages): set timeoutMs to wait for capacity, or retry later`,
+    `${description} is full (${limit} messages): set timeoutMs to wait for capacity, or retry later`,
     { retryable: true },
   );
 }
@@ -43,6 +43,6 @@ export function messagesLost(group: string, count: number, partition: number, of
   );
 }
 
-export function mismatch(what: string): QuorateError {
-  return new QuorateError("MISMATCH", GrpcStatus.failedPrecondition, what);
+export function mismatch(message: string): QuorateError {
+  return new QuorateError("MISMATCH", GrpcStatus.failedPrecondition, message);
 }

@@ -6,7 +6,7 @@ import { OperationContext } from "../context/operation-context.ts";
 import { prefixEnd, rangeRequest } from "../kv/requests.ts";
 
 /** Names of all of a kind that have any keys, in the order of bytes; one round trip each. */
-export async function* namesOf(
+export async function* listNames(
   store: Store,
   kind: "queue" | "task" | "topic",
   options?: CallOptions,

@@ -13,64 +13,64 @@ import { OperationContext } from "../context/operation-context.ts";
 import { getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import { SharedState } from "../session/shared-state.ts";
 
-export interface Terms {
+export interface PartitionCountOptions {
   readonly key: ByteString;
-  readonly own: number;
+  readonly expected: number;
   /** What to say where others have another number. */
-  readonly mismatch: (found: string) => QuorateError;
+  readonly mismatch: (stored: string) => QuorateError;
 }
 
-export class Agreement {
+export class PartitionCount {
   readonly #store: Store;
-  readonly #terms: Terms;
-  #reaching: Promise<void> | null = null;
+  readonly #options: PartitionCountOptions;
+  #verifying: Promise<void> | null = null;
   /** The cluster generation in which it was reached: a restored cluster may lack the key. */
-  #reachedIn = -1;
+  #verifiedGeneration = -1;
 
-  constructor(store: Store, terms: Terms) {
+  constructor(store: Store, options: PartitionCountOptions) {
     this.#store = store;
-    this.#terms = terms;
+    this.#options = options;
   }
 
   /** Whether it is known already: then nobody need wait. */
-  get isReached(): boolean {
-    return this.#reachedIn === clusterGeneration(this.#store);
+  get isVerified(): boolean {
+    return this.#verifiedGeneration === clusterGeneration(this.#store);
   }
 
   /** @throws QuorateError `MISMATCH` */
-  async reach(ctx: OperationContext): Promise<void> {
-    if (this.isReached) return;
-    this.#reaching ??= this.#reach().finally(() => {
-      this.#reaching = null;
+  async verify(ctx: OperationContext): Promise<void> {
+    if (this.isVerified) return;
+    this.#verifying ??= this.#verify().finally(() => {
+      this.#verifying = null;
     });
-    await ctx.race(this.#reaching);
+    await ctx.race(this.#verifying);
   }
 
-  async #reach(): Promise<void> {
-    const { key, own, mismatch } = this.#terms;
+  async #verify(): Promise<void> {
+    const { key, expected, mismatch } = this.#options;
     const store = this.#store;
     // Who does not know whether it was the first finds out by the next attempt.
-    const request = { compare: [isAbsent(key)], success: [putOp(key, `${own}`)], failure: [getOp(key)] };
+    const request = { compare: [isAbsent(key)], success: [putOp(key, `${expected}`)], failure: [getOp(key)] };
     using ctx = new OperationContext(store.clock);
     const backoff = new Backoff(store.random);
-    let found = (await store.range(rangeRequest(key))).kvs[0]?.value;
-    while (found === undefined) {
+    let stored = (await store.range(rangeRequest(key))).kvs[0]?.value;
+    while (stored === undefined) {
       try {
         const { succeeded, responses } = await store.txn(request);
-        found = succeeded ? `${own}` : rangeAt(responses, 0).kvs[0]?.value;
+        stored = succeeded ? `${expected}` : rangeAt(responses, 0).kvs[0]?.value;
       } catch (error) {
         if (!isResponseLost(error)) throw noSpaceOf(error) ?? error;
         await ctx.sleep(backoff.next());
       }
     }
-    if (found !== `${own}`) throw mismatch(found);
-    this.#reachedIn = clusterGeneration(store);
+    if (stored !== `${expected}`) throw mismatch(stored);
+    this.#verifiedGeneration = clusterGeneration(store);
   }
 }
 
-const shared = new SharedState<Agreement>();
+const shared = new SharedState<PartitionCount>();
 
 /** Returns the agreement that all of a store's handles with these terms share. */
-export function sharedAgreement(store: Store, terms: Terms): Agreement {
-  return shared.get(store, `${terms.own} ${terms.key}`, () => new Agreement(store, terms));
+export function sharedPartitionCount(store: Store, options: PartitionCountOptions): PartitionCount {
+  return shared.get(store, `${options.expected} ${options.key}`, () => new PartitionCount(store, options));
 }

@@ -47,7 +47,7 @@ test("a receiver that times out stops waiting, and the others keep their order",
   const first = buffer.receive();
   const timed = buffer.receive({ timeoutMs: 100 });
   const last = buffer.receive();
-  await assert.rejects(world.play(timed), { code: "TIMEOUT" });
+  await assert.rejects(world.runUntil(timed), { code: "TIMEOUT" });
   assert.equal(clock.now(), 100);
   push("a", "b");
   assert.deepEqual([names(await first), names(await last)], ["a", "b"]);
@@ -56,8 +56,8 @@ test("a receiver that times out stops waiting, and the others keep their order",
 test("timeoutMs 0 waits for a fetch on the first receive only", async () => {
   const { world, clock, buffer, push } = setUp();
   clock.after(500, () => push("a"));
-  assert.equal(names(await world.play(buffer.receive({ timeoutMs: 0 }))), "a");
-  await assert.rejects(world.play(buffer.receive({ timeoutMs: 0 })), { code: "TIMEOUT", message: /after 0 ms/ });
+  assert.equal(names(await world.runUntil(buffer.receive({ timeoutMs: 0 }))), "a");
+  await assert.rejects(world.runUntil(buffer.receive({ timeoutMs: 0 })), { code: "TIMEOUT", message: /after 0 ms/ });
 });
 
 test("a receiver that is aborted as a message arrives leaves the message to the next one", async () => {

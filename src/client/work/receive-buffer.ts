@@ -131,9 +131,9 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
   /** Removes and returns the matching messages, oldest first. By default all match. */
   remove(matches: (message: Message) => boolean = () => true): Message[] {
     const removed: Message[] = [];
-    const kept: Message[] = [];
-    for (const message of this.#messages) (matches(message) ? removed : kept).push(message);
-    this.#messages = kept;
+    const remaining: Message[] = [];
+    for (const message of this.#messages) (matches(message) ? removed : remaining).push(message);
+    this.#messages = remaining;
     return removed;
   }
 

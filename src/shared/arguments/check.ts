@@ -117,7 +117,9 @@ export function implementation<Options>(spec: Spec<Options>): Rule {
     const isInstance = isOptionsObject(value) && !isPlainObject(value);
     const members = isInstance ? Object.fromEntries(Object.keys(spec).map((key) => [key, value[key]])) : value;
     const known: [string, unknown][] = Object.entries(read(members, spec as AnySpec, call, name, `${name}.`));
-    return Object.fromEntries(known.map(([key, one]) => [key, typeof one === "function" ? one.bind(value) : one])) as T;
+    return Object.fromEntries(
+      known.map(([key, member]) => [key, typeof member === "function" ? member.bind(value) : member]),
+    ) as T;
   };
 }
 

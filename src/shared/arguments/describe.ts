@@ -1,10 +1,10 @@
-const LONGEST_TEXT = 80;
+const MAX_TEXT_LENGTH = 80;
 
 /** A value for an error message: short, on one line, and without the contents of objects, which may hold secrets. */
 export function describe(value: unknown): string {
   if (typeof value === "string") {
-    const quoted = JSON.stringify(value.slice(0, LONGEST_TEXT)).replace(/[\u007f-\u009f\u2028\u2029]/g, escaped);
-    return value.length > LONGEST_TEXT ? `${quoted}… (${value.length} characters)` : quoted;
+    const quoted = JSON.stringify(value.slice(0, MAX_TEXT_LENGTH)).replace(/[\u007f-\u009f\u2028\u2029]/g, escaped);
+    return value.length > MAX_TEXT_LENGTH ? `${quoted}… (${value.length} characters)` : quoted;
   }
   if (typeof value === "bigint") return `${value}n`;
   if (typeof value === "function" || typeof value === "symbol") return `a ${typeof value}`;

@@ -19,34 +19,34 @@ const encoder = new TextEncoder();
  * or a getter that throws is omitted. Above `maxBytes`, the largest fields or else the whole value become null.
  * @param what names the value in the warning: `task "resize": the result`
  */
-export function stringifyResult(value: unknown, what: string, maxBytes: number = Infinity): string | undefined {
+export function stringifyResult(value: unknown, description: string, maxBytes: number = Infinity): string | undefined {
   if (value === undefined) return undefined;
   let text: string | undefined;
   try {
     text = JSON.stringify(value);
     const loss = describeLoss(value);
-    if (loss !== null) warnLossy(what, `loses data as JSON (${loss}): use plain data`);
+    if (loss !== null) warnLossy(description, `loses data as JSON (${loss}): use plain data`);
   } catch (error) {
     const why = isError(error) ? String(error.message).split("\n")[0] : describe(error);
-    warnLossy(what, `is stored only as far as JSON allows (${why}): use plain data`);
+    warnLossy(description, `is stored only as far as JSON allows (${why}): use plain data`);
     text = JSON.stringify(copy(value, "", [], { values: MAX_COPIED_VALUES }));
   }
   // A UTF-16 code unit takes at most three bytes.
   if (text === undefined || 3 * text.length <= maxBytes) return text;
   const bytes = byteLength(text);
   if (bytes <= maxBytes) return text;
-  warnTooLarge(what, bytes, maxBytes, "it is stored as null, or with its largest fields set to null");
+  warnTooLarge(description, bytes, maxBytes, "it is stored as null, or with its largest fields set to null");
   return withoutLargestFields(JSON.parse(text), bytes - maxBytes);
 }
 
 /** @param consequence what happens in place of storing the value */
-export function warnTooLarge(what: string, bytes: number, maxBytes: number, consequence: string): void {
-  const message = `${what} has ${bytes} bytes as JSON, limit is ${maxBytes}, so ${consequence}; store the data separately and pass a reference`;
-  warnOnce(message, "QUORATE_LOSSY_RESULT", `${what} is too large`);
+export function warnTooLarge(description: string, bytes: number, maxBytes: number, consequence: string): void {
+  const message = `${description} has ${bytes} bytes as JSON, limit is ${maxBytes}, so ${consequence}; store the data separately and pass a reference`;
+  warnOnce(message, "QUORATE_LOSSY_RESULT", `${description} is too large`);
 }
 
-function warnLossy(what: string, problem: string): void {
-  warnOnce(`${what} ${problem}`, "QUORATE_LOSSY_RESULT", what);
+function warnLossy(description: string, problem: string): void {
+  warnOnce(`${description} ${problem}`, "QUORATE_LOSSY_RESULT", description);
 }
 
 /** Keeps small fields, such as the ID that a compensation needs. */

@@ -106,15 +106,15 @@ export function oneOf(...values: readonly unknown[]): Rule {
 }
 
 /** A safe integer; both bounds are inclusive. */
-export function integer(least: number, most: number = Number.MAX_SAFE_INTEGER): Rule {
-  const range = most === Number.MAX_SAFE_INTEGER ? `, ${least} or more` : ` from ${least} to ${most}`;
-  return numeric(`a whole number${range}`, (value) => Number.isInteger(value) && value >= least && value <= most);
+export function integer(min: number, max: number = Number.MAX_SAFE_INTEGER): Rule {
+  const range = max === Number.MAX_SAFE_INTEGER ? `, ${min} or more` : ` from ${min} to ${max}`;
+  return numeric(`a whole number${range}`, (value) => Number.isInteger(value) && value >= min && value <= max);
 }
 
 /** A finite number; both bounds are inclusive. */
-export function number(least: number, most: number = Number.MAX_VALUE): Rule {
-  const range = most === Number.MAX_VALUE ? `, ${least} or more` : ` from ${least} to ${most}`;
-  return numeric(`a number${range}`, (value) => value >= least && value <= most);
+export function number(min: number, max: number = Number.MAX_VALUE): Rule {
+  const range = max === Number.MAX_VALUE ? `, ${min} or more` : ` from ${min} to ${max}`;
+  return numeric(`a number${range}`, (value) => value >= min && value <= max);
 }
 
 /** A number that satisfies `accepts`; a decimal string or a BigInt is converted. `expected` completes "give …". */
@@ -176,20 +176,20 @@ export const logger: Rule = rule("an object with the functions debug, info, warn
   ),
 );
 
-export function arrayOf(item: Rule, least = 0): Rule {
+export function arrayOf(item: Rule, min = 0): Rule {
   return <T>(value: T, call: string, name: string): T => {
-    if (!Array.isArray(value) || value.length < least) {
-      throw badValue(value, call, name, least === 0 ? "give an array" : `give an array of at least ${least}`);
+    if (!Array.isArray(value) || value.length < min) {
+      throw badValue(value, call, name, min === 0 ? "give an array" : `give an array of at least ${min}`);
     }
     return Array.from(value, (one: unknown, index) => item(one, call, `${name}[${index}]`)) as T;
   };
 }
 
 /** As `arrayOf`, but a Set or an iterator is converted. */
-export function listOf(item: Rule, least = 0): Rule {
+export function listOf(item: Rule, min = 0): Rule {
   const isSequence = (value: unknown): value is Iterable<unknown> =>
     typeof value === "object" && value !== null && Symbol.iterator in value && ("add" in value || "next" in value);
-  return ignoringFalsy(converting(arrayOf(item, least), (value) => (isSequence(value) ? [...value] : undefined)));
+  return ignoringFalsy(converting(arrayOf(item, min), (value) => (isSequence(value) ? [...value] : undefined)));
 }
 
 /** An object used as a dictionary. Entries that are `undefined` are left out. */

@@ -5,7 +5,7 @@ import * as is from "./rules.ts";
 export const MAX_TIMER_MS: number = 2 ** 31 - 1;
 
 /** 100 years: due times and leases this long still fit their encodings. */
-const LONGEST_MS = 3_155_760_000_000;
+const MAX_PERIOD_MS = 3_155_760_000_000;
 
 /** Milliseconds for a host timer, which fires at once when it overflows. */
 export const timerDuration: Rule = is.numeric(
@@ -15,11 +15,11 @@ export const timerDuration: Rule = is.numeric(
 
 /** How long something is kept. */
 export const period: Rule = is.numeric(
-  `a number of milliseconds above 0, up to ${LONGEST_MS} (100 years)`,
-  (ms) => ms > 0 && ms <= LONGEST_MS,
+  `a number of milliseconds above 0, up to ${MAX_PERIOD_MS} (100 years)`,
+  (ms) => ms > 0 && ms <= MAX_PERIOD_MS,
 );
 
 export const delay: Rule = is.numeric(
-  `a number of milliseconds from 0 to ${LONGEST_MS} (100 years)`,
-  (ms) => ms >= 0 && ms <= LONGEST_MS,
+  `a number of milliseconds from 0 to ${MAX_PERIOD_MS} (100 years)`,
+  (ms) => ms >= 0 && ms <= MAX_PERIOD_MS,
 );

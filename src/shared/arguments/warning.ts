@@ -4,7 +4,7 @@ interface Host {
 }
 
 /** Bounds memory and output when a program generates its option names. */
-const MOST_WARNINGS = 1_000;
+const MAX_WARNINGS = 1_000;
 
 const warned = new Set<string>();
 
@@ -13,7 +13,7 @@ const warned = new Set<string>();
  * @param subject what is warned about only once, if the message varies with the data
  */
 export function warnOnce(message: string, code = "QUORATE_UNKNOWN_OPTION", subject: string = message): void {
-  if (warned.has(subject) || warned.size >= MOST_WARNINGS) return;
+  if (warned.has(subject) || warned.size >= MAX_WARNINGS) return;
   warned.add(subject);
   const host = globalThis as Host;
   if (host.process?.emitWarning === undefined) host.console?.warn(`QuorateWarning: ${message}`);

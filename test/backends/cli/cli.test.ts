@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { Authority } from "../../e2e/certificates.ts";
+import { CertificateAuthority } from "../../e2e/certificates.ts";
 import { quorate } from "../../e2e/command.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
@@ -24,7 +24,7 @@ import {
 } from "./scenarios.ts";
 
 const timeout = 400_000;
-const authority = await Authority.found();
+const authority = await CertificateAuthority.create();
 const { cert, key } = await authority.sign("test");
 const TLS = { QUORATE_CACERT: authority.cacert, QUORATE_CERT: cert, QUORATE_KEY: key };
 after(() => authority[Symbol.asyncDispose]());
@@ -69,9 +69,9 @@ describe("the CLI on Redis", { skip: missing(REDIS), timeout }, () => {
   test("a holder that is cut off terminates its command and exits with 74", async () => {
     using proxy = await FaultProxy.start(server.port);
     const holder = start(env(proxy.port), "lock cut --ttl 8s", "echo started; sleep 600");
-    await holder.says(/started/);
+    await holder.waitForOutput(/started/);
     proxy.freeze();
-    await holder.says(/terminating the command/);
+    await holder.waitForOutput(/terminating the command/);
     proxy.heal();
     assert.equal((await holder.ended()).code, 74);
   });
@@ -91,7 +91,7 @@ describe("the CLI on ZooKeeper", { skip: missing(ZOOKEEPER), timeout }, () => {
 
   test("readers share a lock and exclude a writer", async () => {
     const reader = start(env, `lock index --read ${LONG_TTL}`);
-    await reader.says(/^\d+\n/);
+    await reader.waitForOutput(/^\d+\n/);
     await exits(0, env, `lock index --read ${LONG_TTL}`, "true");
     await exits(75, env, "lock index --write --timeout 0", "true");
     await interrupt(reader);
@@ -137,12 +137,12 @@ describe("the CLI on Consul", { skip: missing(CONSUL), timeout }, () => {
     await server.call("PUT", "agent/service/register", { Name: "web", Port: 81 });
     await rendered("127.0.0.1:81|none|");
     await server.kill();
-    await template.says(/is unreachable, keeping the current files/);
+    await template.waitForOutput(/is unreachable, keeping the current files/);
     await server.restart();
     await server.call("PUT", "kv/app/mode", "été");
     await server.call("PUT", "kv/app/empty", "");
     await rendered("127.0.0.1:81|été|empty,mode");
-    await template.says(/is reachable again/);
+    await template.waitForOutput(/is reachable again/);
     await interrupt(template);
   });
 });

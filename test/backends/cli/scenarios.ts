@@ -31,7 +31,9 @@ export async function interrupt(command: RunningCommand): Promise<void> {
 export function lockAndElectionTests(env: () => Variables): void {
   test("lock excludes others, then runs a command with its variables and exit code", async () => {
     const holder = start(env(), `lock jobs/A ${LONG_TTL} -w json`);
-    const [, first = ""] = await holder.says(/^\{"name":"jobs\/A","fence":(\d+),"lease":0,"key":"jobs\/A"\}\n/);
+    const [, first = ""] = await holder.waitForOutput(
+      /^\{"name":"jobs\/A","fence":(\d+),"lease":0,"key":"jobs\/A"\}\n/,
+    );
     assert.equal((await exits(75, env(), "lock jobs/A --timeout 200ms", "echo ran")).stdout, "");
     await interrupt(holder);
     const script = "echo $QUORATE_FENCE $QUORATE_LOCK_NAME $QUORATE_LOCK_KEY $QUORATE_LEASE; exit 7";
@@ -43,10 +45,10 @@ export function lockAndElectionTests(env: () => Variables): void {
   test("elect --observe follows the leader", async () => {
     const leader = start(env(), `elect primary --value alpha ${LONG_TTL}`);
     const observer = start(env(), "elect primary --observe");
-    const [, fence] = await leader.says(/^(\d+)\n/);
-    await observer.says(new RegExp(`${fence}, 0+, alpha\n`));
+    const [, fence] = await leader.waitForOutput(/^(\d+)\n/);
+    await observer.waitForOutput(new RegExp(`${fence}, 0+, alpha\n`));
     await interrupt(leader);
-    await observer.says(/alpha\nnobody leads\n/);
+    await observer.waitForOutput(/alpha\nnobody leads\n/);
     observer.signal("SIGINT");
   });
 }
@@ -55,7 +57,7 @@ export function semaphoreAndCounterTests(env: () => Variables): void {
   test("semaphore admits as many holders as it has permits", async () => {
     const line = `semaphore pool --permits 2 ${LONG_TTL}`;
     const holders = [start(env(), line), start(env(), line)];
-    await Promise.all(holders.map((holder) => holder.says(/^\d+\n/)));
+    await Promise.all(holders.map((holder) => holder.waitForOutput(/^\d+\n/)));
     await exits(75, env(), `${line} --timeout 0`, "true");
     await Promise.all(holders.map(interrupt));
   });

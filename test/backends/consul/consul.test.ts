@@ -14,7 +14,7 @@ import {
   type QuorateError,
 } from "../../../src/client/backends/consul/index.ts";
 import type { Entry } from "../../../src/client/backends/consul/kv.ts";
-import { Authority, type Certificate } from "../../e2e/certificates.ts";
+import { type Certificate, CertificateAuthority } from "../../e2e/certificates.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { freePort } from "../../support/ports.ts";
@@ -24,7 +24,7 @@ import { CONSUL, CONSUL_BINARY, ConsulServer } from "./server.ts";
 const SLOW = { timeoutMs: 120_000 };
 const token = randomUUID();
 let server: ConsulServer;
-let authority: Authority;
+let authority: CertificateAuthority;
 let certificate: Certificate;
 
 function open(options: ConsulOptions = {}, url = server.url): Promise<ConsulClient> {
@@ -68,7 +68,7 @@ async function assertNativeExcluded(name: string, permits: number): Promise<void
 
 describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, () => {
   before(async () => {
-    authority = await Authority.found();
+    authority = await CertificateAuthority.create();
     certificate = await authority.sign("agent", "DNS:agent.test");
     const config = {
       ca_file: authority.cacert,

@@ -11,19 +11,19 @@ import { textAt } from "../../files/world.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { freePorts } from "../../support/ports.ts";
 
-const PATIENT = { timeoutMs: 60_000, sessionTtlMs: 120_000 };
+const LONG_TIMEOUTS = { timeoutMs: 60_000, sessionTtlMs: 120_000 };
 const NO_STORAGE = { code: "INVALID_ARGUMENT", message: /has no storage.*pass \{ storage \}/ };
 const root = mkdtempSync(join(tmpdir(), "quorate-file-sets-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
 test("an embedded single member keeps files in its data directory across a restart", async () => {
   const dataDir = join(root, "single");
-  await using first = await start({ dataDir, ...PATIENT });
+  await using first = await start({ dataDir, ...LONG_TIMEOUTS });
   const { object } = await first.files("set").put("a", "kept");
   await first.close();
   assert.equal(readFileSync(join(dataDir, "files", object), "utf8"), "kept");
 
-  await using second = await start({ dataDir, ...PATIENT });
+  await using second = await start({ dataDir, ...LONG_TIMEOUTS });
   const files = second.files("set");
   assert.equal(await textAt(files, "a"), "kept");
   await files.delete("a");
@@ -35,7 +35,7 @@ test("a member that accepts peers has no default storage", async () => {
   await using q = await start({
     dataDir: join(root, "peer"),
     listenPeerUrls: [`http://127.0.0.1:${port}`],
-    ...PATIENT,
+    ...LONG_TIMEOUTS,
   });
   await assert.rejects(q.files("set").put("a", ""), NO_STORAGE);
 });
@@ -45,7 +45,7 @@ test("a restored cluster reads the saved files, and collects the original's cont
   const storage = directory(join(root, "shared"));
   const open = async () => {
     const { endpoints } = resources.adopt(await ClusterUnderTest.start({ size: 1 }), (cluster) => cluster.stop());
-    const q = resources.use(await connect(endpoints, { ...PATIENT, connectTimeoutMs: 60_000 }));
+    const q = resources.use(await connect(endpoints, { ...LONG_TIMEOUTS, connectTimeoutMs: 60_000 }));
     const run = async (command: string): Promise<void> => {
       const { code, stderr } = await quorate([command, join(root, "backup")], {
         env: { QUORATE_ENDPOINTS: endpoints.join(), QUORATE_DIAL_TIMEOUT: "60s", QUORATE_COMMAND_TIMEOUT: "60s" },

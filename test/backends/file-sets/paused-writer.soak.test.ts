@@ -24,12 +24,12 @@ for (const target of ["quorate", "etcd"] as const) {
     });
     after(() => cluster?.stop());
 
-    for (const moment of ["upload", "commit", "delete", "rename"]) {
-      test(`is fenced after a pause in its ${moment}`, { timeout: 180_000 }, async (t) => {
+    for (const pausePoint of ["upload", "commit", "delete", "rename"]) {
+      test(`is fenced after a pause in its ${pausePoint}`, { timeout: 180_000 }, async (t) => {
         await using q = await connect(cluster.endpoints, { timeoutMs: 60_000, sessionTtlMs: 120_000 });
-        const files = q.files(moment, { storage: directory(root) });
+        const files = q.files(pausePoint, { storage: directory(root) });
         await files.put("a", "current");
-        const writer = spawn(process.execPath, [program, cluster.endpoints.join(), root, moment], {
+        const writer = spawn(process.execPath, [program, cluster.endpoints.join(), root, pausePoint], {
           stdio: ["ignore", "pipe", "inherit"],
         });
         t.after(() => writer.kill("SIGKILL"));
@@ -37,7 +37,7 @@ for (const target of ["quorate", "etcd"] as const) {
         assert.equal((await lines.next()).value, "paused");
 
         // The file stays unchanged, so that nothing but the lock can fail the writer's transaction.
-        const lock = await q.lock(moment).acquire();
+        const lock = await q.lock(pausePoint).acquire();
         assert.equal((await files.gc({ graceMs: 0 })).deleted, 0);
         writer.kill("SIGCONT");
         assert.equal((await lines.next()).value, "FENCED");

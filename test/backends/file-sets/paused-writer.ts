@@ -3,10 +3,10 @@ import { writeSync } from "node:fs";
 import { directory } from "../../../src/client/files/node/directory.ts";
 import { connect, type QuorateError } from "../../../src/index.ts";
 
-const [endpoints = "", root = "", moment = ""] = process.argv.slice(2);
+const [endpoints = "", root = "", pausePoint = ""] = process.argv.slice(2);
 await using q = await connect(endpoints, { timeoutMs: 60_000, sessionTtlMs: 8_000 });
-const files = q.files(moment, { storage: directory(root) });
-const lock = await q.lock(moment).acquire();
+const files = q.files(pausePoint, { storage: directory(root) });
+const lock = await q.lock(pausePoint).acquire();
 
 function pause(): void {
   writeSync(1, "paused\n");
@@ -24,9 +24,9 @@ q.store.txn = (request, options) => {
 };
 
 function change(): Promise<unknown> {
-  if (moment === "delete") return files.delete("a", { lock });
-  if (moment === "rename") return files.rename("a", "b", { lock });
-  return files.put("a", "stale", moment === "upload" ? { lock, onProgress: pause } : { lock });
+  if (pausePoint === "delete") return files.delete("a", { lock });
+  if (pausePoint === "rename") return files.rename("a", "b", { lock });
+  return files.put("a", "stale", pausePoint === "upload" ? { lock, onProgress: pause } : { lock });
 }
 
 const outcome = await change().then(

@@ -79,7 +79,7 @@ export async function bytesOf(files: Files, path: string): Promise<Uint8Array> {
 }
 
 /** The names of all objects in the folder of `file`. */
-export async function objectsBeside(storage: FileStorage, file: FileInfo): Promise<string[]> {
+export async function objectsInFolderOf(storage: FileStorage, file: FileInfo): Promise<string[]> {
   return (await all(storage.list(file.object.split("/")[0] ?? ""))).map(({ name }) => name).sort();
 }
 

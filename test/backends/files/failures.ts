@@ -18,7 +18,7 @@ import {
   failing,
   interrupted,
   MIB,
-  objectsBeside,
+  objectsInFolderOf,
   type Subject,
   textOf,
 } from "./context.ts";
@@ -62,12 +62,12 @@ export function uploadFailureTests(fresh: () => Subject): void {
     await assertOnlyOldRemains(subject, old);
   });
 
-  for (const moment of ["while uploading", "before the commit"]) {
-    test(`a process killed ${moment} changes nothing`, async () => {
+  for (const pausePoint of ["while uploading", "before the commit"]) {
+    test(`a process killed ${pausePoint} changes nothing`, async () => {
       const subject = fresh();
       const { q, url, name, recipe, files } = subject;
       const old = await files.put("a", "old");
-      const args = [join(import.meta.dirname, "stalled-upload.ts"), url, name, JSON.stringify(recipe), moment];
+      const args = [join(import.meta.dirname, "stalled-upload.ts"), url, name, JSON.stringify(recipe), pausePoint];
       const child = spawn(process.execPath, args, { stdio: ["pipe", "pipe", "inherit"] });
       const exited = once(child, "exit");
       const [lease]: unknown[] = await Promise.race([once(child.stdout, "data"), exited]);
@@ -84,7 +84,7 @@ async function assertOnlyOldRemains({ files, storage }: Subject, old: FileInfo):
   assert.deepEqual(await all(files.list()), [old]);
   const collected = async (): Promise<void> => {
     await files.gc({ graceMs: 0 });
-    assert.deepEqual(await objectsBeside(storage, old), [old.object]);
+    assert.deepEqual(await objectsInFolderOf(storage, old), [old.object]);
   };
   // A cancelled request may still be in flight.
   await eventually("the upload is collected", collected, { withinMs: 15_000 });
@@ -117,7 +117,7 @@ export function damageTests(fresh: () => Subject): void {
       assert.deepEqual(summary(await files.verify()), [["a", storage.name, kind, false]]);
       assert.deepEqual(summary(await files.verify({ repair: true })), [["a", storage.name, kind, true]]);
       assertBytes(await collect(storage.read(info.object)), bytes);
-      assert.deepEqual(await objectsBeside(storage, info), [info.object]);
+      assert.deepEqual(await objectsInFolderOf(storage, info), [info.object]);
     });
   }
 
@@ -155,7 +155,7 @@ export function garbageTests(fresh: () => Subject): void {
     assert.deepEqual(await files.gc({ graceMs: 0, dryRun: true }), { deleted: 1, bytes: 3, kept: 0 });
     assert.equal(await old?.text(), "old");
     assert.deepEqual(await files.gc({ graceMs: 0 }), { deleted: 1, bytes: 3, kept: 0 });
-    assert.deepEqual(await objectsBeside(storage, current), [current.object]);
+    assert.deepEqual(await objectsInFolderOf(storage, current), [current.object]);
   });
 
   test("a running upload is invisible, and is spared", async () => {

@@ -4,7 +4,7 @@ import { connect } from "../../../src/client/api/connect.ts";
 import { afterWrite, CLIENT, interrupted, MIB, openStorage, REMOTE_CLIENT } from "./context.ts";
 import type { StorageRecipe } from "./fixture.ts";
 
-const [url = "", name = "", recipe = "", moment] = process.argv.slice(2);
+const [url = "", name = "", recipe = "", pausePoint] = process.argv.slice(2);
 const q = await connect(url, REMOTE_CLIENT);
 const session = await q.session({ ttlMs: CLIENT.sessionTtlMs });
 
@@ -16,5 +16,5 @@ async function stall(): Promise<never> {
 }
 
 const storage = afterWrite(openStorage(JSON.parse(recipe) as StorageRecipe), stall);
-const contents = moment === "while uploading" ? interrupted(Buffer.alloc(12 * MIB), stall) : "new";
+const contents = pausePoint === "while uploading" ? interrupted(Buffer.alloc(12 * MIB), stall) : "new";
 await q.files(name, { storage, session }).put("a", contents);

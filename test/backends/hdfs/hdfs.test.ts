@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { buffer, text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { type FileStorage, type HdfsOptions, hdfs } from "../../../src/client/backends/files/index.ts";
-import { Authority } from "../../e2e/certificates.ts";
+import { CertificateAuthority } from "../../e2e/certificates.ts";
 import { missing } from "../../support/programs.ts";
 import { chunked, LONG_TIMEOUTS, MIB, namesIn } from "../files/remote-support.ts";
 import { filesConformance } from "../files/suite.ts";
@@ -23,7 +23,7 @@ describe("HDFS", { skip: missing(HADOOP) }, () => {
     hdfs(cluster.urls(root), { ...OPTIONS, ...options });
 
   before(async () => {
-    await using authority = await Authority.found();
+    await using authority = await CertificateAuthority.create();
     ca = readFileSync(authority.cacert);
     cluster = await HdfsCluster.start({
       certificate: await authority.sign("hdfs"),

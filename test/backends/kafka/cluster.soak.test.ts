@@ -4,7 +4,7 @@ import { connect } from "../../../src/client/backends/kafka/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { soak } from "../messages/soak.ts";
-import { MODULE, PATIENT } from "./context.ts";
+import { LONG_TIMEOUTS, MODULE } from "./context.ts";
 import { KAFKA, KafkaServer, KCAT } from "./server.ts";
 
 const skip = missing(KAFKA) || missing(KCAT);
@@ -17,7 +17,7 @@ test("three Kafka brokers lose no confirmed message while brokers and consumers 
     () => server.kill(),
     async () => {
       // A topic that is created during the outage must still get three replicas.
-      await using client = await connect(url, PATIENT);
+      await using client = await connect(url, LONG_TIMEOUTS);
       await client.topic(`outage-${server.port}`, { partitions: 1 }).publish("x", { timeoutMs: 300_000 });
       await server.start();
       await eventually("every partition has three in-sync replicas", () => assertReplicated(server), {
@@ -26,7 +26,7 @@ test("three Kafka brokers lose no confirmed message while brokers and consumers 
       });
     },
   ]);
-  const options = { ...PATIENT, sessionTtlMs: 6_000 };
+  const options = { ...LONG_TIMEOUTS, sessionTtlMs: 6_000 };
   t.diagnostic(JSON.stringify(await soak({ kind: "topic", module: MODULE, url, options, faults })));
 });
 

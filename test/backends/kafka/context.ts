@@ -2,14 +2,14 @@
 import { readFileSync } from "node:fs";
 import { Admin } from "@platformatic/kafka";
 import { connect, type KafkaClient } from "../../../src/client/backends/kafka/index.ts";
-import { Authority } from "../../e2e/certificates.ts";
+import { CertificateAuthority } from "../../e2e/certificates.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/ports.ts";
 import { KafkaServer } from "./server.ts";
 
 export const MODULE: URL = new URL("../../../src/client/backends/kafka/index.ts", import.meta.url);
 /** Options for clients that must not time out on a loaded machine. */
-export const PATIENT = { sessionTtlMs: 120_000, connectTimeoutMs: 60_000 };
+export const LONG_TIMEOUTS = { sessionTtlMs: 120_000, connectTimeoutMs: 60_000 };
 export const PASSWORD = "s3cret-word";
 
 export interface Context {
@@ -26,7 +26,7 @@ export interface Context {
 }
 
 export async function startContext(): Promise<Context> {
-  await using authority = await Authority.found();
+  await using authority = await CertificateAuthority.create();
   const { cert, key } = await authority.sign("kafka");
   const tls = {
     ca: readFileSync(authority.cacert, "utf8"),
@@ -73,5 +73,5 @@ export async function startContext(): Promise<Context> {
       withinMs: 20_000,
     });
   };
-  return { server, client: await connect(server.url, PATIENT), admin, native, ports, tls, createTopic };
+  return { server, client: await connect(server.url, LONG_TIMEOUTS), admin, native, ports, tls, createTopic };
 }

@@ -4,7 +4,7 @@ import { topicTelemetryTest } from "../../telemetry/messages.ts";
 import { topicConformance } from "../messages/suite.ts";
 import { relayTopicTest } from "../relay.ts";
 import { consuming } from "./consuming.ts";
-import { type Context, MODULE, PATIENT, startContext } from "./context.ts";
+import { type Context, LONG_TIMEOUTS, MODULE, startContext } from "./context.ts";
 import { interoperability } from "./interoperability.ts";
 import { networkFaults } from "./network-faults.ts";
 import { security } from "./security.ts";
@@ -33,7 +33,7 @@ describe("Kafka", { skip: missing(KAFKA) || missing(KCAT) }, () => {
     shortSession: { sessionTtlMs: 3_000 },
     start: async () => ({
       port: context.server.port,
-      address: (port) => ({ url: `kafka://127.0.0.1:${port}`, options: { sessionTtlMs: PATIENT.sessionTtlMs } }),
+      address: (port) => ({ url: `kafka://127.0.0.1:${port}`, options: { sessionTtlMs: LONG_TIMEOUTS.sessionTtlMs } }),
       proxiedListener: { port: context.ports.proxied, proxyPort: context.ports.proxy },
       restart: async () => {
         await context.server.kill();

@@ -3,14 +3,14 @@ import { test } from "node:test";
 import { connect } from "../../../src/client/backends/kafka/index.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { becomes, next, numbered, take, valuesOf } from "../messages/steps.ts";
-import { type Context, PATIENT } from "./context.ts";
+import { type Context, LONG_TIMEOUTS } from "./context.ts";
 
 export function networkFaults(context: () => Context): void {
   const startProxy = (): Promise<FaultProxy> => FaultProxy.start(context().ports.proxied, context().ports.proxy);
 
   test("a batch whose response is lost is stored once, in order", async () => {
     using proxy = await startProxy();
-    await using client = await connect(`kafka://127.0.0.1:${proxy.port}`, PATIENT);
+    await using client = await connect(`kafka://127.0.0.1:${proxy.port}`, LONG_TIMEOUTS);
     const topic = client.topic("idempotent", { partitions: 1 });
     await topic.publish("first");
     for (const round of [0, 1, 2]) {
@@ -26,7 +26,7 @@ export function networkFaults(context: () => Context): void {
 
   test("cancelling is OUTCOME_UNKNOWN after the send, and has no effect before it", async () => {
     using proxy = await startProxy();
-    await using client = await connect(`kafka://127.0.0.1:${proxy.port}`, PATIENT);
+    await using client = await connect(`kafka://127.0.0.1:${proxy.port}`, LONG_TIMEOUTS);
     const topic = client.topic("cancel", { partitions: 1 });
     const group = context().client.topic("cancel", { partitions: 1 }).group("cancel");
     const controller = new AbortController();
@@ -45,7 +45,7 @@ export function networkFaults(context: () => Context): void {
     using proxy = await startProxy();
     const topic = context().client.topic("cut-off", { partitions: 1 });
     await topic.publish("x");
-    await using client = await connect(`kafka://127.0.0.1:${proxy.port}`, { ...PATIENT, sessionTtlMs: 3_000 });
+    await using client = await connect(`kafka://127.0.0.1:${proxy.port}`, { ...LONG_TIMEOUTS, sessionTtlMs: 3_000 });
     const { signal } = await next(client.topic("cut-off").group("cut-off").consumer());
     proxy.freeze();
     await using other = topic.group("cut-off").consumer();

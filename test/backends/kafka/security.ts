@@ -5,11 +5,11 @@ import { AclOperations, AclPermissionTypes, ResourcePatternTypes, ResourceTypes 
 import { connect, type KafkaOptions } from "../../../src/client/backends/kafka/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { LIMIT, next, take, valuesOf } from "../messages/steps.ts";
-import { type Context, PASSWORD, PATIENT } from "./context.ts";
+import { type Context, LONG_TIMEOUTS, PASSWORD } from "./context.ts";
 
 export function security(context: () => Context): void {
   const saslUrl = (credentials: string): string => `kafkas://${credentials}127.0.0.1:${context().ports.sasl}`;
-  const trusting = (): KafkaOptions => ({ ...PATIENT, tls: { ca: context().tls.ca } });
+  const trusting = (): KafkaOptions => ({ ...LONG_TIMEOUTS, tls: { ca: context().tls.ca } });
 
   for (const mechanism of ["PLAIN", "SCRAM-SHA-256", "scram-sha-512"]) {
     test(`SASL ${mechanism} over TLS`, async () => {
@@ -26,19 +26,19 @@ export function security(context: () => Context): void {
   test("mTLS works, and each misconfiguration is named", async () => {
     const { ports, server, tls } = context();
     const url = `kafkas://127.0.0.1:${ports.mtls}`;
-    await using client = await connect(url, { ...PATIENT, tls });
+    await using client = await connect(url, { ...LONG_TIMEOUTS, tls });
     assert.equal((await client.topic("mtls", { partitions: 1 }).publish("x")).offset, "0:0");
     const cases: [string, KafkaOptions, RegExp][] = [
-      [url, PATIENT, /certificate/],
+      [url, LONG_TIMEOUTS, /certificate/],
       [url, trusting(), /tls/i],
-      [url, { ...PATIENT, tls: { ...tls, serverName: "other.test" } }, /other\.test/],
-      [`kafka://127.0.0.1:${ports.mtls}`, PATIENT, /TLS/],
-      [`kafkas://${server.address}`, PATIENT, /TLS/],
-      [`kafka://app:x@${server.address}`, PATIENT, /SASL/],
+      [url, { ...LONG_TIMEOUTS, tls: { ...tls, serverName: "other.test" } }, /other\.test/],
+      [`kafka://127.0.0.1:${ports.mtls}`, LONG_TIMEOUTS, /TLS/],
+      [`kafkas://${server.address}`, LONG_TIMEOUTS, /TLS/],
+      [`kafka://app:x@${server.address}`, LONG_TIMEOUTS, /SASL/],
       [saslUrl(""), trusting(), /SASL/],
       [saslUrl("app@"), trusting(), /both a username and a password/],
-      [`${server.url}?mechanism=md5`, PATIENT, /SCRAM-SHA-512/],
-      [`kafka://127.0.0.1:${ports.proxied}`, PATIENT, /advertised\.listeners/],
+      [`${server.url}?mechanism=md5`, LONG_TIMEOUTS, /SCRAM-SHA-512/],
+      [`kafka://127.0.0.1:${ports.proxied}`, LONG_TIMEOUTS, /advertised\.listeners/],
     ];
     for (const [target, options, message] of cases)
       await assert.rejects(connect(target, options), { message }, `${target} ${message}`);

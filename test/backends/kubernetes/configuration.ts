@@ -7,7 +7,7 @@ import * as library from "@kubernetes/client-node";
 import { loadConfig } from "../../../src/client/backends/kubernetes/config.ts";
 import { Credentials } from "../../../src/client/backends/kubernetes/credentials.ts";
 import { connect, type KubernetesOptions, type QuorateError } from "../../../src/client/backends/kubernetes/index.ts";
-import type { Authority } from "../../e2e/certificates.ts";
+import type { CertificateAuthority } from "../../e2e/certificates.ts";
 import { createAccount, grant } from "./accounts.ts";
 import { CALL, connectTo, LONG_LIMITS } from "./clients.ts";
 import { ADMIN_TOKEN, type ApiServer } from "./server.ts";
@@ -28,7 +28,7 @@ async function namespaceOf(url: string | URL, options: KubernetesOptions = {}): 
   return q.namespace;
 }
 
-export function configurationTests(server: ApiServer, authority: Authority): void {
+export function configurationTests(server: ApiServer, authority: CertificateAuthority): void {
   let home: string;
   // No test may find the configuration of the machine that it runs on.
   beforeEach(() => {

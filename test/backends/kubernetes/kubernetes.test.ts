@@ -1,13 +1,13 @@
 /** What the conformance suite does not cover. The groups share one API server, because it is slow to start. */
 import { after, describe } from "node:test";
-import { Authority } from "../../e2e/certificates.ts";
+import { CertificateAuthority } from "../../e2e/certificates.ts";
 import { configurationTests } from "./configuration.ts";
 import { leaseTests } from "./leases.ts";
 import { rbacTests } from "./rbac.ts";
 import { ApiServer, missingApiServer } from "./server.ts";
 
 describe("Kubernetes", { skip: missingApiServer(), timeout: 600_000 }, async () => {
-  const authority = await Authority.found();
+  const authority = await CertificateAuthority.create();
   const server = await ApiServer.start([`--client-ca-file=${authority.cacert}`]);
   after(() => Promise.all([server.stop(), authority[Symbol.asyncDispose]()]));
 

@@ -18,8 +18,8 @@ export function leaseTests(server: ApiServer): void {
     await using q = await connectTo(server);
     return (await q.lock(name).tryAcquire(CALL)) !== null;
   };
-  const untilTrue = (what: string, check: () => Promise<boolean>): Promise<void> =>
-    eventually(what, async () => assert.ok(await check()), { withinMs: 20_000, everyMs: 500 });
+  const untilTrue = (description: string, check: () => Promise<boolean>): Promise<void> =>
+    eventually(description, async () => assert.ok(await check()), { withinMs: 20_000, everyMs: 500 });
 
   it("stores the documented layout, and deletes a lock's Lease on release", async () => {
     await using q = await connectTo(server);

@@ -70,12 +70,15 @@ export async function soak({
     }
   }
 
-  async function until(what: string, condition: (report: SoakReport) => boolean): Promise<void> {
+  async function until(description: string, condition: (report: SoakReport) => boolean): Promise<void> {
     const deadline = performance.now() + STALL_MS;
     do {
       await delay(10);
       if (errors.length > 0) throw errors[0];
-      assert.ok(performance.now() < deadline, `timed out waiting until ${what}: ${JSON.stringify(ledger.report)}`);
+      assert.ok(
+        performance.now() < deadline,
+        `timed out waiting until ${description}: ${JSON.stringify(ledger.report)}`,
+      );
     } while (!condition(ledger.report));
   }
 

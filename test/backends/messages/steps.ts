@@ -43,8 +43,11 @@ export async function take<M extends ReceivedMessage>(
 }
 
 /** Waits until `read` returns `expected`. */
-export function becomes<T>(what: string, read: () => T | Promise<T>, expected: T): Promise<void> {
-  return eventually(what, async () => assert.deepEqual(await read(), expected), { withinMs: 20_000, everyMs: 100 });
+export function becomes<T>(description: string, read: () => T | Promise<T>, expected: T): Promise<void> {
+  return eventually(description, async () => assert.deepEqual(await read(), expected), {
+    withinMs: 20_000,
+    everyMs: 100,
+  });
 }
 
 /** Brokers update their counts asynchronously. */

@@ -12,7 +12,7 @@ import {
   type RabbitMqClient,
   type RabbitMqOptions,
 } from "../../../src/client/backends/rabbitmq/index.ts";
-import { Authority } from "../../e2e/certificates.ts";
+import { CertificateAuthority } from "../../e2e/certificates.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/ports.ts";
 import { RabbitServer } from "./server.ts";
@@ -43,12 +43,12 @@ const DEFINITIONS = {
 
 export interface Setup {
   readonly server: RabbitServer;
-  readonly authority: Authority;
+  readonly authority: CertificateAuthority;
   readonly tlsPort: number;
 }
 
 export async function setUp(): Promise<Setup> {
-  const authority = await Authority.found();
+  const authority = await CertificateAuthority.create();
   const { cert, key } = await authority.sign("rabbitmq");
   const tlsPort = await freePort();
   const definitions = join(dirname(cert), "definitions.json");

@@ -9,7 +9,7 @@ import { inspect, promisify } from "node:util";
 import { createClient, RESP_TYPES } from "@redis/client";
 import { Redis } from "ioredis";
 import type { RedisTarget } from "../../../src/client/backends/redis/connection/options.ts";
-import { Authority } from "../../e2e/certificates.ts";
+import { CertificateAuthority } from "../../e2e/certificates.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { freePort } from "../../support/ports.ts";
 import { missing } from "../../support/programs.ts";
@@ -165,7 +165,7 @@ describe("a Redis connection", { skip: missing(REDIS), concurrency: 4 }, () => {
   });
 
   test("verifies the server's certificate and presents its own", async (t) => {
-    await using authority = await Authority.found();
+    await using authority = await CertificateAuthority.create();
     const { cert, key } = await authority.sign("redis");
     const port = await freePort();
     await using server = await RedisServer.start({

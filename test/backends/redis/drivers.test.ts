@@ -55,7 +55,8 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     await using b = await client();
     const held = await a.lock("order").acquire();
     const order: string[] = [];
-    const contend = (q: RedisClient, who: string): Promise<number> => q.lock("order").run(async () => order.push(who));
+    const contend = (q: RedisClient, label: string): Promise<number> =>
+      q.lock("order").run(async () => order.push(label));
     const runs = [contend(a, "a1"), contend(a, "a2"), contend(a, "a3")];
     await waiters(queueOf("order"), 1);
     runs.push(contend(b, "b"));

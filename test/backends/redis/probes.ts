@@ -17,8 +17,8 @@ const PUBLISH = script("return redis.call('PUBLISH', KEYS[1], ARGV[1])");
 
 export const PATIENT = { connectTimeoutMs: 60_000 };
 
-export function until<T>(what: string, check: () => T | Promise<T>): Promise<T> {
-  return eventually(what, check, { withinMs: 15_000 });
+export function until<T>(description: string, check: () => T | Promise<T>): Promise<T> {
+  return eventually(description, check, { withinMs: 15_000 });
 }
 
 /** A connection that is closed after the test. */

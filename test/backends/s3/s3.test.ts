@@ -16,7 +16,7 @@ import {
 } from "@aws-sdk/client-s3";
 import { type FileStorage, type S3Options, s3 } from "../../../src/client/backends/files/index.ts";
 import { partBytes } from "../../../src/client/backends/files/s3/upload.ts";
-import { Authority } from "../../e2e/certificates.ts";
+import { CertificateAuthority } from "../../e2e/certificates.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { freePort, freeUrl } from "../../support/ports.ts";
 import { missing } from "../../support/programs.ts";
@@ -196,7 +196,7 @@ describe("S3", { skip: missing(MINIO) }, () => {
   });
 
   test("uses TLS and verifies the certificate", async (t) => {
-    await using authority = await Authority.found();
+    await using authority = await CertificateAuthority.create();
     const { cert, key } = await authority.sign("s3");
     const proxy = createServer({ cert: readFileSync(cert), key: readFileSync(key) }, (socket) => {
       t.after(() => socket.destroy());

@@ -11,7 +11,7 @@ import { FaultProxy } from "../../support/fault-proxy.ts";
 import { freePort } from "../../support/ports.ts";
 import { missing } from "../../support/programs.ts";
 import { assertIncreasing, LIMIT } from "../conformance/steps.ts";
-import { PATIENT, ZOOKEEPER, ZooKeeperServer } from "./server.ts";
+import { LONG_TIMEOUTS, ZOOKEEPER, ZooKeeperServer } from "./server.ts";
 
 const { ACL, Id, Permission, CreateMode } = zookeeper;
 const anyone = (permission: number): zookeeper.ACL => new ACL(permission, new Id("world", "anyone"));
@@ -34,8 +34,8 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
 
   before(async () => {
     server = await ZooKeeperServer.standalone();
-    q = await connect(server.url, PATIENT);
-    admin = zookeeper.createClient(server.address, { sessionTimeout: PATIENT.sessionTtlMs });
+    q = await connect(server.url, LONG_TIMEOUTS);
+    admin = zookeeper.createClient(server.address, { sessionTimeout: LONG_TIMEOUTS.sessionTtlMs });
     admin.connect();
   });
   after(async () => {
@@ -62,7 +62,7 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
     using first = await FaultProxy.start(server.port);
     using second = await FaultProxy.start(server.port);
     const hosts = `127.0.0.1:${first.port},127.0.0.1:${await freePort()},127.0.0.1:${second.port}`;
-    await using client = await connect(`zookeeper://${hosts}`, PATIENT);
+    await using client = await connect(`zookeeper://${hosts}`, LONG_TIMEOUTS);
     await using held = await client.lock("moving").acquire(LIMIT);
     first[Symbol.dispose]();
     second.disconnect();
@@ -73,14 +73,14 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
 
   test("the negotiated session timeout applies and is reported", async (t) => {
     const warn = t.mock.method(process, "emitWarning", () => undefined);
-    await using client = await connect(server.url, { ...PATIENT, sessionTtlMs: 5_000_000 });
+    await using client = await connect(server.url, { ...LONG_TIMEOUTS, sessionTtlMs: 5_000_000 });
     assert.equal(client.capabilities.takeoverMs, 1.75 * 600_000);
     assert.match(String(warn.mock.calls[0]?.arguments[0]), /600000 ms, not 5000000/);
   });
 
   test("deleting a holder's znode aborts its signal, also after a reconnect", async () => {
     using proxy = await FaultProxy.start(server.port);
-    await using client = await connect(`zookeeper://127.0.0.1:${proxy.port}`, PATIENT);
+    await using client = await connect(`zookeeper://127.0.0.1:${proxy.port}`, LONG_TIMEOUTS);
     const { signal } = await client.lock("evicted").acquire(LIMIT);
     const [name] = await children("/evicted");
     proxy.disconnect();
@@ -90,7 +90,7 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
   });
 
   test("unused paths are deleted, but tokens keep increasing and a counter on such a path stays", async () => {
-    await using client = await connect(`${server.url}/cleanup`, PATIENT);
+    await using client = await connect(`${server.url}/cleanup`, LONG_TIMEOUTS);
     await client.lock("kept").run(() => client.counter("kept").add(7, LIMIT), LIMIT);
     await becomes("/cleanup/kept", ["~counter"]);
     const fence = (): Promise<bigint> => client.lock("a/b").run(async (lock) => lock.fence, LIMIT);
@@ -103,7 +103,7 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
 
   for (const dialect of ["curator", "kazoo"] as const) {
     test(`${dialect}: names that resemble a semaphore's znodes take none of its permits`, async () => {
-      await using client = await connect(`${server.url}/${dialect}`, { ...PATIENT, dialect });
+      await using client = await connect(`${server.url}/${dialect}`, { ...LONG_TIMEOUTS, dialect });
       for (const suffix of ["", "/locks", "/leases", "-__lock__", `/${"a".repeat(32)}`, "/leases/x-lease-0000000000"]) {
         await client.lock(`pool${suffix}`).acquire(LIMIT);
       }
@@ -141,10 +141,10 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
   });
 
   test("an authenticated client's znodes are private unless acl is open", async () => {
-    const options = { ...PATIENT, username: "app", password: "p:w" };
+    const options = { ...LONG_TIMEOUTS, username: "app", password: "p:w" };
     await using owner = await connect(`${server.url}/private`, options);
     await owner.lock("a").acquire(LIMIT);
-    await assert.rejects(connect(`${server.url}/private`, PATIENT), { code: "AUTH_FAILED" });
+    await assert.rejects(connect(`${server.url}/private`, LONG_TIMEOUTS), { code: "AUTH_FAILED" });
     await assert.rejects(q.lock("private/a").acquire(LIMIT), { code: "PERMISSION_DENIED" });
     await assert.rejects(q.lock("private/b/c").acquire(LIMIT), { code: "PERMISSION_DENIED" });
 
@@ -157,8 +157,8 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
     const digest = new Id("digest", `app:${createHash("sha1").update("app:right").digest("base64")}`);
     await create("/readable", [anyone(Permission.READ), new ACL(Permission.ALL, digest)]);
     const url = (password: string): string => `zookeeper://app:${password}@${server.address}/readable?acl=open`;
-    await assert.rejects(connect(url("wrong"), PATIENT), { code: "AUTH_FAILED" });
-    await using owner = await connect(url("right"), PATIENT);
+    await assert.rejects(connect(url("wrong"), LONG_TIMEOUTS), { code: "AUTH_FAILED" });
+    await using owner = await connect(url("right"), LONG_TIMEOUTS);
     assert.deepEqual(await children("/readable"), []);
     await owner.lock("open").acquire(LIMIT);
     assert.ok((await q.lock("readable/open/a/b").acquire(LIMIT)).held);

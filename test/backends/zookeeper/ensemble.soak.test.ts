@@ -7,7 +7,7 @@ import { eventually, within } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { contend } from "../conformance/contention.ts";
 import { assertIncreasing, LIMIT } from "../conformance/steps.ts";
-import { PATIENT, ZOOKEEPER, ZooKeeperServer } from "./server.ts";
+import { LONG_TIMEOUTS, ZOOKEEPER, ZooKeeperServer } from "./server.ts";
 
 describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
   let servers: ZooKeeperServer[];
@@ -44,8 +44,8 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
   });
 
   test("a hold survives the leader's crash, and each addition counts once", async () => {
-    await using q = await connect(urlOf(servers), PATIENT);
-    await using other = await connect(urlOf(servers), PATIENT);
+    await using q = await connect(urlOf(servers), LONG_TIMEOUTS);
+    await using other = await connect(urlOf(servers), LONG_TIMEOUTS);
     await using held = await q.lock("survivor").acquire(LIMIT);
     const leader = await find("leader");
     const restarted = new AbortController();
@@ -63,7 +63,7 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
   });
 
   test("holds outlive their TTL while a follower is silent", async (t) => {
-    const options = { ...PATIENT, sessionTtlMs: 15_000 };
+    const options = { ...LONG_TIMEOUTS, sessionTtlMs: 15_000 };
     // Clients choose a server at random, so some of these use the follower.
     const clients = await Promise.all(Array.from({ length: 16 }, () => connect(urlOf(servers), options)));
     t.after(() => Promise.all(clients.map((q) => q.close())));
@@ -79,8 +79,8 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
     test(`a ${mode} without a quorum neither renews a hold nor serves a stale read`, async () => {
       const isolated = await find(mode);
       const others = servers.filter((server) => server !== isolated);
-      await using reader = await connect(isolated.url, PATIENT);
-      await using q = await connect(isolated.url, { ...PATIENT, sessionTtlMs: 6_000 });
+      await using reader = await connect(isolated.url, LONG_TIMEOUTS);
+      await using q = await connect(isolated.url, { ...LONG_TIMEOUTS, sessionTtlMs: 6_000 });
       const held = await q.election(mode).campaign("old", LIMIT);
       for (const server of others) server.signal("SIGSTOP");
       try {

@@ -11,7 +11,7 @@ import { missing } from "../../support/programs.ts";
 import type { Client } from "../conformance/fixture.ts";
 import { LIMIT, roundTrips } from "../conformance/steps.ts";
 import { KAZOO, type NativeClient, type Recipe, startNativeClient } from "./native/client.ts";
-import { PATIENT, ZOOKEEPER, ZooKeeperServer } from "./server.ts";
+import { LONG_TIMEOUTS, ZOOKEEPER, ZooKeeperServer } from "./server.ts";
 
 const CONFLICTS: readonly (readonly [ours: Recipe, theirs: Recipe])[] = [
   ["lock", "lock"],
@@ -44,7 +44,7 @@ describe("native ZooKeeper clients", { skip: missing(ZOOKEEPER) || missing(KAZOO
         assert.equal(await native.call(recipe, name, LIMIT.timeoutMs), "true");
 
       before(async () => {
-        q = await connect(`${server.url}/${dialect}?dialect=${dialect}`, PATIENT);
+        q = await connect(`${server.url}/${dialect}?dialect=${dialect}`, LONG_TIMEOUTS);
         native = startNativeClient(dialect, `${server.address}/${dialect}`);
       });
       after(() => Promise.all([q.close(), native.stop()]));
@@ -96,7 +96,7 @@ describe("native ZooKeeper clients", { skip: missing(ZOOKEEPER) || missing(KAZOO
       });
 
       test("a client of the other dialect respects its lock, and refuses its semaphore and counter", async () => {
-        const options = { ...PATIENT, dialect: dialect === "kazoo" ? "curator" : "kazoo" } as const;
+        const options = { ...LONG_TIMEOUTS, dialect: dialect === "kazoo" ? "curator" : "kazoo" } as const;
         await using other = await connect(`${server.url}/${dialect}`, options);
         await acquireNatively("lock", "mixed/lock");
         assert.equal(await other.lock("mixed/lock").tryAcquire(LIMIT), null);

@@ -29,7 +29,7 @@ export const JAVA_OPTIONS: readonly string[] = [
 ];
 
 /** Options for clients that must not time out on a loaded machine. */
-export const PATIENT = { sessionTtlMs: 120_000, connectTimeoutMs: 60_000 };
+export const LONG_TIMEOUTS = { sessionTtlMs: 120_000, connectTimeoutMs: 60_000 };
 
 const SETTINGS = [
   "tickTime=250",

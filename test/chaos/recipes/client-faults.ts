@@ -7,12 +7,12 @@ import type { Domain } from "./messages.ts";
 
 /** Beyond this a session is certainly over, at the store too. */
 const BEYOND_LEASE_MS = 2 * TTL_MS;
-const WRITTEN: readonly Domain[] = ["lock", "book", "office"];
+const DOMAINS_WITH_WRITES: readonly Domain[] = ["lock", "book", "office"];
 
 export interface ClientFault {
   readonly name: string;
   /** Returns what it did, in words. */
-  strike(competition: Competition, random: Seeded): Promise<string>;
+  inject(competition: Competition, random: Seeded): Promise<string>;
 }
 
 async function pauseFor(competitor: CompetitorProcess, pausedMs: number): Promise<void> {
@@ -24,7 +24,7 @@ async function pauseFor(competitor: CompetitorProcess, pausedMs: number): Promis
   }
 }
 
-function anyOne({ competitors }: Competition, random: Seeded): CompetitorProcess {
+function randomCompetitor({ competitors }: Competition, random: Seeded): CompetitorProcess {
   return random.pick(competitors);
 }
 
@@ -32,32 +32,32 @@ function anyOne({ competitors }: Competition, random: Seeded): CompetitorProcess
 export const CLIENT_FAULTS: readonly ClientFault[] = [
   {
     name: "SIGSTOP of a holder that writes, until another does",
-    async strike(competition, random) {
+    async inject(competition, random) {
       const { referee } = competition;
-      const domain = random.pick(WRITTEN);
+      const domain = random.pick(DOMAINS_WITH_WRITES);
       const pausedMs = BEYOND_LEASE_MS + random.below(1_000);
       // Before its write is answered: the next one comes when it wakes up, without another look.
-      const name = await referee.nextWriter(domain, (writer) => competition.named(writer)?.pause());
+      const name = await referee.nextWriter(domain, (writer) => competition.findByName(writer)?.pause());
       try {
         await Promise.all([delay(pausedMs), referee.nextWriter(domain)]);
       } finally {
-        competition.named(name)?.resume();
+        competition.findByName(name)?.resume();
       }
       return `${name}, with ${domain}, at least ${pausedMs} ms`;
     },
   },
   {
     name: "kill -9 of the lock's holder",
-    async strike(competition, random) {
-      const holder = competition.holderOf("lock") ?? anyOne(competition, random);
+    async inject(competition, random) {
+      const holder = competition.holderOf("lock") ?? randomCompetitor(competition, random);
       await competition.replace(holder);
       return holder.name;
     },
   },
   {
     name: "a client cut from all members",
-    async strike(competition, random) {
-      const client = anyOne(competition, random);
+    async inject(competition, random) {
+      const client = randomCompetitor(competition, random);
       const cutMs = random.below(BEYOND_LEASE_MS);
       client.links.cut();
       await delay(cutMs);
@@ -67,8 +67,8 @@ export const CLIENT_FAULTS: readonly ClientFault[] = [
   },
   {
     name: "SIGSTOP of a client",
-    async strike(competition, random) {
-      const client = anyOne(competition, random);
+    async inject(competition, random) {
+      const client = randomCompetitor(competition, random);
       const pausedMs = random.below(BEYOND_LEASE_MS);
       await pauseFor(client, pausedMs);
       return `${client.name}, ${pausedMs} ms`;
@@ -76,8 +76,8 @@ export const CLIENT_FAULTS: readonly ClientFault[] = [
   },
   {
     name: "a client cut from one member",
-    async strike(competition, random) {
-      const client = anyOne(competition, random);
+    async inject(competition, random) {
+      const client = randomCompetitor(competition, random);
       const member = random.below(client.links.endpoints.length);
       const cutMs = random.below(BEYOND_LEASE_MS);
       client.links.cut(member);
@@ -88,8 +88,8 @@ export const CLIENT_FAULTS: readonly ClientFault[] = [
   },
   {
     name: "kill -9 of a client",
-    async strike(competition, random) {
-      const client = anyOne(competition, random);
+    async inject(competition, random) {
+      const client = randomCompetitor(competition, random);
       await competition.replace(client);
       return client.name;
     },

@@ -14,19 +14,19 @@ export class ClientLinks {
   /** @param members host:port of each */
   static async open(members: readonly string[]): Promise<ClientLinks> {
     const links = new ClientLinks();
-    for (const [index, member] of members.entries()) links.endpoints.push(await links.#front(index, member));
+    for (const [index, member] of members.entries()) links.endpoints.push(await links.#startProxy(index, member));
     return links;
   }
 
   /** Between the client and the member at an index; without one: all. */
   cut(member?: number): void {
     for (const index of this.#servers.keys()) if (member === undefined || member === index) this.#cut.add(index);
-    this.#obey();
+    this.#applyLinkState();
   }
 
   heal(): void {
     this.#cut.clear();
-    this.#obey();
+    this.#applyLinkState();
   }
 
   async close(): Promise<void> {
@@ -34,13 +34,13 @@ export class ClientLinks {
     await Promise.all(this.#servers.map((server) => new Promise((resolve) => server.close(resolve))));
   }
 
-  async #front(index: number, member: string): Promise<string> {
+  async #startProxy(index: number, member: string): Promise<string> {
     const port = Number(member.split(":").at(-1));
-    const server = createServer((near) => {
-      const connection = new Connection(near, port, () => !this.#cut.has(index));
+    const server = createServer((clientSocket) => {
+      const connection = new Connection(clientSocket, port, () => !this.#cut.has(index));
       this.#connections.add(connection);
       connection.onClosed = () => this.#connections.delete(connection);
-      connection.obey();
+      connection.applyLinkState();
     });
     this.#servers.push(server);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -52,52 +52,52 @@ export class ClientLinks {
     return `127.0.0.1:${address.port}`;
   }
 
-  #obey(): void {
-    for (const connection of this.#connections) connection.obey();
+  #applyLinkState(): void {
+    for (const connection of this.#connections) connection.applyLinkState();
   }
 }
 
 class Connection {
-  readonly #near: Socket;
+  readonly #clientSocket: Socket;
   readonly #port: number;
   readonly #isOpen: () => boolean;
-  #far: Socket | null = null;
+  #memberSocket: Socket | null = null;
   #ended = false;
   onClosed: () => void = () => undefined;
 
-  constructor(near: Socket, port: number, isOpen: () => boolean) {
-    this.#near = near;
+  constructor(clientSocket: Socket, port: number, isOpen: () => boolean) {
+    this.#clientSocket = clientSocket;
     this.#port = port;
     this.#isOpen = isOpen;
-    near.setNoDelay(true);
-    near.pause();
-    this.#followEnd(near);
+    clientSocket.setNoDelay(true);
+    clientSocket.pause();
+    this.#propagateClose(clientSocket);
   }
 
   /** Brings both flows in line with the cut of this moment. */
-  obey(): void {
+  applyLinkState(): void {
     const open = this.#isOpen();
     // That one side has closed is news that does not pass a cut.
     if (this.#ended && open) return this.destroy();
-    if (this.#far === null && open) this.#far = this.#dial();
-    for (const socket of [this.#near, this.#far]) {
+    if (this.#memberSocket === null && open) this.#memberSocket = this.#dial();
+    for (const socket of [this.#clientSocket, this.#memberSocket]) {
       if (open) socket?.resume();
       else socket?.pause();
     }
   }
 
   destroy(): void {
-    this.#near.destroy();
-    this.#far?.destroy();
+    this.#clientSocket.destroy();
+    this.#memberSocket?.destroy();
     this.onClosed();
   }
 
   #dial(): Socket {
-    const far = connect({ host: "127.0.0.1", port: this.#port, noDelay: true });
-    this.#forward(this.#near, far);
-    this.#forward(far, this.#near);
-    this.#followEnd(far);
-    return far;
+    const memberSocket = connect({ host: "127.0.0.1", port: this.#port, noDelay: true });
+    this.#forward(this.#clientSocket, memberSocket);
+    this.#forward(memberSocket, this.#clientSocket);
+    this.#propagateClose(memberSocket);
+    return memberSocket;
   }
 
   #forward(source: Socket, sink: Socket): void {
@@ -109,11 +109,11 @@ class Connection {
     });
   }
 
-  #followEnd(socket: Socket): void {
+  #propagateClose(socket: Socket): void {
     socket.on("error", () => undefined);
     socket.on("close", () => {
       this.#ended = true;
-      this.obey();
+      this.applyLinkState();
     });
   }
 }

@@ -5,7 +5,7 @@ import { eventually, within } from "../../support/eventually.ts";
 import type { Seeded } from "../../support/seeded.ts";
 import { CompetitorProcess } from "./competitor-process.ts";
 import { Referee } from "./fenced-resource.ts";
-import { type Domain, USES } from "./messages.ts";
+import { type Domain, WORKLOADS } from "./messages.ts";
 
 /** Of the sessions on which everything hangs that is held. */
 export const TTL_MS = 3_000;
@@ -19,9 +19,9 @@ export class Competition {
   readonly #cluster: ClusterUnderTest;
   readonly #random: Seeded;
   /** Ends of competitors that nobody asked for. */
-  readonly casualties: string[] = [];
+  readonly unexpectedExits: string[] = [];
   competitors: CompetitorProcess[] = [];
-  #named = 0;
+  #startedCount = 0;
 
   private constructor(cluster: ClusterUnderTest, random: Seeded, referee: Referee) {
     this.#cluster = cluster;
@@ -31,7 +31,7 @@ export class Competition {
 
   static async start(cluster: ClusterUnderTest, random: Seeded): Promise<Competition> {
     const competition = new Competition(cluster, random, await Referee.open());
-    await Promise.all(Array.from({ length: COMPETITORS }, () => competition.#join()));
+    await Promise.all(Array.from({ length: COMPETITORS }, () => competition.#startCompetitor()));
     return competition;
   }
 
@@ -39,47 +39,47 @@ export class Competition {
   async replace(competitor: CompetitorProcess): Promise<void> {
     this.competitors = this.competitors.filter((other) => other !== competitor);
     await competitor.kill();
-    await this.#join();
+    await this.#startCompetitor();
   }
 
-  named(name: string): CompetitorProcess | null {
+  findByName(name: string): CompetitorProcess | null {
     return this.competitors.find((competitor) => competitor.name === name) ?? null;
   }
 
   /** Who was the last to get something; null: that one is dead, or nobody got it yet. */
   holderOf(domain: Domain): CompetitorProcess | null {
     const [name = ""] = this.referee.holdings.newest(domain)?.grant.split("#") ?? [];
-    return this.named(name);
+    return this.findByName(name);
   }
 
   /** Waits until each competitor has used everything once more from now on. */
-  async allGetOn(withinMs: number): Promise<void> {
+  async waitForProgress(withinMs: number): Promise<void> {
     const uses = (competitor: CompetitorProcess): number[] =>
-      USES.map((use) => this.referee.uses(competitor.name, use));
+      WORKLOADS.map((use) => this.referee.uses(competitor.name, use));
     const before = new Map(this.competitors.map((competitor) => [competitor, uses(competitor)]));
     await eventually(
       "everybody gets everything",
       () => {
-        if (this.#faults.length > 0) return;
+        if (this.#violations.length > 0) return;
         const waiting = [...before].flatMap(([competitor, counts]) => {
           const now = uses(competitor);
-          const stuck = USES.filter((_, at) => (now[at] ?? 0) <= (counts[at] ?? 0));
+          const stuck = WORKLOADS.filter((_, index) => (now[index] ?? 0) <= (counts[index] ?? 0));
           return stuck.length === 0 ? [] : [`${competitor.name} waits for ${stuck.join(", ")} ${competitor.log}`];
         });
         assert(waiting.length === 0, waiting.join("; "));
       },
       { withinMs },
     );
-    this.assertWell();
+    this.assertNoViolations();
   }
 
   /** @throws an error if something was said or has happened that never should, without waiting for the end. */
-  assertWell(): void {
-    assert(this.#faults.length === 0, this.#faults.slice(0, 5).join("\n"));
+  assertNoViolations(): void {
+    assert(this.#violations.length === 0, this.#violations.slice(0, 5).join("\n"));
   }
 
-  get #faults(): readonly string[] {
-    return [...this.casualties, ...this.referee.broken];
+  get #violations(): readonly string[] {
+    return [...this.unexpectedExits, ...this.referee.violations];
   }
 
   /** Tells all to stop: each must come to an end by itself, with exit code 0. */
@@ -88,8 +88,8 @@ export class Competition {
     this.competitors = [];
     this.referee.stopAll();
     for (const competitor of competitors) {
-      const how = await within(`${competitor.name} ends by itself`, STOPPED_WITHIN_MS, competitor.ended);
-      assert(how === "exit code 0", `${competitor.name} ended with ${how}:\n${competitor.log}`);
+      const exitStatus = await within(`${competitor.name} ends by itself`, STOPPED_WITHIN_MS, competitor.ended);
+      assert(exitStatus === "exit code 0", `${competitor.name} ended with ${exitStatus}:\n${competitor.log}`);
     }
   }
 
@@ -101,14 +101,14 @@ export class Competition {
     await this.referee.close();
   }
 
-  async #join(): Promise<void> {
-    const name = `c${++this.#named}`;
+  async #startCompetitor(): Promise<void> {
+    const name = `c${++this.#startedCount}`;
     const settings = { name, referee: this.referee.port, seed: this.#random.below(2 ** 31), ttlMs: TTL_MS };
     const competitor = await CompetitorProcess.start(settings, this.#cluster.endpoints);
     this.competitors.push(competitor);
-    void competitor.ended.then((how) => {
+    void competitor.ended.then((exitStatus) => {
       if (this.competitors.includes(competitor)) {
-        this.casualties.push(`${name} ended by itself with ${how}:\n${competitor.log}`);
+        this.unexpectedExits.push(`${name} ended by itself with ${exitStatus}:\n${competitor.log}`);
       }
     });
   }

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { ClientLinks } from "./client-links.ts";
 import type { CompetitorSettings } from "./competitor.ts";
 
-const LOG_LINES_KEPT = 60;
+const MAX_LOG_LINES = 60;
 const program = fileURLToPath(new URL("competitor.ts", import.meta.url));
 
 /** Processes that must not outlive us: one that is stopped could not end by itself. */
@@ -32,7 +32,7 @@ export class CompetitorProcess {
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding("utf8");
       stream.on("data", (text: string) => {
-        this.#log = [...this.#log, ...text.trimEnd().split("\n")].slice(-LOG_LINES_KEPT);
+        this.#log = [...this.#log, ...text.trimEnd().split("\n")].slice(-MAX_LOG_LINES);
       });
     }
     this.ended = once(child, "exit").then(async ([code, signal]) => {

@@ -12,9 +12,9 @@ import type { Quorate } from "../../../src/client/api/quorate.ts";
 import type { Hold } from "../../../src/client/coordination/hold.ts";
 import { QuorateError } from "../../../src/errors.ts";
 import { seeded } from "../../support/seeded.ts";
-import { placeOf, timesMade } from "./adds.ts";
-import { type CounterKind, type Domain, type Fate, type Grant, LIMITS, type Use } from "./messages.ts";
-import { RefereeLine } from "./resource-client.ts";
+import { targetOf, timesApplied } from "./adds.ts";
+import { type CounterKind, type Domain, type Grant, type IncrementOutcome, LIMITS, type Workload } from "./messages.ts";
+import { ResourceClient } from "./resource-client.ts";
 
 export interface CompetitorSettings {
   readonly name: string;
@@ -30,15 +30,15 @@ const EXPECTED = new Set(
   "TIMEOUT ABORTED UNAVAILABLE NO_LEADER OUTCOME_UNKNOWN SESSION_LOST RELEASED FENCED".split(" "),
 );
 /** One in three waits for something no longer than this, ms. */
-const LONGEST_PATIENCE_MS = 4_000;
-const LONGEST_REST_MS = 80;
+const MAX_TIMEOUT_MS = 4_000;
+const MAX_DELAY_MS = 80;
 
 const { name, endpoints, referee, seed, ttlMs } = JSON.parse(process.argv[2] ?? "{}") as CompetitorSettings;
 const random = seeded(seed);
 let stopping = false;
 let grants = 0;
 
-const line = await RefereeLine.open(
+const refereeConnection = await ResourceClient.open(
   referee,
   () => {
     stopping = true;
@@ -46,23 +46,23 @@ const line = await RefereeLine.open(
   // Nobody is left who could end this.
   () => process.exit(1),
 );
-line.say({ say: "hello", name });
+refereeConnection.notify({ type: "hello", name });
 
-await using q = await connected();
-const plainCounter = kept((counter) => q.counter(counter));
-const highRateCounter = kept((counter) => q.highRateCounter(counter));
+await using q = await connectWithRetry();
+const plainCounter = memoize((counter) => q.counter(counter));
+const highRateCounter = memoize((counter) => q.highRateCounter(counter));
 await Promise.all([
-  again("lock", useLock),
-  again("read", () => useBook("read")),
-  again("write", () => useBook("write")),
-  again("permits", usePermits),
-  again("office", useOffice),
-  again("plain", () => addOnce("plain", plainCounter)),
-  again("high-rate", addMany),
+  repeatUntilStopped("lock", useLock),
+  repeatUntilStopped("read", () => useReadWriteLock("read")),
+  repeatUntilStopped("write", () => useReadWriteLock("write")),
+  repeatUntilStopped("permits", usePermits),
+  repeatUntilStopped("office", useElection),
+  repeatUntilStopped("plain", () => addOnce("plain", plainCounter)),
+  repeatUntilStopped("high-rate", addMany),
 ]);
-line.close();
+refereeConnection.close();
 
-async function connected(): Promise<Quorate> {
+async function connectWithRetry(): Promise<Quorate> {
   for (;;) {
     try {
       return await connect(endpoints, { sessionTtlMs: ttlMs });
@@ -76,25 +76,28 @@ function isExpected(error: unknown): boolean {
   return error instanceof QuorateError && EXPECTED.has(error.code);
 }
 
-async function again(what: Use, use: () => Promise<void>): Promise<void> {
+async function repeatUntilStopped(recipe: Workload, use: () => Promise<void>): Promise<void> {
   while (!stopping) {
-    await rest();
+    await randomDelay();
     try {
       await use();
-      line.say({ say: "used", use: what });
+      refereeConnection.notify({ type: "used", use: recipe });
     } catch (error) {
       if (isExpected(error)) continue;
-      line.say({ say: "broken", message: `${what}: ${error instanceof Error ? error.stack : String(error)}` });
+      refereeConnection.notify({
+        type: "broken",
+        message: `${recipe}: ${error instanceof Error ? error.stack : String(error)}`,
+      });
     }
   }
 }
 
-function rest(): Promise<void> {
-  return delay(random.below(LONGEST_REST_MS));
+function randomDelay(): Promise<void> {
+  return delay(random.below(MAX_DELAY_MS));
 }
 
-function patience(): { readonly timeoutMs?: number } {
-  return random.below(3) > 0 ? {} : { timeoutMs: 1 + random.below(LONGEST_PATIENCE_MS) };
+function randomTimeout(): { readonly timeoutMs?: number } {
+  return random.below(3) > 0 ? {} : { timeoutMs: 1 + random.below(MAX_TIMEOUT_MS) };
 }
 
 function grantOf(domain: Domain, hold: Hold, weight: number): Grant {
@@ -102,20 +105,20 @@ function grantOf(domain: Domain, hold: Hold, weight: number): Grant {
 }
 
 /** Tells that it holds it, if it does. The clock is read first: what comes between can only make the time too early. */
-function tellIfHeld(grant: Grant, hold: Hold): void {
+function reportIfHeld(grant: Grant, hold: Hold): void {
   const at = Number(process.hrtime.bigint());
-  if (hold.held) line.say({ say: "held", at, ...grant });
+  if (hold.held) refereeConnection.notify({ type: "held", at, ...grant });
 }
 
 /** Has it for a while, and looks again and again whether it has. */
-async function have(grant: Grant, hold: Hold, act: (step: number) => Promise<void>): Promise<void> {
+async function holdAndRelease(grant: Grant, hold: Hold, act: (step: number) => Promise<void>): Promise<void> {
   try {
-    tellIfHeld(grant, hold);
+    reportIfHeld(grant, hold);
     for (let step = random.below(4); step >= 0; step--) {
-      await rest();
-      tellIfHeld(grant, hold);
+      await randomDelay();
+      reportIfHeld(grant, hold);
       await act(step);
-      tellIfHeld(grant, hold);
+      reportIfHeld(grant, hold);
     }
   } finally {
     await hold[Symbol.asyncDispose]();
@@ -127,16 +130,16 @@ async function have(grant: Grant, hold: Hold, act: (step: number) => Promise<voi
  * it is the resource that must refuse.
  */
 async function writeTwice(grant: Grant): Promise<void> {
-  await line.ask({ say: "write", ...grant });
-  await line.ask({ say: "write", ...grant });
+  await refereeConnection.request({ type: "write", ...grant });
+  await refereeConnection.request({ type: "write", ...grant });
 }
 
 async function useLock(): Promise<void> {
   const mutex = q.lock("one", { label: name });
-  const lock = random.below(8) === 0 ? await mutex.tryAcquire(patience()) : await mutex.acquire(patience());
+  const lock = random.below(8) === 0 ? await mutex.tryAcquire(randomTimeout()) : await mutex.acquire(randomTimeout());
   if (lock === null) return;
   const grant = grantOf("lock", lock, LIMITS.lock);
-  await have(grant, lock, async (step) => {
+  await holdAndRelease(grant, lock, async (step) => {
     await writeTwice(grant);
     if (step % 2 === 0) await writeGuarded(lock, grant.fence);
   });
@@ -144,18 +147,18 @@ async function useLock(): Promise<void> {
 
 async function writeGuarded(lock: Hold, fence: number): Promise<void> {
   try {
-    const revision = await q.guard(lock).put("guarded", `${fence}`, patience());
-    line.say({ say: "guarded", fence, revision });
+    const revision = await q.guard(lock).put("guarded", `${fence}`, randomTimeout());
+    refereeConnection.notify({ type: "guarded", fence, revision });
   } catch (error) {
-    if (error instanceof QuorateError && error.code === "FENCED") line.say({ say: "fenced" });
+    if (error instanceof QuorateError && error.code === "FENCED") refereeConnection.notify({ type: "fenced" });
     throw error;
   }
 }
 
-async function useBook(side: "read" | "write"): Promise<void> {
-  const lock = await q.readWriteLock("book", { label: name })[side].acquire(patience());
+async function useReadWriteLock(side: "read" | "write"): Promise<void> {
+  const lock = await q.readWriteLock("book", { label: name })[side].acquire(randomTimeout());
   const grant = grantOf("book", lock, side === "write" ? LIMITS.book : 1);
-  await have(grant, lock, async () => {
+  await holdAndRelease(grant, lock, async () => {
     if (side === "write") await writeTwice(grant);
   });
 }
@@ -163,16 +166,16 @@ async function useBook(side: "read" | "write"): Promise<void> {
 async function usePermits(): Promise<void> {
   const permits = 1 + random.below(LIMITS.permits);
   const semaphore = q.semaphore("permits", { permits: LIMITS.permits, label: name });
-  const permit = await semaphore.acquire({ permits, ...patience() });
-  await have(grantOf("permits", permit, permits), permit, async () => undefined);
+  const permit = await semaphore.acquire({ permits, ...randomTimeout() });
+  await holdAndRelease(grantOf("permits", permit, permits), permit, async () => undefined);
 }
 
-async function useOffice(): Promise<void> {
-  const office = await q.election("office").campaign(name, patience());
-  const grant = grantOf("office", office, LIMITS.office);
-  await have(grant, office, async (step) => {
+async function useElection(): Promise<void> {
+  const leadership = await q.election("office").campaign(name, randomTimeout());
+  const grant = grantOf("office", leadership, LIMITS.office);
+  await holdAndRelease(grant, leadership, async (step) => {
     await writeTwice(grant);
-    await office.proclaim(`${name} ${step}`, patience());
+    await leadership.proclaim(`${name} ${step}`, randomTimeout());
   });
 }
 
@@ -181,30 +184,30 @@ interface Adder {
 }
 
 /** The same object each time: it combines adds, and remembers the number. */
-function kept(make: (counter: string) => Adder): (counter: string) => Adder {
-  const made = new Map<string, Adder>();
+function memoize(make: (counter: string) => Adder): (counter: string) => Adder {
+  const cache = new Map<string, Adder>();
   return (counter) => {
-    const one = made.get(counter) ?? make(counter);
-    made.set(counter, one);
-    return one;
+    const adder = cache.get(counter) ?? make(counter);
+    cache.set(counter, adder);
+    return adder;
   };
 }
 
 async function addOnce(kind: CounterKind, counterOf: (name: string) => Adder): Promise<void> {
-  const number = Number(await line.ask({ say: "add", kind }));
-  const place = placeOf(kind, number);
-  let fate: Fate = "made";
+  const number = Number(await refereeConnection.request({ type: "add", kind }));
+  const target = targetOf(kind, number);
+  let outcome: IncrementOutcome = "made";
   try {
-    const sum = await counterOf(place.counter).add(place.delta, patience());
-    if (timesMade(sum, place) !== 1) {
-      const message = `add ${number} to ${place.counter} gave ${sum}, in which it is ${timesMade(sum, place)} times`;
-      line.say({ say: "broken", message });
+    const sum = await counterOf(target.counter).add(target.delta, randomTimeout());
+    if (timesApplied(sum, target) !== 1) {
+      const message = `add ${number} to ${target.counter} gave ${sum}, in which it is ${timesApplied(sum, target)} times`;
+      refereeConnection.notify({ type: "broken", message });
     }
   } catch (error) {
-    fate = error instanceof QuorateError && error.code === "OUTCOME_UNKNOWN" ? "unknown" : "not made";
+    outcome = error instanceof QuorateError && error.code === "OUTCOME_UNKNOWN" ? "unknown" : "not made";
     throw error;
   } finally {
-    line.say({ say: "added", kind, number, fate });
+    refereeConnection.notify({ type: "added", kind, number, outcome });
   }
 }
 

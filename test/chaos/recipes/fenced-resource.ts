@@ -5,9 +5,17 @@
  * It lives in the test's process, which is never stopped, and is reached by a connection that is never cut.
  */
 import { createServer, type Server, type Socket } from "node:net";
-import { AddBook } from "./adds.ts";
+import { AddLedger } from "./adds.ts";
 import { Holdings } from "./holdings.ts";
-import { type CounterKind, type Domain, type Grant, lines, type Said, type Told, type Use } from "./messages.ts";
+import {
+  type CompetitorMessage,
+  type CounterKind,
+  type Domain,
+  type Grant,
+  jsonLineReader,
+  type ResourceMessage,
+  type Workload,
+} from "./messages.ts";
 
 export interface GuardedWrite {
   readonly fence: number;
@@ -15,21 +23,21 @@ export interface GuardedWrite {
 }
 
 export interface WriteCounts {
-  taken: number;
+  accepted: number;
   refused: number;
 }
 
 export class Referee {
   readonly holdings: Holdings = new Holdings();
-  readonly adds: Readonly<Record<CounterKind, AddBook>> = {
-    plain: new AddBook("plain"),
-    "high-rate": new AddBook("high-rate"),
+  readonly adds: Readonly<Record<CounterKind, AddLedger>> = {
+    plain: new AddLedger("plain"),
+    "high-rate": new AddLedger("high-rate"),
   };
   readonly guarded: GuardedWrite[] = [];
   /** To the resource, by domain. */
   readonly writes: Map<Domain, WriteCounts> = new Map();
   /** What competitors say that should never happen. */
-  readonly broken: string[] = [];
+  readonly violations: string[] = [];
   readonly #server: Server;
   readonly #sockets = new Map<Socket, string>();
   readonly #highest = new Map<Domain, number>();
@@ -62,15 +70,15 @@ export class Referee {
   }
 
   /** How often a competitor has used something. */
-  uses(name: string, use: Use): number {
+  uses(name: string, use: Workload): number {
     return this.#uses.get(`${name} ${use}`) ?? 0;
   }
 
   /** The name of whoever writes next with a fence that is new; `meet` is called before that one gets its answer. */
-  nextWriter(domain: Domain, meet: (name: string) => void = () => undefined): Promise<string> {
+  nextWriter(domain: Domain, beforeResponse: (name: string) => void = () => undefined): Promise<string> {
     const { promise, resolve } = Promise.withResolvers<string>();
     this.#awaited.set(domain, (name) => {
-      meet(name);
+      beforeResponse(name);
       resolve(name);
     });
     return promise;
@@ -78,7 +86,7 @@ export class Referee {
 
   /** Tells all competitors to end what they are at, and then themselves. */
   stopAll(): void {
-    for (const socket of this.#sockets.keys()) tell(socket, { tell: "stop" });
+    for (const socket of this.#sockets.keys()) send(socket, { type: "stop" });
   }
 
   async close(): Promise<void> {
@@ -95,41 +103,41 @@ export class Referee {
     socket.on("close", () => this.#sockets.delete(socket));
     socket.on(
       "data",
-      lines((value) => this.#hear(socket, value as Said)),
+      jsonLineReader((value) => this.#handleMessage(socket, value as CompetitorMessage)),
     );
   }
 
-  #hear(socket: Socket, said: Said): void {
-    switch (said.say) {
+  #handleMessage(socket: Socket, message: CompetitorMessage): void {
+    switch (message.type) {
       case "hello":
-        this.#sockets.set(socket, said.name);
+        this.#sockets.set(socket, message.name);
         return;
       case "held":
-        return this.holdings.note(said, said.at);
+        return this.holdings.record(message, message.at);
       case "write":
-        return tell(socket, { tell: "answer", call: said.call, answer: this.#write(said, socket) });
+        return send(socket, { type: "answer", call: message.call, response: this.#write(message, socket) });
       case "add":
-        return tell(socket, { tell: "answer", call: said.call, answer: this.adds[said.kind].begin() });
+        return send(socket, { type: "answer", call: message.call, response: this.adds[message.kind].begin() });
       case "added":
-        return this.adds[said.kind].end(said.number, said.fate);
+        return this.adds[message.kind].end(message.number, message.outcome);
       case "guarded":
-        this.guarded.push(said);
+        this.guarded.push(message);
         return;
       case "fenced":
         this.#fenced += 1;
         return;
       case "used": {
-        const key = `${this.#sockets.get(socket)} ${said.use}`;
+        const key = `${this.#sockets.get(socket)} ${message.use}`;
         this.#uses.set(key, 1 + (this.#uses.get(key) ?? 0));
         return;
       }
       case "broken":
-        this.broken.push(`${this.#sockets.get(socket)}: ${said.message}`);
+        this.violations.push(`${this.#sockets.get(socket)}: ${message.message}`);
     }
   }
 
   #write({ domain, fence }: Grant, socket: Socket): boolean {
-    const counts = this.writes.get(domain) ?? { taken: 0, refused: 0 };
+    const counts = this.writes.get(domain) ?? { accepted: 0, refused: 0 };
     const highest = this.#highest.get(domain) ?? 0;
     this.writes.set(domain, counts);
     if (fence < highest) {
@@ -141,11 +149,11 @@ export class Referee {
       this.#awaited.delete(domain);
     }
     this.#highest.set(domain, fence);
-    counts.taken += 1;
+    counts.accepted += 1;
     return true;
   }
 }
 
-function tell(socket: Socket, told: Told): void {
-  socket.write(`${JSON.stringify(told)}\n`);
+function send(socket: Socket, message: ResourceMessage): void {
+  socket.write(`${JSON.stringify(message)}\n`);
 }

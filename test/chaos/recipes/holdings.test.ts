@@ -1,8 +1,8 @@
 /** The books of the chaos of recipes find what they are there to find. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { AddBook, placeOf } from "./adds.ts";
-import { excesses, Holdings, misorders } from "./holdings.ts";
+import { AddLedger, targetOf } from "./adds.ts";
+import { findLimitViolations, findOrderViolations, Holdings } from "./holdings.ts";
 
 const grant = (fence: number, weight = 1, name = `c${fence}`) => ({
   domain: "lock" as const,
@@ -18,59 +18,59 @@ describe("holdings", () => {
       [4, [10, 20]],
       [9, [21, 30]],
     ] as const) {
-      for (const at of times) holdings.note(grant(fence), at);
+      for (const at of times) holdings.record(grant(fence), at);
     }
-    assert.deepEqual(excesses(holdings.of("lock"), 1), []);
-    assert.deepEqual(misorders(holdings.of("lock"), 1), []);
-    assert.deepEqual(holdings.disputes, []);
+    assert.deepEqual(findLimitViolations(holdings.of("lock"), 1), []);
+    assert.deepEqual(findOrderViolations(holdings.of("lock"), 1), []);
+    assert.deepEqual(holdings.duplicateTokens, []);
     assert.equal(holdings.newest("lock")?.fence, 9);
   });
 
   test("two at once are found, also when one was in between only", () => {
     const holdings = new Holdings();
-    for (const at of [10, 40]) holdings.note(grant(4), at);
-    holdings.note(grant(9), 20);
-    assert.equal(excesses(holdings.of("lock"), 1).length, 1);
-    assert.deepEqual(excesses(holdings.of("lock"), 2), []);
+    for (const at of [10, 40]) holdings.record(grant(4), at);
+    holdings.record(grant(9), 20);
+    assert.equal(findLimitViolations(holdings.of("lock"), 1).length, 1);
+    assert.deepEqual(findLimitViolations(holdings.of("lock"), 2), []);
   });
 
   test("weights count: two readers may, a reader and a writer may not", () => {
     const holdings = new Holdings();
-    holdings.note(grant(1), 5);
-    holdings.note(grant(1), 9);
-    holdings.note(grant(2), 6);
-    assert.deepEqual(excesses(holdings.of("lock"), 10), []);
-    holdings.note(grant(3, 10), 8);
-    assert.equal(excesses(holdings.of("lock"), 10).length, 1);
+    holdings.record(grant(1), 5);
+    holdings.record(grant(1), 9);
+    holdings.record(grant(2), 6);
+    assert.deepEqual(findLimitViolations(holdings.of("lock"), 10), []);
+    holdings.record(grant(3, 10), 8);
+    assert.equal(findLimitViolations(holdings.of("lock"), 10).length, 1);
   });
 
   test("a fence of two grants, and a smaller fence after a larger one, are found", () => {
     const holdings = new Holdings();
-    holdings.note(grant(4), 10);
-    holdings.note(grant(4, 1, "another"), 20);
-    assert.equal(holdings.disputes.length, 1);
-    holdings.note(grant(3), 30);
-    assert.equal(misorders(holdings.of("lock"), 1).length, 1);
+    holdings.record(grant(4), 10);
+    holdings.record(grant(4, 1, "another"), 20);
+    assert.equal(holdings.duplicateTokens.length, 1);
+    holdings.record(grant(3), 30);
+    assert.equal(findOrderViolations(holdings.of("lock"), 1).length, 1);
   });
 });
 
 describe("adds", () => {
   test("sums tell of each add how often it was made", () => {
-    const book = new AddBook("plain");
-    const numbers = Array.from({ length: 300 }, () => book.begin());
+    const log = new AddLedger("plain");
+    const numbers = Array.from({ length: 300 }, () => log.begin());
     for (const number of numbers)
-      book.end(number, number % 3 === 0 ? "made" : number % 3 === 1 ? "not made" : "unknown");
-    const sums = (made: (number: number) => number): Map<string, bigint> => {
+      log.end(number, number % 3 === 0 ? "made" : number % 3 === 1 ? "not made" : "unknown");
+    const sums = (timesApplied: (number: number) => number): Map<string, bigint> => {
       const all = new Map<string, bigint>();
       for (const number of numbers) {
-        const { counter, delta } = placeOf("plain", number);
-        all.set(counter, (all.get(counter) ?? 0n) + delta * BigInt(made(number)));
+        const { counter, delta } = targetOf("plain", number);
+        all.set(counter, (all.get(counter) ?? 0n) + delta * BigInt(timesApplied(number)));
       }
       return all;
     };
-    assert.deepEqual(book.counters, ["plain/0", "plain/1"]);
-    const right = (number: number): number => (number % 3 === 0 || number === 2 ? 1 : 0);
-    assert.deepEqual(book.audit(sums(right)), { faults: [], unknownMade: 1 });
+    assert.deepEqual(log.counters, ["plain/0", "plain/1"]);
+    const correct = (number: number): number => (number % 3 === 0 || number === 2 ? 1 : 0);
+    assert.deepEqual(log.audit(sums(correct)), { faults: [], unknownApplied: 1 });
     for (const [wrong, times] of [
       [3, 0],
       [3, 2],
@@ -78,11 +78,11 @@ describe("adds", () => {
       [2, 2],
       [299, 3],
     ]) {
-      const { faults } = book.audit(sums((number) => (number === wrong ? (times ?? 0) : right(number))));
+      const { faults } = log.audit(sums((number) => (number === wrong ? (times ?? 0) : correct(number))));
       assert.equal(faults.length, 1, `add ${wrong} made ${times} times: ${faults.join("; ")}`);
     }
     assert.equal(
-      book.audit(sums(right).set("plain/1", 4n ** 200n)).faults.length,
+      log.audit(sums(correct).set("plain/1", 4n ** 200n)).faults.length,
       14 + 1,
       "14 are gone, and one is foreign",
     );

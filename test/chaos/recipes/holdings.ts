@@ -15,19 +15,19 @@ export interface Holding extends Grant {
 export class Holdings {
   readonly #held = new Map<Domain, Map<number, Holding>>();
   /** Fences with which two grants came. */
-  readonly disputes: string[] = [];
+  readonly duplicateTokens: string[] = [];
 
   /** A holder has found at `at` that it holds it. */
-  note({ domain, grant, fence, weight }: Grant, at: number): void {
-    const ofDomain = this.#held.get(domain) ?? new Map<number, Holding>();
-    this.#held.set(domain, ofDomain);
-    const known = ofDomain.get(fence);
+  record({ domain, grant, fence, weight }: Grant, at: number): void {
+    const byToken = this.#held.get(domain) ?? new Map<number, Holding>();
+    this.#held.set(domain, byToken);
+    const known = byToken.get(fence);
     if (known !== undefined && known.grant !== grant) {
-      this.disputes.push(`${domain}: fence ${fence} was given to ${known.grant} and to ${grant}`);
+      this.duplicateTokens.push(`${domain}: fence ${fence} was given to ${known.grant} and to ${grant}`);
     }
     const first = Math.min(at, known?.first ?? at);
     const last = Math.max(at, known?.last ?? at);
-    ofDomain.set(fence, { domain, grant: known?.grant ?? grant, fence, weight, first, last });
+    byToken.set(fence, { domain, grant: known?.grant ?? grant, fence, weight, first, last });
   }
 
   /** In the order of their fences. */
@@ -46,34 +46,34 @@ export class Holdings {
 }
 
 /** Times at which more was held than `limit`. */
-export function excesses(holdings: readonly Holding[], limit: number): string[] {
-  const faults: string[] = [];
+export function findLimitViolations(holdings: readonly Holding[], limit: number): string[] {
+  const violations: string[] = [];
   let held: Holding[] = [];
   for (const next of holdings.toSorted((a, b) => a.first - b.first)) {
     held = held.filter(({ last }) => last >= next.first);
     held.push(next);
     const sum = held.reduce((all, { weight }) => all + weight, 0);
-    if (sum > limit) faults.push(`${sum} of ${limit} held at once: ${held.map(shown).join(", ")}`);
+    if (sum > limit) violations.push(`${sum} of ${limit} held at once: ${held.map(formatHolding).join(", ")}`);
   }
-  return faults;
+  return violations;
 }
 
 /** Grants that exclude each other but came in another order than their fences. */
-export function misorders(holdings: readonly Holding[], limit: number): string[] {
-  const faults: string[] = [];
-  const inTime = holdings.toSorted((a, b) => a.first - b.first);
-  for (const [at, later] of inTime.entries()) {
-    for (const earlier of inTime.slice(Math.max(0, at - NEIGHBOURS), at)) {
+export function findOrderViolations(holdings: readonly Holding[], limit: number): string[] {
+  const violations: string[] = [];
+  const chronological = holdings.toSorted((a, b) => a.first - b.first);
+  for (const [index, later] of chronological.entries()) {
+    for (const earlier of chronological.slice(Math.max(0, index - ORDER_WINDOW), index)) {
       if (earlier.weight + later.weight <= limit || earlier.fence < later.fence) continue;
-      faults.push(`${shown(later)} came after ${shown(earlier)}`);
+      violations.push(`${formatHolding(later)} came after ${formatHolding(earlier)}`);
     }
   }
-  return faults;
+  return violations;
 }
 
 /** Looked back this far for one that is out of its order: all others are compared with these. */
-const NEIGHBOURS = 50;
+const ORDER_WINDOW = 50;
 
-function shown({ grant, fence, first, last }: Holding): string {
+function formatHolding({ grant, fence, first, last }: Holding): string {
   return `${grant} with fence ${fence} from ${first} to ${last}`;
 }

@@ -11,14 +11,14 @@ export const LIMITS = { lock: 1, book: 1_000, permits: 3, office: 1 } as const;
 export type Domain = keyof typeof LIMITS;
 
 /** A way to use something: each competitor does all of these at once. */
-export const USES = ["lock", "read", "write", "permits", "office", "plain", "high-rate"] as const;
+export const WORKLOADS = ["lock", "read", "write", "permits", "office", "plain", "high-rate"] as const;
 
-export type Use = (typeof USES)[number];
+export type Workload = (typeof WORKLOADS)[number];
 
 export type CounterKind = "plain" | "high-rate";
 
 /** What became of an add, as its caller was told: surely made, surely not, or nobody knows. */
-export type Fate = "made" | "not made" | "unknown";
+export type IncrementOutcome = "made" | "not made" | "unknown";
 
 /** Something that a competitor got. */
 export interface Grant {
@@ -30,31 +30,31 @@ export interface Grant {
 }
 
 /** Of a competitor to the referee. `call` numbers what wants an answer. */
-export type Said =
-  | { readonly say: "hello"; readonly name: string }
+export type CompetitorMessage =
+  | { readonly type: "hello"; readonly name: string }
   /** `at` was read before it was looked whether it is held, and it was. */
-  | ({ readonly say: "held"; readonly at: number } & Grant)
+  | ({ readonly type: "held"; readonly at: number } & Grant)
   /** Writes without a look at whether it is held still. Answer: whether it was taken. */
-  | ({ readonly say: "write"; readonly call: number } & Grant)
+  | ({ readonly type: "write"; readonly call: number } & Grant)
   /** Is about to add. Answer: the add's number. */
-  | { readonly say: "add"; readonly call: number; readonly kind: CounterKind }
-  | { readonly say: "added"; readonly kind: CounterKind; readonly number: number; readonly fate: Fate }
+  | { readonly type: "add"; readonly call: number; readonly kind: CounterKind }
+  | { readonly type: "added"; readonly kind: CounterKind; readonly number: number; readonly outcome: IncrementOutcome }
   /** A guarded write was made at a revision. */
-  | { readonly say: "guarded"; readonly fence: number; readonly revision: number }
+  | { readonly type: "guarded"; readonly fence: number; readonly revision: number }
   /** A guarded write was refused. */
-  | { readonly say: "fenced" }
+  | { readonly type: "fenced" }
   /** Has used it from beginning to end. */
-  | { readonly say: "used"; readonly use: Use }
+  | { readonly type: "used"; readonly use: Workload }
   /** Something happened that never should. */
-  | { readonly say: "broken"; readonly message: string };
+  | { readonly type: "broken"; readonly message: string };
 
 /** Of the referee to a competitor. */
-export type Told =
-  | { readonly tell: "answer"; readonly call: number; readonly answer: number | boolean }
-  | { readonly tell: "stop" };
+export type ResourceMessage =
+  | { readonly type: "answer"; readonly call: number; readonly response: number | boolean }
+  | { readonly type: "stop" };
 
 /** Cuts what comes on a stream into lines, and gives each one's value. */
-export function lines(handle: (value: unknown) => void): (text: string) => void {
+export function jsonLineReader(handle: (value: unknown) => void): (text: string) => void {
   let rest = "";
   return (text) => {
     const parts = (rest + text).split("\n");

@@ -6,21 +6,21 @@ import type { ProxiedLinks } from "../../support/proxied-links.ts";
 import type { Fault } from "../nemesis.ts";
 
 /** Long enough for a new election with default timeouts. */
-const LEAST_MS = 2_000;
-const MORE_MS = 4_000;
+const MIN_DURATION_MS = 2_000;
+const MAX_EXTRA_MS = 4_000;
 
 /** A partition that heals. @param cut makes it, and says whom it met */
 function partition(name: string, cut: (cluster: ClusterUnderTest, links: ProxiedLinks) => Promise<string>): Fault {
   return {
     name,
-    async strike(cluster, random) {
+    async inject(cluster, random) {
       const { links } = cluster;
       assert(links !== null, "partitions need a cluster with proxied links");
-      const met = await cut(cluster, links);
-      const cutMs = LEAST_MS + random.below(MORE_MS);
+      const affected = await cut(cluster, links);
+      const cutMs = MIN_DURATION_MS + random.below(MAX_EXTRA_MS);
       await delay(cutMs);
       links.heal();
-      return `${met}, ${cutMs} ms`;
+      return `${affected}, ${cutMs} ms`;
     },
   };
 }

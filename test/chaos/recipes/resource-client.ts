@@ -1,14 +1,14 @@
 /** A competitor's connection to the referee. */
 import { connect, type Socket } from "node:net";
-import { lines, type Said, type Told } from "./messages.ts";
+import { type CompetitorMessage, jsonLineReader, type ResourceMessage } from "./messages.ts";
 
 /** What wants an answer. */
-type Asked = Extract<Said, { readonly call: number }>;
+type ResourceRequest = Extract<CompetitorMessage, { readonly call: number }>;
 type WithoutCall<T> = T extends unknown ? Omit<T, "call"> : never;
 
-export class RefereeLine {
+export class ResourceClient {
   readonly #socket: Socket;
-  readonly #waiting = new Map<number, (answer: number | boolean) => void>();
+  readonly #waiting = new Map<number, (response: number | boolean) => void>();
   #calls = 0;
 
   private constructor(socket: Socket, onStop: () => void) {
@@ -16,36 +16,36 @@ export class RefereeLine {
     socket.setEncoding("utf8");
     socket.on(
       "data",
-      lines((value) => {
-        const told = value as Told;
-        if (told.tell === "stop") return onStop();
-        this.#waiting.get(told.call)?.(told.answer);
-        this.#waiting.delete(told.call);
+      jsonLineReader((value) => {
+        const message = value as ResourceMessage;
+        if (message.type === "stop") return onStop();
+        this.#waiting.get(message.call)?.(message.response);
+        this.#waiting.delete(message.call);
       }),
     );
   }
 
   /** @param onStop the referee wants an end. @param onLost there is no referee any more */
-  static async open(port: number, onStop: () => void, onLost: () => void): Promise<RefereeLine> {
+  static async open(port: number, onStop: () => void, onLost: () => void): Promise<ResourceClient> {
     const socket = connect({ host: "127.0.0.1", port, noDelay: true });
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     socket.once("connect", resolve);
     socket.once("error", reject);
     await promise;
     socket.on("close", onLost);
-    return new RefereeLine(socket, onStop);
+    return new ResourceClient(socket, onStop);
   }
 
-  say(said: Exclude<Said, Asked>): void {
-    this.#send(said);
+  notify(message: Exclude<CompetitorMessage, ResourceRequest>): void {
+    this.#send(message);
   }
 
   /** What the referee answers; never, if it is gone. */
-  ask(asked: WithoutCall<Asked>): Promise<number | boolean> {
+  request(message: WithoutCall<ResourceRequest>): Promise<number | boolean> {
     const call = ++this.#calls;
     const { promise, resolve } = Promise.withResolvers<number | boolean>();
     this.#waiting.set(call, resolve);
-    this.#send({ ...asked, call });
+    this.#send({ ...message, call });
     return promise;
   }
 
@@ -54,7 +54,7 @@ export class RefereeLine {
     this.#socket.end();
   }
 
-  #send(said: Said): void {
-    this.#socket.write(`${JSON.stringify(said)}\n`);
+  #send(message: CompetitorMessage): void {
+    this.#socket.write(`${JSON.stringify(message)}\n`);
   }
 }

@@ -3,45 +3,47 @@
  *
  * Pipes of several processes are heard in any order; fences say which attempt came before which.
  */
-import type { AttemptSaid } from "./messages.ts";
+import type { AttemptReport } from "./messages.ts";
 
-interface Told {
-  readonly begun: Map<number, number>;
+interface TaskReports {
+  readonly startSteps: Map<number, number>;
   /** The last step that was acknowledged, by fence. */
-  readonly made: Map<number, number>;
+  readonly checkpointedSteps: Map<number, number>;
 }
 
-export class AttemptBook {
-  readonly #tasks = new Map<string, Told>();
+export class AttemptLog {
+  readonly #tasks = new Map<string, TaskReports>();
   /** Attempts behind the first. */
-  again = 0;
+  retries = 0;
   /** Of these, such that began with a checkpoint. */
-  wentOn = 0;
+  resumed = 0;
 
-  heard({ say, task, fence, attempt, step }: AttemptSaid): void {
-    const told = this.#tasks.get(task) ?? { begun: new Map(), made: new Map() };
-    this.#tasks.set(task, told);
-    if (say === "checkpoint") {
-      told.made.set(fence, Math.max(step, told.made.get(fence) ?? 0));
+  record({ type, task, fence, attempt, step }: AttemptReport): void {
+    const reports = this.#tasks.get(task) ?? { startSteps: new Map(), checkpointedSteps: new Map() };
+    this.#tasks.set(task, reports);
+    if (type === "checkpoint") {
+      reports.checkpointedSteps.set(fence, Math.max(step, reports.checkpointedSteps.get(fence) ?? 0));
       return;
     }
-    told.begun.set(fence, step);
-    if (attempt > 1) this.again += 1;
-    if (step > 0) this.wentOn += 1;
+    reports.startSteps.set(fence, step);
+    if (attempt > 1) this.retries += 1;
+    if (step > 0) this.resumed += 1;
   }
 
   /** Checkpoints that went back. */
-  faults(): readonly string[] {
-    const faults: string[] = [];
-    for (const [task, { begun, made }] of this.#tasks) {
-      for (const [fence, step] of begun) {
-        for (const [before, kept] of made) {
-          if (before < fence && kept > step) {
-            faults.push(`${task}: fence ${before} had made step ${kept}, and fence ${fence} began with ${step}`);
+  violations(): readonly string[] {
+    const violations: string[] = [];
+    for (const [task, { startSteps, checkpointedSteps }] of this.#tasks) {
+      for (const [fence, step] of startSteps) {
+        for (const [earlierFence, checkpointed] of checkpointedSteps) {
+          if (earlierFence < fence && checkpointed > step) {
+            violations.push(
+              `${task}: fence ${earlierFence} had made step ${checkpointed}, and fence ${fence} began with ${step}`,
+            );
           }
         }
       }
     }
-    return faults;
+    return violations;
   }
 }

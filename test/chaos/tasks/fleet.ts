@@ -2,11 +2,11 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
-import { lines } from "../recipes/messages.ts";
-import type { AttemptSaid, Said, WorkersSettings } from "./messages.ts";
+import { jsonLineReader } from "../recipes/messages.ts";
+import type { AttemptReport, WorkerMessage, WorkersSettings } from "./messages.ts";
 
-const program = fileURLToPath(new URL("workers.ts", import.meta.url));
-const LOG_KEPT = 4_000;
+const workerScript = fileURLToPath(new URL("workers.ts", import.meta.url));
+const MAX_LOG_LENGTH = 4_000;
 
 /** Processes that must not outlive us: one that is stopped could not end by itself. */
 const running = new Set<ChildProcess>();
@@ -15,7 +15,7 @@ process.once("exit", () => {
   for (const child of running) child.kill("SIGKILL");
 });
 
-interface Crew {
+interface WorkerProcess {
   readonly child: ChildProcess;
   /** Its workers have begun. */
   readonly ready: Promise<void>;
@@ -24,24 +24,24 @@ interface Crew {
 
 export class Fleet {
   readonly #settings: WorkersSettings;
-  readonly #heard: (said: AttemptSaid) => void;
-  #crews: Crew[] = [];
+  readonly #onReport: (message: AttemptReport) => void;
+  #processes: WorkerProcess[] = [];
   /** Ends that nobody asked for. */
-  readonly casualties: string[] = [];
+  readonly unexpectedExits: string[] = [];
   kills = 0;
 
-  constructor(settings: WorkersSettings, heard: (said: AttemptSaid) => void) {
+  constructor(settings: WorkersSettings, onReport: (message: AttemptReport) => void) {
     this.#settings = settings;
-    this.#heard = heard;
+    this.#onReport = onReport;
   }
 
   /** All are there: before that there is nobody to strike, and on a busy machine there would never be. */
   async ready(): Promise<void> {
-    await Promise.all(this.#crews.map(({ ready, ended }) => Promise.race([ready, ended])));
+    await Promise.all(this.#processes.map(({ ready, ended }) => Promise.race([ready, ended])));
   }
 
-  join(overrides: Partial<WorkersSettings> = {}): void {
-    const child = spawn(process.execPath, [program, JSON.stringify({ ...this.#settings, ...overrides })], {
+  add(overrides: Partial<WorkersSettings> = {}): void {
+    const child = spawn(process.execPath, [workerScript, JSON.stringify({ ...this.#settings, ...overrides })], {
       stdio: ["ignore", "pipe", "pipe"],
     });
     running.add(child);
@@ -49,55 +49,55 @@ export class Fleet {
     const { promise: ready, resolve } = Promise.withResolvers<void>();
     child.stdout?.setEncoding("utf8").on(
       "data",
-      lines((value) => {
-        const said = value as Said;
-        if (said.say === "ready") resolve();
-        else this.#heard(said);
+      jsonLineReader((value) => {
+        const message = value as WorkerMessage;
+        if (message.type === "ready") resolve();
+        else this.#onReport(message);
       }),
     );
     child.stderr?.setEncoding("utf8").on("data", (text: string) => {
-      log = (log + text).slice(-LOG_KEPT);
+      log = (log + text).slice(-MAX_LOG_LENGTH);
     });
     const ended = once(child, "exit").then(([code, signal]) => {
       running.delete(child);
-      const how = typeof signal === "string" ? signal : `exit code ${code}`;
-      if (this.#crews.some((crew) => crew.child === child)) this.casualties.push(`${how}:\n${log}`);
-      return how === "exit code 0" ? how : `${how}:\n${log}`;
+      const status = typeof signal === "string" ? signal : `exit code ${code}`;
+      if (this.#processes.some((worker) => worker.child === child)) this.unexpectedExits.push(`${status}:\n${log}`);
+      return status === "exit code 0" ? status : `${status}:\n${log}`;
     });
-    this.#crews.push({ child, ready, ended });
+    this.#processes.push({ child, ready, ended });
   }
 
   /** `kill -9`; another one comes for it. */
-  async replace(at: number): Promise<void> {
-    const crew = this.#crews[at % this.#crews.length] as Crew;
-    this.#crews = this.#crews.filter((other) => other !== crew);
-    crew.child.kill("SIGKILL");
+  async replace(index: number): Promise<void> {
+    const worker = this.#processes[index % this.#processes.length] as WorkerProcess;
+    this.#processes = this.#processes.filter((other) => other !== worker);
+    worker.child.kill("SIGKILL");
     this.kills += 1;
-    await crew.ended;
-    this.join();
+    await worker.ended;
+    this.add();
   }
 
   /** SIGSTOP; the result lets it go on. */
-  pause(at: number): () => void {
-    const { child } = this.#crews[at % this.#crews.length] as Crew;
+  pause(index: number): () => void {
+    const { child } = this.#processes[index % this.#processes.length] as WorkerProcess;
     child.kill("SIGSTOP");
     return () => child.kill("SIGCONT");
   }
 
   /** Each must come to an end by itself. Returns how each did. */
   async drain(): Promise<readonly string[]> {
-    const crews = this.#crews;
-    this.#crews = [];
-    for (const { child, ready, ended } of crews) {
+    const processes = this.#processes;
+    this.#processes = [];
+    for (const { child, ready, ended } of processes) {
       await Promise.race([ready, ended]);
       child.kill("SIGTERM");
     }
-    return await Promise.all(crews.map(({ ended }) => ended));
+    return await Promise.all(processes.map(({ ended }) => ended));
   }
 
   kill(): void {
-    const crews = this.#crews;
-    this.#crews = [];
-    for (const { child } of crews) child.kill("SIGKILL");
+    const processes = this.#processes;
+    this.#processes = [];
+    for (const { child } of processes) child.kill("SIGKILL");
   }
 }

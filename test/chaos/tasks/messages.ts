@@ -1,15 +1,15 @@
 /** What a process of workers tells: one JSON value a line. */
 
 /** That its workers have begun, or of one of its attempts. */
-export type Said = { readonly say: "ready" } | AttemptSaid;
+export type WorkerMessage = { readonly type: "ready" } | AttemptReport;
 
-export interface AttemptSaid {
+export interface AttemptReport {
   readonly task: string;
   readonly fence: number;
   readonly attempt: number;
   /** Of the checkpoint that it begins with; 0: there was none. Or, of one that was made, that one's. */
   readonly step: number;
-  readonly say: "begun" | "checkpoint";
+  readonly type: "begun" | "checkpoint";
 }
 
 export interface WorkersSettings {
@@ -23,7 +23,7 @@ export interface WorkersSettings {
 }
 
 /** Tasks whose number this divides have checkpoints. */
-export const CHECKPOINTED = 4;
+export const CHECKPOINT_EVERY = 4;
 export const STEPS = 3;
 /** Tasks of a group are summed up by one that comes after them. */
-export const GROUP = 20;
+export const GROUP_SIZE = 20;

@@ -9,18 +9,18 @@ import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "../../../src/client/api/connect.ts";
 import type { Quorate } from "../../../src/client/api/quorate.ts";
 import { isRetryable } from "../../../src/client/context/operation-context.ts";
-import { CHECKPOINTED, type Said, STEPS, type WorkersSettings } from "./messages.ts";
+import { CHECKPOINT_EVERY, STEPS, type WorkerMessage, type WorkersSettings } from "./messages.ts";
 
 const { endpoints, workers, capacity, ttlMs, stall } = JSON.parse(process.argv[2] ?? "{}") as WorkersSettings;
 const stop = Promise.withResolvers<void>();
 process.once("SIGTERM", () => stop.resolve());
-const patience = setInterval(() => undefined, 60_000);
+const keepAlive = setInterval(() => undefined, 60_000);
 
-function say(said: Said): void {
-  process.stdout.write(`${JSON.stringify(said)}\n`);
+function report(message: WorkerMessage): void {
+  process.stdout.write(`${JSON.stringify(message)}\n`);
 }
 
-async function connected(): Promise<Quorate> {
+async function connectWithRetry(): Promise<Quorate> {
   for (;;) {
     try {
       return await connect(endpoints, { sessionTtlMs: ttlMs });
@@ -30,7 +30,7 @@ async function connected(): Promise<Quorate> {
   }
 }
 
-const q = await connected();
+const q = await connectWithRetry();
 const options = { attempts: 1_000_000, retry: { baseMs: 20, mostMs: 500 } };
 const started = Array.from({ length: workers }, () => {
   const square = q.tasks.define<number, number, { step: number }>(
@@ -39,13 +39,13 @@ const started = Array.from({ length: workers }, () => {
       const { id: task, attempt } = context;
       const fence = Number(context.fence);
       let step = context.state?.step ?? 0;
-      say({ say: "begun", task, fence, attempt, step });
-      while (n % CHECKPOINTED === 0 && step < STEPS) {
+      report({ type: "begun", task, fence, attempt, step });
+      while (n % CHECKPOINT_EVERY === 0 && step < STEPS) {
         // Long enough to die in.
         await delay(30);
         step += 1;
         await context.checkpoint({ step });
-        say({ say: "checkpoint", task, fence, attempt, step });
+        report({ type: "checkpoint", task, fence, attempt, step });
         if (stall) await stop.promise;
       }
       if (n % 10 === 1) await context.guard.put(`chaos/guarded/${n}`, `${fence}`);
@@ -65,8 +65,8 @@ const started = Array.from({ length: workers }, () => {
   );
   return [square.start({ capacity }), total.start()];
 }).flat();
-say({ say: "ready" });
+report({ type: "ready" });
 await Promise.race([stop.promise, ...started.map(({ ended }) => ended)]);
 await Promise.all(started.map((worker) => worker.drain()));
 await q.close({ timeoutMs: 10_000 });
-clearInterval(patience);
+clearInterval(keepAlive);

@@ -8,17 +8,19 @@ import { missingTools } from "./tools.ts";
 
 /** Defines a target's soak test. Each target has its own test file, because the test runner schedules files. */
 export function soak(name: string): void {
-  const { QUORATE_FUZZ_INPUTS: count = "10000000", QUORATE_FUZZ_DIR: kept } = process.env;
+  const { QUORATE_FUZZ_INPUTS: count = "10000000", QUORATE_FUZZ_DIR: outputDirectory } = process.env;
   assert.match(count, /^[1-9]\d{0,8}$/, `QUORATE_FUZZ_INPUTS is "${count}": use an integer from 1 to 999999999`);
   const inputs = Number(count);
   test(`${name}: ${inputs} inputs cause no crash, hang or unbounded allocation`, {
     skip: missingTools(),
   }, async (t) => {
-    const directory = kept ? join(kept, name) : mkdtempSync(join(tmpdir(), `quorate-fuzz-${name}-`));
+    const directory = outputDirectory
+      ? join(outputDirectory, name)
+      : mkdtempSync(join(tmpdir(), `quorate-fuzz-${name}-`));
     const result = await fuzz(name, { directory, inputs, signal: t.signal });
     assert.equal(result.finding, null, `${result.finding}, see ${directory}\n${result.report}`);
     assert.ok(result.inputs >= inputs, `the fuzzer stopped after ${result.inputs} inputs, see ${directory}`);
     t.diagnostic(result.report);
-    if (!kept) rmSync(directory, { recursive: true });
+    if (!outputDirectory) rmSync(directory, { recursive: true });
   });
 }

@@ -73,10 +73,10 @@ const greeting: Parser = {
       if (progress.type === "foreign") break;
       if (progress.type === "incomplete") continue;
       const hello = handshake.decodeHello(progress.body);
-      const answer = handshake.decodeHandshakeResponse(progress.body);
+      const response = handshake.decodeHandshakeResponse(progress.body);
       if (hello !== null) handshake.respondToHello(hello, LOCAL);
-      if (answer !== null) handshake.validateResponse(answer, LOCAL, 1n);
-      return hello ?? answer;
+      if (response !== null) handshake.validateResponse(response, LOCAL, 1n);
+      return hello ?? response;
     }
     return null;
   },

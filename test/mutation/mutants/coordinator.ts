@@ -76,7 +76,7 @@ export const coordinator: readonly Mutant[] = [
     "own-transaction-swept",
     "A process mistakes its own in-flight transactions for abandoned ones, and aborts their branches.",
     textbook,
-    { file: recovery, text: " || this.#context.isUnderWay(name)) return;", replacement: ") return;" },
+    { file: recovery, text: " || this.#context.isInFlight(name)) return;", replacement: ") return;" },
   ),
   mutant(
     "busy transfers",
@@ -87,7 +87,9 @@ export const coordinator: readonly Mutant[] = [
       file: run,
       text: "    } catch {\n      const backoff = waiting?.backoff",
       replacement:
-        '    } catch {\n      this.#hear(name, { type: "committed", epoch: this.#epoch });\n      const backoff = waiting?.backoff',
+        "    } catch {\n" +
+        '      this.#receive(name, { type: "committed", epoch: this.#epoch });\n' +
+        "      const backoff = waiting?.backoff",
     },
   ),
   mutant(
@@ -97,7 +99,7 @@ export const coordinator: readonly Mutant[] = [
     textbook,
     {
       file: run,
-      text: '    if (!hasCode(error, "OUTCOME_UNKNOWN")) return await this.#abandoned(aborted.cause);',
+      text: '    if (!hasCode(error, "OUTCOME_UNKNOWN")) return await this.#recordAbort(aborted.cause);',
       replacement: "    if (error !== null) return aborted;",
     },
   ),
@@ -108,7 +110,7 @@ export const coordinator: readonly Mutant[] = [
     "Peng, Dabek, Large-scale Incremental Processing Using Distributed Transactions and Notifications (2010)",
     {
       file: branch,
-      text: "        ...[...this.#writes.keys()].flatMap((one) => this.#free(one)),\n",
+      text: "        ...[...this.#writes.keys()].flatMap((writtenKey) => this.#noLocks(writtenKey)),\n",
       replacement: "",
     },
   ),
@@ -178,7 +180,7 @@ export const coordinator: readonly Mutant[] = [
     tcc,
     {
       file: barrier,
-      text: "          if (own === null) for (const which of [undoes, operation]) put(which, { by: operation });\n",
+      text: "          if (own === null) for (const rowOperation of [undoes, operation]) put(rowOperation, { by: operation });\n",
       replacement: "",
     },
   ),

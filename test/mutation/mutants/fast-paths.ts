@@ -181,7 +181,7 @@ export const fastPaths: readonly Mutant[] = [
     source: "Amazon SQS, maxReceiveCount",
     engine: "any",
     profile: "handoffs",
-    patches: [{ file: handoff, text: '      putOp(layout.begun(token), ""),\n', replacement: "" }],
+    patches: [{ file: handoff, text: '      putOp(layout.attempts(messageId), ""),\n', replacement: "" }],
   },
   {
     name: "handoff-to-withdrawn-offer",

@@ -23,7 +23,7 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: waitQueue,
-        text: "    const request = { compare: [isCreatedAt(place.key, place.revision)], success: reads, failure: [] };",
+        text: "    const request = { compare: [isCreatedAt(waiter.key, waiter.revision)], success: reads, failure: [] };",
         replacement: "    const request = { compare: [], success: reads, failure: [] };",
       },
       {
@@ -45,8 +45,8 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: waitQueue,
-        text: "        await this.gone(ahead.key, view.revision, ctx);\n        backoff.reset();",
-        replacement: "        await this.gone(ahead.key, view.revision, ctx);\n        return place;",
+        text: "        await this.waitForDeletion(ahead.key, view.revision, ctx);\n        backoff.reset();",
+        replacement: "        await this.waitForDeletion(ahead.key, view.revision, ctx);\n        return waiter;",
       },
     ],
   },
@@ -61,8 +61,8 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/coordination/read-write-lock.ts",
-        text: "prefix: writers, blocking: all, label",
-        replacement: "prefix: writers, blocking: readers, label",
+        text: "prefix: writerPrefix, blockingPrefix: lockPrefix, label",
+        replacement: "prefix: writerPrefix, blockingPrefix: readerPrefix, label",
       },
     ],
   },
@@ -77,8 +77,8 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: exactlyOnceWriter,
-        text: "    const request = { compare: [isSame], success: [deleteOp(key)], failure: [] };",
-        replacement: "    const request = { compare: [isSame].slice(1), success: [deleteOp(key)], failure: [] };",
+        text: "    const request = { compare: [condition], success: [deleteOp(key)], failure: [] };",
+        replacement: "    const request = { compare: [condition].slice(1), success: [deleteOp(key)], failure: [] };",
       },
     ],
   },
@@ -93,8 +93,8 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: holdState,
-        text: "      this.#over(why);\n",
-        replacement: "      this.#deletion ??= this.#source.drop().then(() => this.#over(why));\n",
+        text: "      this.#markEnded(createReason);\n",
+        replacement: "      this.#deletion ??= this.#source.drop().then(() => this.#markEnded(createReason));\n",
       },
     ],
   },
@@ -125,8 +125,8 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: holdState,
-        text: "    return this.#source.lease.check() && this.#end === null;",
-        replacement: "    return this.#end === null;",
+        text: "    return this.#source.lease.check() && this.#createReason === null;",
+        replacement: "    return this.#createReason === null;",
       },
     ],
   },
@@ -141,7 +141,7 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: exactlyOnceWriter,
-        text: "if (this.#isOwn(kv, mark, before)) return kv.modRevision;",
+        text: "if (this.#isOwnMarker(kv, marker, before)) return kv.modRevision;",
         replacement: "if (kv === null && ctx.isDone) return 0;",
       },
     ],
@@ -157,7 +157,7 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: exactlyOnceWriter,
-        text: "const isFinal = wasAnswered || (await this.#tryMove());",
+        text: "const isFinal = hasResponse || (await this.#tryAdvanceGeneration());",
         replacement: "const isFinal = true;",
       },
     ],
@@ -170,7 +170,7 @@ export const recipes: readonly Mutant[] = [
     engine: "any",
     profile: "recipes",
     patches: [
-      { file: waitQueue, text: "      this.leave(place);\n      throw error;", replacement: "      throw error;" },
+      { file: waitQueue, text: "      this.leave(waiter);\n      throw error;", replacement: "      throw error;" },
     ],
   },
   {
@@ -199,8 +199,8 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/coordination/semaphore.ts",
-        text: "        if (taken + wanted <= this.permits) return place;",
-        replacement: "        if (taken < this.permits) return place;",
+        text: "        if (taken + wanted <= this.permits) return waiter;",
+        replacement: "        if (taken < this.permits) return waiter;",
       },
     ],
   },

@@ -24,16 +24,16 @@ export const transactions: readonly Mutant[] = [
     "The coordinator announces a commit before its record is durable. After a crash, it tells the remaining participants to abort.",
     rStar,
     coordinator2,
-    'force({ type: "committed", epoch, participants: yes })',
-    'note({ type: "committed", epoch, participants: yes })',
+    'forcedWrite({ type: "committed", epoch, participants: yes })',
+    'unforcedWrite({ type: "committed", epoch, participants: yes })',
   ),
   mutant(
     "promise-not-durable",
     "A participant votes yes before its prepare record is durable, so a crash loses its branch of a committed transaction.",
     rStar,
     participant2,
-    'force({ type: "prepared", epoch })',
-    'note({ type: "prepared", epoch })',
+    'forcedWrite({ type: "prepared", epoch })',
+    'unforcedWrite({ type: "prepared", epoch })',
   ),
   mutant(
     "forgotten-vote",
@@ -72,8 +72,8 @@ export const transactions: readonly Mutant[] = [
     "An epoch is used before its reservation is durable, so the coordinator reuses it after a crash.",
     "Kafka KIP-890",
     coordinator2,
-    'force<Record>({ type: "reserved", epoch: reserved })',
-    'note<Record>({ type: "reserved", epoch: reserved })',
+    'forcedWrite<Record>({ type: "reserved", epoch: reserved })',
+    'unforcedWrite<Record>({ type: "reserved", epoch: reserved })',
   ),
   mutant(
     "late-vote-of-older-epoch",
@@ -104,16 +104,18 @@ export const transactions: readonly Mutant[] = [
     "The coordinator forgets a commit after the first acknowledgement, so a participant that asks later is told to abort.",
     rStar,
     coordinator2,
-    '  if (waiting.length > 0) return stay({ ...state, phase: { ...phase, waiting } });\n  return toIdle(state, [note({ type: "ended", epoch })]);',
-    '  return toIdle(state, [note({ type: "ended", epoch })]);',
+    "  if (waiting.length > 0) return stay({ ...state, phase: { ...phase, waiting } });\n" +
+      '  return toIdle(state, [unforcedWrite({ type: "ended", epoch })]);',
+    '  return toIdle(state, [unforcedWrite({ type: "ended", epoch })]);',
   ),
   mutant(
     "undecided-presumed-aborted",
     "A participant that asks for the outcome during voting is told to abort, although the others may still commit.",
     rStar,
     coordinator2,
-    'if (phase.name === "idle" || phase.epoch !== epoch) return answer(state, from, epoch, "aborted");\n  return phase.name === "committing" ? answer(state, from, epoch, "committed") : stay(state);',
-    'return phase.name === "committing" && phase.epoch === epoch ? answer(state, from, epoch, "committed") : answer(state, from, epoch, "aborted");',
+    'if (phase.name === "idle" || phase.epoch !== epoch) return sendOutcome(state, from, epoch, "aborted");\n' +
+      '  return phase.name === "committing" ? sendOutcome(state, from, epoch, "committed") : stay(state);',
+    'return phase.name === "committing" && phase.epoch === epoch ? sendOutcome(state, from, epoch, "committed") : sendOutcome(state, from, epoch, "aborted");',
   ),
   mutant(
     "lone-aborter",
@@ -145,6 +147,7 @@ export const transactions: readonly Mutant[] = [
     rStar,
     coordinator2,
     '  if (due === null || phase.name === "idle") return stay(state);',
-    '  if (due === null || phase.name === "idle") return stay(state);\n  if (phase.name === "delegated") return toIdle(state, [conclude(phase.epoch, "aborted")]);',
+    '  if (due === null || phase.name === "idle") return stay(state);\n' +
+      '  if (phase.name === "delegated") return toIdle(state, [outcomeEffect(phase.epoch, "aborted")]);',
   ),
 ];

@@ -63,8 +63,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: messageGroup,
-        text: '      if (ended === "gone") return true;',
-        replacement: "      if (ended !== null) return true;",
+        text: '      if (settlement === "gone") return true;',
+        replacement: "      if (settlement !== null) return true;",
       },
     ],
   },
@@ -80,7 +80,7 @@ export const work: readonly Mutant[] = [
       {
         file: sender,
         // biome-ignore lint/suspicious/noTemplateCurlyInString: this is the file's source text
-        text: "    compare: [isAbsent(`${line}${place}`, end)],",
+        text: "    compare: [isAbsent(`${groupPrefix}${sequence}`, end)],",
         replacement: "    compare: [],",
       },
     ],
@@ -105,7 +105,9 @@ export const work: readonly Mutant[] = [
     source: "Amazon SQS, deduplication ids",
     engine: "any",
     profile: "queues",
-    patches: [{ file: sender, text: "        ...(idKey === null ? [] : [isAbsent(idKey)]),\n", replacement: "" }],
+    patches: [
+      { file: sender, text: "        ...(dedupeKey === null ? [] : [isAbsent(dedupeKey)]),\n", replacement: "" },
+    ],
   },
   {
     name: "attempts-not-counted",
@@ -134,8 +136,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: claim,
-        text: "    this.#forget = combiner.session.onEnd((reason) => this.end(() => reason));",
-        replacement: "    this.#forget = () => undefined;",
+        text: "    this.#unsubscribe = batcher.session.onEnd((reason) => this.end(() => reason));",
+        replacement: "    this.#unsubscribe = () => undefined;",
       },
     ],
   },
@@ -150,9 +152,10 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: delivery,
-        text: '    await this.#end("back", [deleteOp(found.key), later, ...beside(place)]);',
+        text: '    await this.#commitSettlement("back", [deleteOp(message.key), putDelayed, ...extraOps(location)]);',
         replacement:
-          '    await this.#parts.claim.write({ request: { compare: [], success: [deleteOp(found.key)], failure: [] } });\n    await this.#end("back", [later, ...beside(place)]);',
+          "    await this.#parts.claim.write({ request: { compare: [], success: [deleteOp(message.key)], failure: [] } });\n" +
+          '    await this.#commitSettlement("back", [putDelayed, ...extraOps(location)]);',
       },
     ],
   },
@@ -167,8 +170,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: worker,
-        text: "      return this.#end(task, record, { effects, isClean });",
-        replacement: "      return task.delivery.write(effects).then(() => this.#end(task, record));",
+        text: "      return this.#finish(task, record, { effects, isClean });",
+        replacement: "      return task.delivery.write(effects).then(() => this.#finish(task, record));",
       },
     ],
   },
@@ -182,7 +185,7 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: worker,
-        text: "delivery.attempt === 1 && attempt?.keeps === true && maxAttempts > 1",
+        text: "delivery.attempt === 1 && attempt?.hasSavedState === true && maxAttempts > 1",
         replacement: "delivery.attempt < 1",
       },
     ],
@@ -197,8 +200,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/work/tasks/tasks.ts",
-        text: "      compare: [isAbsent(record), ...(beside.compare ?? [])],",
-        replacement: "      compare: [...(beside.compare ?? [])],",
+        text: "      compare: [isAbsent(record), ...(extraOps.compare ?? [])],",
+        replacement: "      compare: [...(extraOps.compare ?? [])],",
       },
     ],
   },
@@ -213,9 +216,10 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: schedules,
-        text: "        const beside = { compare: [asSeen], success: [moved] };",
+        text: "        const extraOps = { compare: [isUnchanged], success: [putSchedule] };",
         replacement:
-          "        if (!(await store.txn({ compare: [asSeen], success: [moved], failure: [] })).succeeded) return;\n        const beside = { success: [] };",
+          "        if (!(await store.txn({ compare: [isUnchanged], success: [putSchedule], failure: [] })).succeeded) return;\n" +
+          "        const extraOps = { success: [] };",
       },
     ],
   },

@@ -98,8 +98,8 @@ export class Host implements AsyncDisposable {
   }
 
   /** Retries `check`, and reports the processes' logs if it never passes. */
-  until<T>(what: string, check: () => Promise<T>): Promise<T> {
-    return eventually(what, check, { withinMs: 30_000, everyMs: 200 }).catch((cause: unknown) => {
+  until<T>(description: string, check: () => Promise<T>): Promise<T> {
+    return eventually(description, check, { withinMs: 30_000, everyMs: 200 }).catch((cause: unknown) => {
       const logs = [...this.#processes].map(([name, { log }]) => `--- ${name}\n${log.slice(-2_000)}`);
       throw new Error(logs.join("\n"), { cause });
     });

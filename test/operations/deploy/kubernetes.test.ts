@@ -115,8 +115,8 @@ describe("kube-apiserver on Quorate", { skip: missing(HELM) || missing(KUBE_APIS
     const values = { tls: TLS, backup: { enabled: true }, restore: { claim: "earlier" } };
     let attempt = 0;
     let namespace = "";
-    const release = (verb: string, changes: object): Promise<string> =>
-      helm([verb, "quorate", CHART, `--namespace=${namespace}`], { ...values, ...changes }, api.kubeconfig());
+    const release = (subcommand: string, changes: object): Promise<string> =>
+      helm([subcommand, "quorate", CHART, `--namespace=${namespace}`], { ...values, ...changes }, api.kubeconfig());
     // A failed Helm operation can leave its release pending, so each attempt has its own namespace.
     const core = await host.until("helm install and upgrade", async () => {
       namespace = `chart-${++attempt}`;

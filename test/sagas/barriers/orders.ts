@@ -10,20 +10,20 @@ export interface Service {
 
 type Call = "try" | "confirm" | "cancel" | "run" | "compensate";
 
-const BY: Readonly<Record<Call, number>> = { try: 1, confirm: 100, cancel: -1, run: 10, compensate: -10 };
-const UNDONE: Readonly<Partial<Record<Call, Call>>> = { cancel: "try", compensate: "run" };
+const DELTAS: Readonly<Record<Call, number>> = { try: 1, confirm: 100, cancel: -1, run: 10, compensate: -10 };
+const UNDOES: Readonly<Partial<Record<Call, Call>>> = { cancel: "try", compensate: "run" };
 
 /** All sequences of up to `most` of the calls. */
-function* sequences(calls: readonly Call[], most: number): Generator<readonly Call[]> {
+function* sequences(calls: readonly Call[], maxLength: number): Generator<readonly Call[]> {
   yield [];
-  if (most === 0) return;
-  for (const call of calls) for (const rest of sequences(calls, most - 1)) yield [call, ...rest];
+  if (maxLength === 0) return;
+  for (const call of calls) for (const rest of sequences(calls, maxLength - 1)) yield [call, ...rest];
 }
 
 /** What a call must come to, by what was called before. */
 function expected(call: Call, before: readonly Call[]): "done" | "duplicate" | "empty" | "refused" {
-  const undoes = UNDONE[call];
-  const undoneBy = Object.entries(UNDONE).find(([, origin]) => origin === call)?.[0] as Call | undefined;
+  const undoes = UNDOES[call];
+  const undoneBy = Object.entries(UNDOES).find(([, origin]) => origin === call)?.[0] as Call | undefined;
   const first = before.indexOf(call);
   if (undoes !== undefined) {
     const firstTry = before.indexOf(undoes);
@@ -41,7 +41,7 @@ function expected(call: Call, before: readonly Call[]): "done" | "duplicate" | "
 let branches = 0;
 
 /** Every order of up to four calls, then pairs at once. */
-export async function everyOrder(service: Service): Promise<void> {
+export async function checkEveryOrder(service: Service): Promise<void> {
   const kinds: readonly (readonly Call[])[] = [
     ["try", "cancel"],
     ["run", "compensate"],
@@ -51,22 +51,24 @@ export async function everyOrder(service: Service): Promise<void> {
     for (const order of sequences(calls, 4)) {
       const branch = `tcc/test/${++branches}/stock`;
       let sum = await service.sum();
-      const answers = new Map<Call, number>();
+      const results = new Map<Call, number>();
       for (const [at, call] of order.entries()) {
-        const what = `${order.slice(0, at).join(", ")}, then ${call}`;
+        const description = `${order.slice(0, at).join(", ")}, then ${call}`;
         const wanted = expected(call, order.slice(0, at));
-        const passed = await service.call(`${branch}/${call}`, BY[call]).catch((error: { code: string }) => error.code);
-        if (typeof passed === "string") {
-          assert.deepEqual([passed, wanted], ["STEP_REFUSED", "refused"], what);
+        const outcome = await service
+          .call(`${branch}/${call}`, DELTAS[call])
+          .catch((error: { code: string }) => error.code);
+        if (typeof outcome === "string") {
+          assert.deepEqual([outcome, wanted], ["STEP_REFUSED", "refused"], description);
           continue;
         }
-        assert.equal(passed.did, wanted, what);
-        if (passed.did === "done") {
-          sum += BY[call];
-          answers.set(call, sum);
+        assert.equal(outcome.did, wanted, description);
+        if (outcome.did === "done") {
+          sum += DELTAS[call];
+          results.set(call, sum);
         }
-        if (passed.did !== "empty") assert.equal(passed.result, answers.get(call), what);
-        assert.equal(await service.sum(), sum, what);
+        if (outcome.did !== "empty") assert.equal(outcome.result, results.get(call), description);
+        assert.equal(await service.sum(), sum, description);
       }
     }
   }
@@ -79,7 +81,7 @@ export async function everyOrder(service: Service): Promise<void> {
     const branch = `tcc/test/${++branches}/stock`;
     const before = await service.sum();
     const call = (one: Call): Promise<string> =>
-      service.call(`${branch}/${one}`, BY[one]).then(
+      service.call(`${branch}/${one}`, DELTAS[one]).then(
         ({ did }) => did,
         (error: { code: string }) => error.code,
       );

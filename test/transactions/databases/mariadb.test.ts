@@ -8,7 +8,7 @@ import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { MARIADB, MariadbServer, MYSQL } from "../../support/mariadb-server.ts";
 import { missing } from "../../support/programs.ts";
-import { assertTimesOut, q, run, told } from "./outcomes.ts";
+import { assertTimesOut, outcomeOf, q, run } from "./outcomes.ts";
 
 const INSERT = "insert into t values (1)";
 const CALL = { timeoutMs: 60_000 };
@@ -37,8 +37,8 @@ function barrierOn(pool: Pool): SqlBarrier<PoolConnection> {
       }
     },
     query: async (tx, text, values) => {
-      const [said] = await tx.query<RowDataPacket[] | ResultSetHeader>(text, [...values]);
-      return Array.isArray(said) ? { rows: said, affected: 0 } : { rows: [], affected: said.affectedRows };
+      const [result] = await tx.query<RowDataPacket[] | ResultSetHeader>(text, [...values]);
+      return Array.isArray(result) ? { rows: result, affected: 0 } : { rows: [], affected: result.affectedRows };
     },
   });
 }
@@ -162,7 +162,7 @@ for (const kind of [MARIADB, MYSQL]) {
 
     test("a procedure that is interrupted after such a write is reported", async () => {
       const cancel = new AbortController();
-      const outcome = told(q.transaction((tx) => tx.on(db).query("call slow()"), { signal: cancel.signal }));
+      const outcome = outcomeOf(q.transaction((tx) => tx.on(db).query("call slow()"), { signal: cancel.signal }));
       await eventually("it has written", async () => assert.equal(await count("m"), 1), WITHIN);
       cancel.abort();
       assert.equal(await outcome, "PARTIALLY_COMMITTED/ABORTED");
@@ -226,14 +226,14 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.equal(await seesNewRow(single, "do 1"), false);
     });
 
-    for (const [what, held, sql, last] of [
+    for (const [resource, held, sql, last] of [
       ["a row lock", "begin; select * from u for update", "delete from u", "delete from u"],
       ["a metadata lock", "lock tables u write", "delete from u", "delete from u"],
       ["a named lock", "do get_lock('a', 100)", "select get_lock('a', 1000)", "get_lock"],
       ["a connection", "do 1", "do 2", "root"],
       ["XA END", "do 1", "do 2", "XA END"],
     ] as const) {
-      test(`client and server each end a wait for ${what} while the other is frozen`, async (t) => {
+      test(`client and server each end a wait for ${resource} while the other is frozen`, async (t) => {
         const holder = await pool.getConnection();
         t.after(() => holder.destroy());
         await holder.query(held);

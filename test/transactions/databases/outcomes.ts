@@ -17,7 +17,7 @@ after(async () => {
 });
 
 /** "committed", or the codes of the error and of its cause. */
-export function told(transaction: Promise<unknown>): Promise<string> {
+export function outcomeOf(transaction: Promise<unknown>): Promise<string> {
   return transaction.then(
     () => "committed",
     ({ code, cause }: QuorateError) => `${code}/${(cause as Partial<QuorateError> | undefined)?.code ?? "-"}`,
@@ -51,7 +51,7 @@ export function run(
     status: async () => "unknown",
     inDoubt: async () => [],
   };
-  return told(
+  return outcomeOf(
     q.transaction(
       async (tx) => {
         tx.on(other);

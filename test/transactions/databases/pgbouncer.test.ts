@@ -9,7 +9,7 @@ import { FaultProxy } from "../../support/fault-proxy.ts";
 import { PGBOUNCER, Pgbouncer } from "../../support/pgbouncer.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
-import { q, run, told } from "./outcomes.ts";
+import { outcomeOf, q, run } from "./outcomes.ts";
 
 const POOLS = {
   transaction: { mode: "transaction" },
@@ -57,7 +57,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
   }
 
   /** A participant whose first connection goes through `proxy`. Its others reach the pooler whatever happens there. */
-  function firstThrough(
+  function withFirstConnectionProxied(
     t: TestContext,
     proxy: FaultProxy,
     name: PoolName,
@@ -157,7 +157,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     test(`giving up on ${end} leaves the next user of the server connection alone`, async (t) => {
       const unlock = await holdLock(t);
       using proxy = await FaultProxy.start(pooler.port);
-      const db = firstThrough(t, proxy, "one", "transaction", withoutPinning);
+      const db = withFirstConnectionProxied(t, proxy, "one", "transaction", withoutPinning);
       const name = "given-up";
       const branch = await db.begin(name, CALL);
       await branch.handle.query(ADD);
@@ -177,7 +177,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
 
   test("a lost response to PREPARE is resolved", async (t) => {
     using proxy = await FaultProxy.start(pooler.port);
-    const db = firstThrough(t, proxy, "one", "one");
+    const db = withFirstConnectionProxied(t, proxy, "one", "one");
     const branch = await db.begin("lost", CALL);
     await branch.handle.query(ADD);
     proxy.loseResponse();
@@ -204,7 +204,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
   test("three-phase records do not queue behind clients that wait for the branch's locks", async (t) => {
     const db = participant(t, "two", { max: 6 }, "three-phase");
     const outcomes = Array.from({ length: 12 }, (_, id) =>
-      told(
+      outcomeOf(
         q.transaction(
           async (tx) => {
             await tx.on(db).query(ADD);

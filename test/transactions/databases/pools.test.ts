@@ -12,8 +12,8 @@ import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 
 const CALL = { timeoutMs: 30_000 };
-let named = 0;
-const name = (): string => `quorate-pools-${++named}`;
+let nameCount = 0;
+const nextName = (): string => `quorate-pools-${++nameCount}`;
 
 const hasCode = (code: string, text: RegExp) => (error: unknown) => {
   assert.ok(error instanceof QuorateError, String(error));
@@ -48,9 +48,9 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
     const failed = await participant.begin("a-2", CALL);
     await assert.rejects(failed.handle.query("SELECT nothing"), /nothing/);
     await assert.rejects(failed.prepare(CALL), hasCode("DATABASE_REFUSED", /nothing/));
-    const undone = await participant.begin("a-3", CALL);
-    await undone.handle.query("INSERT INTO t VALUES (3, 3)");
-    await undone.rollback(CALL);
+    const rolledBack = await participant.begin("a-3", CALL);
+    await rolledBack.handle.query("INSERT INTO t VALUES (3, 3)");
+    await rolledBack.rollback(CALL);
     await participant.close();
     await eventually("all are back", () => assert.equal(pool.idleCount, pool.totalCount), { withinMs: 5_000 });
     const states = await Promise.all(
@@ -73,7 +73,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
 
   test("a statement that fails can be gone back behind, to a savepoint", async () => {
     const participant = postgres("t", pool);
-    const branch = await participant.begin(name(), CALL);
+    const branch = await participant.begin(nextName(), CALL);
     await branch.handle.query("INSERT INTO t VALUES (4, 4)");
     await branch.handle.query("SAVEPOINT here");
     await assert.rejects(branch.handle.query("INSERT INTO t VALUES (4, 5)"), { code: "23505" });
@@ -84,7 +84,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
 
   test("a read that changes something is no read", async () => {
     const participant = postgres("t", pool);
-    const transaction = name();
+    const transaction = nextName();
     const branch = await participant.begin(transaction, CALL);
     await branch.handle.query("SELECT put(5)");
     assert.equal(await branch.prepare(CALL), "yes");
@@ -92,7 +92,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
   });
 
   test("statements that begin or end transactions are not a program's to say", async () => {
-    const branch = await postgres("t", pool).begin(name(), CALL);
+    const branch = await postgres("t", pool).begin(nextName(), CALL);
     for (const text of ["COMMIT", " begin", "END;", "rollback work", "PREPARE TRANSACTION 'x'", "start transaction"]) {
       await assert.rejects(branch.handle.query(text), hasCode("INVALID_ARGUMENT", /would begin or end/), text);
     }
@@ -101,9 +101,9 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
 
   test("what others have prepared is left alone", async () => {
     const client = await pool.connect();
-    for (const [at, gid] of ["mine", "quorate:t-1:others", "quorate:t-1:t:more"].entries()) {
+    for (const [index, gid] of ["mine", "quorate:t-1:others", "quorate:t-1:t:more"].entries()) {
       await client.query("BEGIN");
-      await client.query(`INSERT INTO t VALUES (${100 + at}, 1)`);
+      await client.query(`INSERT INTO t VALUES (${100 + index}, 1)`);
       await client.query(`PREPARE TRANSACTION '${gid}'`);
     }
     assert.deepEqual(await postgres("t", pool).inDoubt(CALL), []);
@@ -113,14 +113,14 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
   });
 
   test("one that can't prepare says which setting forbids it", async () => {
-    const mute = await PostgresServer.start({ preparedTransactions: 0 });
-    const none = mute.pool({ max: 1 });
+    const disabledServer = await PostgresServer.start({ preparedTransactions: 0 });
+    const disabledPool = disabledServer.pool({ max: 1 });
     try {
-      const begun = postgres("t", none).begin(name(), CALL);
-      await assert.rejects(begun, hasCode("DATABASE_SETTINGS", /max_prepared_transactions is 0/));
+      const beginning = postgres("t", disabledPool).begin(nextName(), CALL);
+      await assert.rejects(beginning, hasCode("DATABASE_SETTINGS", /max_prepared_transactions is 0/));
     } finally {
-      await none.end();
-      await mute.stop();
+      await disabledPool.end();
+      await disabledServer.stop();
     }
   });
 
@@ -185,9 +185,9 @@ for (const kind of [MARIADB, MYSQL]) {
       const failed = await participant.begin("a-2", CALL);
       await assert.rejects(failed.handle.query("SELECT nothing"), /nothing/);
       await failed.rollback(CALL);
-      const undone = await participant.begin("a-3", CALL);
-      await undone.handle.query("INSERT INTO t VALUES (3, 3)");
-      await undone.rollback(CALL);
+      const rolledBack = await participant.begin("a-3", CALL);
+      await rolledBack.handle.query("INSERT INTO t VALUES (3, 3)");
+      await rolledBack.rollback(CALL);
       await participant.close();
       const connections = await Promise.all(Array.from({ length: 3 }, () => pool.getConnection()));
       for (const connection of connections) {
@@ -205,7 +205,7 @@ for (const kind of [MARIADB, MYSQL]) {
     });
 
     test("a statement that fails leaves the others their way", async () => {
-      const branch = await mariadb("t", pool).begin(name(), CALL);
+      const branch = await mariadb("t", pool).begin(nextName(), CALL);
       await branch.handle.query("INSERT INTO t VALUES (4, 4)");
       await assert.rejects(branch.handle.query("INSERT INTO t VALUES (4, 5)"), { code: "ER_DUP_ENTRY" });
       await branch.commitAlone(CALL);
@@ -215,7 +215,7 @@ for (const kind of [MARIADB, MYSQL]) {
 
     test("a read that changes something is no read", async () => {
       const participant = mariadb("t", pool);
-      const transaction = name();
+      const transaction = nextName();
       const branch = await participant.begin(transaction, CALL);
       await branch.handle.query("SELECT put(5)");
       assert.equal(await branch.prepare(CALL), "yes");
@@ -224,7 +224,7 @@ for (const kind of [MARIADB, MYSQL]) {
 
     test("what changed no row can be committed by another process, too", async () => {
       const [one, two] = [mariadb("t", pool), mariadb("t", pool)];
-      const transaction = name();
+      const transaction = nextName();
       const branch = await one.begin(transaction, CALL);
       await branch.handle.query("UPDATE t SET v = 1 WHERE id = 77");
       assert.equal(await branch.prepare(CALL), "yes");
@@ -233,7 +233,7 @@ for (const kind of [MARIADB, MYSQL]) {
     });
 
     test("statements that end transactions are refused by the server, and nothing else is", async () => {
-      const branch = await mariadb("t", pool).begin(name(), CALL);
+      const branch = await mariadb("t", pool).begin(nextName(), CALL);
       await branch.handle.query("INSERT INTO t VALUES (6, 6)");
       for (const text of ["COMMIT", "BEGIN", "CREATE TABLE u (id INT)"]) {
         await assert.rejects(branch.handle.query(text), { code: "ER_XAER_RMFAIL" }, text);
@@ -261,10 +261,10 @@ for (const kind of [MARIADB, MYSQL]) {
       const [one, two] = pools.map((own) => mariadb("t", own));
       assert.ok(one !== undefined && two !== undefined);
       if (kind === MYSQL) {
-        await assert.rejects(one.begin(name(), CALL), hasCode("PERMISSION_DENIED", /grant XA_RECOVER_ADMIN/));
+        await assert.rejects(one.begin(nextName(), CALL), hasCode("PERMISSION_DENIED", /grant XA_RECOVER_ADMIN/));
         await pool.query("GRANT XA_RECOVER_ADMIN ON *.* TO guest");
       }
-      const transaction = name();
+      const transaction = nextName();
       const branch = await one.begin(transaction, CALL);
       await branch.handle.query("INSERT INTO t VALUES (8, 8)");
       assert.equal(await branch.prepare(CALL), "yes");
@@ -276,25 +276,25 @@ for (const kind of [MARIADB, MYSQL]) {
     });
 
     test("one that may forget what it has prepared says which setting does that", async () => {
-      const forgetful = await MariadbServer.start({ kind, flags: ["--innodb-flush-log-at-trx-commit=2"] });
-      const own = forgetful.pool({ connectionLimit: 1 });
+      const nonDurableServer = await MariadbServer.start({ kind, flags: ["--innodb-flush-log-at-trx-commit=2"] });
+      const own = nonDurableServer.pool({ connectionLimit: 1 });
       try {
-        const begun = mariadb("t", own).begin(name(), CALL);
-        await assert.rejects(begun, hasCode("DATABASE_SETTINGS", /innodb_flush_log_at_trx_commit is 2/));
+        const beginning = mariadb("t", own).begin(nextName(), CALL);
+        await assert.rejects(beginning, hasCode("DATABASE_SETTINGS", /innodb_flush_log_at_trx_commit is 2/));
       } finally {
         await own.end();
-        await forgetful.stop();
+        await nonDurableServer.stop();
       }
     });
   });
 }
 
 test("a database that is not there is unavailable", async () => {
-  const nowhere = [
+  const unreachable = [
     postgres("t", { connectionString: "postgres://x@127.0.0.1:1/x" }),
     mariadb("t", { host: "127.0.0.1", port: 1, user: "x" }),
   ];
-  for (const participant of nowhere) {
+  for (const participant of unreachable) {
     await assert.rejects(participant.inDoubt(CALL), hasCode("UNAVAILABLE", /is unreachable/));
     await participant.close();
   }

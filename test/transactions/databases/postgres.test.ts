@@ -8,7 +8,7 @@ import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
-import { assertTimesOut, q, run, told } from "./outcomes.ts";
+import { assertTimesOut, outcomeOf, q, run } from "./outcomes.ts";
 
 const INSERT = "insert into t values (1)";
 const CALL = { timeoutMs: 60_000 };
@@ -136,7 +136,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     await db.commit("skew-1", CALL);
   });
 
-  for (const [what, held, sql, last] of [
+  for (const [resource, held, sql, last] of [
     ["a row lock", "select from u for update", "delete from u", "delete from u"],
     ["a table lock", "lock u", "table u", "table u"],
     ["an advisory lock", "select pg_advisory_xact_lock(1)", "select pg_advisory_lock(1)", "advisory"],
@@ -144,7 +144,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     ["a connection", "", "table u", "user"],
     ["BEGIN", "", "table u", "BEGIN"],
   ] as const) {
-    test(`client and server each end a wait for ${what} while the other is frozen`, async (t) => {
+    test(`client and server each end a wait for ${resource} while the other is frozen`, async (t) => {
       const holder = await pool.connect();
       t.after(() => holder.release(true));
       await holder.query(`begin; ${held}`);
@@ -195,7 +195,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
       ),
     );
     assert.match(
-      await told(q.transaction((tx) => tx.on(postgres("db", translated)).query(INSERT))),
+      await outcomeOf(q.transaction((tx) => tx.on(postgres("db", translated)).query(INSERT))),
       /^OUTCOME_UNKNOWN/,
     );
     assert.equal(await count(), 1);

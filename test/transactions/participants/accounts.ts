@@ -9,7 +9,7 @@ import type { Program } from "../../support/programs.ts";
 import { type AnyParticipant, type DatabaseKind, participantAt } from "./participant-at.ts";
 
 /** A server, with a table of accounts. */
-export interface Place {
+export interface AccountsDatabase {
   readonly port: number;
   /** One process's way to it, with a pool of its own. @param port of something that stands before the server */
   participant(options?: { readonly name?: string; readonly port?: number }): AnyParticipant;
@@ -24,8 +24,8 @@ export interface Kind {
   readonly name: DatabaseKind;
   readonly program: Program;
   /** In the text of the statement that prepares. */
-  readonly prepares: string;
-  start(): Promise<Place>;
+  readonly prepareStatement: string;
+  start(): Promise<AccountsDatabase>;
 }
 
 /** How many connections a participant of the suite has: more than one test keeps busy. */
@@ -40,7 +40,7 @@ export const KINDS: readonly Kind[] = [
   {
     name: "PostgreSQL",
     program: POSTGRES,
-    prepares: "PREPARE TRANSACTION",
+    prepareStatement: "PREPARE TRANSACTION",
     async start() {
       const server = await PostgresServer.start();
       const pool = server.pool({ max: 2 });
@@ -63,7 +63,7 @@ export const KINDS: readonly Kind[] = [
     (program): Kind => ({
       name: program === MYSQL ? "MySQL" : "MariaDB",
       program,
-      prepares: "XA PREPARE",
+      prepareStatement: "XA PREPARE",
       async start() {
         const server = await MariadbServer.start({ kind: program });
         const pool = server.pool({ connectionLimit: 2 });

@@ -1,7 +1,7 @@
 /** A door before a server that closes when a certain text has gone through: the server has it, its answer is lost. */
 import { connect, createServer, type Server, type Socket } from "node:net";
 
-export class LossyDoor {
+export class CuttingProxy {
   readonly port: number;
   readonly #server: Server;
   readonly #sockets: Set<Socket>;
@@ -13,36 +13,36 @@ export class LossyDoor {
   }
 
   /** @param until the first statement with it ends its connection; later ones go through */
-  static async open(to: number, until: string): Promise<LossyDoor> {
+  static async open(serverPort: number, cutAfter: string): Promise<CuttingProxy> {
     const sockets = new Set<Socket>();
-    let hasClosed = false;
-    const server = createServer((near) => {
-      const far = connect({ host: "127.0.0.1", port: to });
-      for (const socket of [near, far]) {
+    let hasCut = false;
+    const server = createServer((downstream) => {
+      const upstream = connect({ host: "127.0.0.1", port: serverPort });
+      for (const socket of [downstream, upstream]) {
         sockets.add(socket);
         socket.on("error", () => undefined);
         socket.on("close", () => {
           sockets.delete(socket);
-          near.destroy();
-          far.destroy();
+          downstream.destroy();
+          upstream.destroy();
         });
       }
-      let isDeaf = false;
-      near.on("data", (bytes) => {
-        far.write(bytes);
-        if (hasClosed || !bytes.includes(until)) return;
-        hasClosed = true;
-        isDeaf = true;
+      let dropsResponse = false;
+      downstream.on("data", (bytes) => {
+        upstream.write(bytes);
+        if (hasCut || !bytes.includes(cutAfter)) return;
+        hasCut = true;
+        dropsResponse = true;
       });
-      far.on("data", (bytes) => {
-        if (isDeaf) near.destroy();
-        else near.write(bytes);
+      upstream.on("data", (bytes) => {
+        if (dropsResponse) downstream.destroy();
+        else downstream.write(bytes);
       });
     });
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     const address = server.address();
     if (address === null || typeof address === "string") throw new Error("the door has no port");
-    return new LossyDoor(server, sockets, address.port);
+    return new CuttingProxy(server, sockets, address.port);
   }
 
   async close(): Promise<void> {

@@ -11,8 +11,8 @@ import { MariadbServer } from "../../support/mariadb-server.ts";
 import { PostgresServer } from "../../support/postgres-server.ts";
 import type { Seeded } from "../../support/seeded.ts";
 import { type AnyParticipant, participantAt } from "../participants/participant-at.ts";
-import { Books, type Contents } from "./ledger-check.ts";
-import { ACCOUNTS_EACH, BALANCE, type Place, type Said } from "./messages.ts";
+import { type Contents, Ledger } from "./ledger-check.ts";
+import { ACCOUNTS_PER_PARTICIPANT, INITIAL_BALANCE, type ParticipantName, type WorkerMessage } from "./messages.ts";
 import { WorkerProcess } from "./worker-process.ts";
 
 const WORKERS = 3;
@@ -26,13 +26,13 @@ export class Bank {
   readonly cluster: ClusterUnderTest;
   readonly postgres: PostgresServer;
   readonly mariadb: MariadbServer;
-  readonly books: Books = new Books();
+  readonly ledger: Ledger = new Ledger();
   /** What never should have happened. */
-  readonly broken: string[] = [];
+  readonly unexpectedErrors: string[] = [];
   readonly #random: Seeded;
   readonly #pools: { readonly postgres: pg.Pool; readonly mariadb: MysqlPool };
   workers: WorkerProcess[] = [];
-  #named = 0;
+  #workersStarted = 0;
 
   private constructor(cluster: ClusterUnderTest, postgres: PostgresServer, mariadb: MariadbServer, random: Seeded) {
     this.cluster = cluster;
@@ -45,15 +45,15 @@ export class Bank {
   static async open(random: Seeded): Promise<Bank> {
     const starting = [ClusterUnderTest.start(), PostgresServer.start(), MariadbServer.start()] as const;
     const started = await Promise.allSettled(starting);
-    const failed = started.find((one) => one.status === "rejected");
+    const failed = started.find((result) => result.status === "rejected");
     if (failed !== undefined) {
-      for (const one of started) if (one.status === "fulfilled") await one.value.stop();
+      for (const result of started) if (result.status === "fulfilled") await result.value.stop();
       throw failed.reason;
     }
     const bank = new Bank(...(await Promise.all(starting)), random);
     try {
-      await bank.#fill();
-      await Promise.all(Array.from({ length: WORKERS }, () => bank.#hire()));
+      await bank.#createAccounts();
+      await Promise.all(Array.from({ length: WORKERS }, () => bank.#startWorker()));
     } catch (error) {
       await bank.close();
       throw error;
@@ -65,26 +65,26 @@ export class Bank {
   async replace(worker: WorkerProcess): Promise<void> {
     this.workers = this.workers.filter((other) => other !== worker);
     await worker.kill();
-    await this.#hire();
+    await this.#startWorker();
   }
 
-  assertWell(): void {
-    assert(this.broken.length === 0, this.broken.slice(0, 3).join("\n"));
+  assertNoErrors(): void {
+    assert(this.unexpectedErrors.length === 0, this.unexpectedErrors.slice(0, 3).join("\n"));
   }
 
   /** All workers end what they are at. Each must come to an end by itself. */
-  async stopWork(): Promise<void> {
+  async stopWorkers(): Promise<void> {
     const { workers } = this;
     this.workers = [];
     for (const worker of workers) worker.stop();
     for (const worker of workers) {
-      const how = await within(`${worker.name} ends by itself`, STOPPED_WITHIN_MS, worker.ended);
-      assert(how === "exit code 0", `${worker.name} ended with ${how}:\n${worker.log}`);
+      const exitStatus = await within(`${worker.name} ends by itself`, STOPPED_WITHIN_MS, worker.ended);
+      assert(exitStatus === "exit code 0", `${worker.name} ended with ${exitStatus}:\n${worker.log}`);
     }
   }
 
   /** A program that finishes what others have left, and does nothing else. */
-  async auditor(): Promise<{ readonly q: Quorate; readonly participants: readonly AnyParticipant[] }> {
+  async connectAuditor(): Promise<{ readonly q: Quorate; readonly participants: readonly AnyParticipant[] }> {
     const q = await connect(this.cluster.endpoints);
     const participants = [
       participantAt("PostgreSQL", "postgres", this.postgres.port, 4),
@@ -112,24 +112,24 @@ export class Bank {
     ];
   }
 
-  async contents(q: Quorate): Promise<ReadonlyMap<Place, Contents>> {
-    const asked = async (query: (text: string) => Promise<readonly object[]>): Promise<Contents> => {
+  async contents(q: Quorate): Promise<ReadonlyMap<ParticipantName, Contents>> {
+    const readContents = async (query: (text: string) => Promise<readonly object[]>): Promise<Contents> => {
       const balances = (await query("SELECT id, balance FROM accounts")) as { id: number; balance: number }[];
-      const made = (await query("SELECT id FROM made")) as { id: string }[];
+      const applied = (await query("SELECT id FROM made")) as { id: string }[];
       return {
         balances: new Map(balances.map(({ id, balance }) => [id, balance])),
-        made: new Set(made.map(({ id }) => id)),
+        applied: new Set(applied.map(({ id }) => id)),
       };
     };
     const balances = new Map<number, number>();
-    const made = new Set<string>();
+    const applied = new Set<string>();
     for await (const entry of q.kv.range({ prefix: "bank/account/" }))
-      balances.set(Number(last(entry.key)), Number(entry.text()));
-    for await (const { key } of q.kv.range({ prefix: "bank/made/" })) made.add(last(key));
-    return new Map<Place, Contents>([
-      ["postgres", await asked(async (text) => (await this.#pools.postgres.query<object>(text)).rows)],
-      ["mariadb", await asked(async (text) => (await this.#pools.mariadb.query(text))[0] as object[])],
-      ["kv", { balances, made }],
+      balances.set(Number(lastSegment(entry.key)), Number(entry.text()));
+    for await (const { key } of q.kv.range({ prefix: "bank/made/" })) applied.add(lastSegment(key));
+    return new Map<ParticipantName, Contents>([
+      ["postgres", await readContents(async (text) => (await this.#pools.postgres.query<object>(text)).rows)],
+      ["mariadb", await readContents(async (text) => (await this.#pools.mariadb.query(text))[0] as object[])],
+      ["kv", { balances, applied }],
     ]);
   }
 
@@ -141,30 +141,31 @@ export class Bank {
     await Promise.all([this.postgres.stop(), this.mariadb.stop(), this.cluster.stop()]);
   }
 
-  async #fill(): Promise<void> {
-    const accounts = Array.from({ length: ACCOUNTS_EACH }, (_, account) => account);
+  async #createAccounts(): Promise<void> {
+    const accounts = Array.from({ length: ACCOUNTS_PER_PARTICIPANT }, (_, account) => account);
     const statements = [
       "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)",
       "CREATE TABLE made (id VARCHAR(60) PRIMARY KEY)",
-      `INSERT INTO accounts VALUES ${accounts.map((account) => `(${account}, ${BALANCE})`).join(", ")}`,
+      `INSERT INTO accounts VALUES ${accounts.map((account) => `(${account}, ${INITIAL_BALANCE})`).join(", ")}`,
     ];
     for (const statement of statements) {
       await this.#pools.postgres.query(statement);
       await this.#pools.mariadb.query(statement);
     }
     await using q = await connect(this.cluster.endpoints);
-    for (const account of accounts) await q.kv.put(`bank/account/${account}`, String(BALANCE));
+    for (const account of accounts) await q.kv.put(`bank/account/${account}`, String(INITIAL_BALANCE));
   }
 
-  async #hire(): Promise<void> {
-    const name = `w${++this.#named}`;
+  async #startWorker(): Promise<void> {
+    const name = `w${++this.#workersStarted}`;
     const { endpoints } = this.cluster;
     const ports = { postgres: this.postgres.port, mariadb: this.mariadb.port };
     const settings = { name, endpoints, ...ports, seed: this.#random.below(2 ** 31), ttlMs: TTL_MS };
-    const worker = new WorkerProcess(settings, (said) => this.#hear(said));
+    const worker = new WorkerProcess(settings, (message) => this.#onMessage(message));
     this.workers.push(worker);
-    void worker.ended.then((how) => {
-      if (this.workers.includes(worker)) this.broken.push(`${name} ended by itself with ${how}:\n${worker.log}`);
+    void worker.ended.then((exitStatus) => {
+      if (this.workers.includes(worker))
+        this.unexpectedErrors.push(`${name} ended by itself with ${exitStatus}:\n${worker.log}`);
     });
     try {
       await within(`${name} is ready`, READY_WITHIN_MS, Promise.race([worker.ready, worker.ended]));
@@ -173,20 +174,20 @@ export class Bank {
     }
   }
 
-  #hear(said: Said): void {
-    switch (said.say) {
+  #onMessage(message: WorkerMessage): void {
+    switch (message.type) {
       case "begins":
-        return this.books.begins(said.transfer);
+        return this.ledger.recordStart(message.transfer);
       case "ended":
-        return this.books.ended(said.id, said.fate, said.why);
+        return this.ledger.recordOutcome(message.id, message.outcome, message.cause);
       case "broken":
-        this.broken.push(said.message);
+        this.unexpectedErrors.push(message.message);
         return;
       case "ready":
     }
   }
 }
 
-function last(key: string): string {
+function lastSegment(key: string): string {
   return key.split("/").at(-1) ?? "";
 }

@@ -4,29 +4,32 @@ import type { Seeded } from "../../support/seeded.ts";
 import { type Bank, TTL_MS } from "./bank.ts";
 
 /** Something that was killed is away for up to this long, ms. */
-const AWAY_MS = 1_500;
+const MAX_DOWNTIME_MS = 1_500;
 /** Beyond this a frozen worker's session is over, and others finish what it has left in doubt. */
 const BEYOND_LEASE_MS = 2 * TTL_MS;
 
 export interface Fault {
   readonly name: string;
   /** Returns what it did, in words. */
-  strike(bank: Bank, random: Seeded): Promise<string>;
+  inject(bank: Bank, random: Seeded): Promise<string>;
 }
 
-async function away(server: { kill(): Promise<void>; restart(): Promise<void> }, random: Seeded): Promise<string> {
-  const awayMs = random.below(AWAY_MS);
+async function killAndRestart(
+  server: { kill(): Promise<void>; restart(): Promise<void> },
+  random: Seeded,
+): Promise<string> {
+  const downtimeMs = random.below(MAX_DOWNTIME_MS);
   await server.kill();
-  await delay(awayMs);
+  await delay(downtimeMs);
   await server.restart();
-  return `${awayMs} ms away`;
+  return `${downtimeMs} ms away`;
 }
 
 /** Of workers, databases and members in turn. */
 export const FAULTS: readonly Fault[] = [
   {
     name: "kill -9 of a worker",
-    async strike(bank, random) {
+    async inject(bank, random) {
       const worker = random.pick(bank.workers);
       await bank.replace(worker);
       return worker.name;
@@ -34,26 +37,26 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "kill -9 of MariaDB",
-    strike: ({ mariadb }, random) => away(mariadb, random),
+    inject: ({ mariadb }, random) => killAndRestart(mariadb, random),
   },
   {
     name: "kill -9 of the leader",
-    async strike({ cluster }, random) {
+    async inject({ cluster }, random) {
       const leader = await cluster.leader();
-      const awayMs = random.below(AWAY_MS);
+      const downtimeMs = random.below(MAX_DOWNTIME_MS);
       await leader.end("SIGKILL");
-      await delay(awayMs);
+      await delay(downtimeMs);
       leader.start();
-      return `${leader.name}, ${awayMs} ms away`;
+      return `${leader.name}, ${downtimeMs} ms away`;
     },
   },
   {
     name: "kill -9 of PostgreSQL",
-    strike: ({ postgres }, random) => away(postgres, random),
+    inject: ({ postgres }, random) => killAndRestart(postgres, random),
   },
   {
     name: "SIGSTOP of a worker, beyond its session",
-    async strike(bank, random) {
+    async inject(bank, random) {
       const worker = random.pick(bank.workers);
       const frozenMs = BEYOND_LEASE_MS + random.below(1_000);
       worker.freeze();
@@ -64,28 +67,28 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "kill -9 of a worker and both databases",
-    async strike(bank, random) {
+    async inject(bank, random) {
       const worker = random.pick(bank.workers);
       const replacing = bank.replace(worker);
       await Promise.all([bank.postgres.kill(), bank.mariadb.kill()]);
-      await delay(random.below(AWAY_MS));
+      await delay(random.below(MAX_DOWNTIME_MS));
       await Promise.all([bank.postgres.restart(), bank.mariadb.restart(), replacing]);
       return worker.name;
     },
   },
   {
     name: "kill -9 of all members at once",
-    async strike({ cluster }, random) {
-      const awayMs = random.below(AWAY_MS / 3);
+    async inject({ cluster }, random) {
+      const downtimeMs = random.below(MAX_DOWNTIME_MS / 3);
       await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
-      await delay(awayMs);
+      await delay(downtimeMs);
       for (const member of cluster.members) member.start();
-      return `${awayMs} ms away`;
+      return `${downtimeMs} ms away`;
     },
   },
   {
     name: "kill -9 of all workers at once",
-    async strike(bank) {
+    async inject(bank) {
       await Promise.all([...bank.workers].map((worker) => bank.replace(worker)));
       return "";
     },

@@ -1,18 +1,18 @@
 /** What is moved, and what workers say of it: one JSON value a line. */
 
 /** Where accounts are. */
-export const PLACES = ["postgres", "mariadb", "kv"] as const;
+export const PARTICIPANTS = ["postgres", "mariadb", "kv"] as const;
 
-export type Place = (typeof PLACES)[number];
+export type ParticipantName = (typeof PARTICIPANTS)[number];
 
-export const ACCOUNTS_EACH = 24;
-export const BALANCE = 1_000;
+export const ACCOUNTS_PER_PARTICIPANT = 24;
+export const INITIAL_BALANCE = 1_000;
 
 /** What one account gets, or gives if it is negative. */
 export interface Move {
-  readonly place: Place;
+  readonly participant: ParticipantName;
   readonly account: number;
-  readonly by: number;
+  readonly delta: number;
 }
 
 /** A transfer: its moves come to 0. Each place that it touches notes its id with it. */
@@ -22,11 +22,11 @@ export interface Transfer {
 }
 
 /** What became of a transfer, as its worker was told. */
-export type Fate = "committed" | "aborted" | "unknown";
+export type Outcome = "committed" | "aborted" | "unknown";
 
-export type Said =
-  | { readonly say: "ready" }
-  | { readonly say: "begins"; readonly transfer: Transfer }
-  | { readonly say: "ended"; readonly id: string; readonly fate: Fate; readonly why: string }
+export type WorkerMessage =
+  | { readonly type: "ready" }
+  | { readonly type: "begins"; readonly transfer: Transfer }
+  | { readonly type: "ended"; readonly id: string; readonly outcome: Outcome; readonly cause: string }
   /** Something happened that never should. */
-  | { readonly say: "broken"; readonly message: string };
+  | { readonly type: "broken"; readonly message: string };

@@ -2,10 +2,10 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
-import type { Said } from "./messages.ts";
+import type { WorkerMessage } from "./messages.ts";
 import type { WorkerSettings } from "./worker.ts";
 
-const LOG_LINES_KEPT = 60;
+const MAX_LOG_LINES = 60;
 const program = fileURLToPath(new URL("worker.ts", import.meta.url));
 
 /** Processes that must not outlive us: one that is frozen could not end by itself. */
@@ -23,7 +23,7 @@ export class WorkerProcess {
   readonly #child: ChildProcess;
   #log: string[] = [];
 
-  constructor(settings: WorkerSettings, hear: (said: Said) => void) {
+  constructor(settings: WorkerSettings, onMessage: (message: WorkerMessage) => void) {
     this.name = settings.name;
     const child = spawn(process.execPath, [program, JSON.stringify(settings)], { stdio: ["ignore", "pipe", "pipe"] });
     this.#child = child;
@@ -35,13 +35,13 @@ export class WorkerProcess {
       const lines = (rest + text).split("\n");
       rest = lines.pop() ?? "";
       for (const line of lines) {
-        const said = JSON.parse(line) as Said;
-        if (said.say === "ready") resolve();
-        else hear(said);
+        const message = JSON.parse(line) as WorkerMessage;
+        if (message.type === "ready") resolve();
+        else onMessage(message);
       }
     });
     child.stderr.setEncoding("utf8").on("data", (text: string) => {
-      this.#log = [...this.#log, ...text.trimEnd().split("\n")].slice(-LOG_LINES_KEPT);
+      this.#log = [...this.#log, ...text.trimEnd().split("\n")].slice(-MAX_LOG_LINES);
     });
     this.ended = once(child, "close").then(([code, signal]) => {
       running.delete(child);

@@ -12,7 +12,14 @@ import type { GlobalTransaction } from "../../../src/client/transactions/global-
 import { QuorateError } from "../../../src/errors.ts";
 import { seeded } from "../../support/seeded.ts";
 import { participantAt } from "../participants/participant-at.ts";
-import { ACCOUNTS_EACH, type Fate, type Move, PLACES, type Said, type Transfer } from "./messages.ts";
+import {
+  ACCOUNTS_PER_PARTICIPANT,
+  type Move,
+  type Outcome,
+  PARTICIPANTS,
+  type Transfer,
+  type WorkerMessage,
+} from "./messages.ts";
 
 export interface WorkerSettings {
   readonly name: string;
@@ -24,16 +31,16 @@ export interface WorkerSettings {
   readonly ttlMs: number;
 }
 
-const AT_ONCE = 4;
-const LONGEST_REST_MS = 40;
-const LARGEST = 50;
+const CONCURRENCY = 4;
+const MAX_PAUSE_MS = 40;
+const MAX_AMOUNT = 50;
 /** Of a transfer: also how long one waits for another that waits for it in another database. */
-const TRANSFER_MS = 5_000;
-const FATES: ReadonlyMap<string, Fate> = new Map([
+const TRANSFER_TIMEOUT_MS = 5_000;
+const OUTCOME_BY_ERROR_CODE: ReadonlyMap<string, Outcome> = new Map([
   ["OUTCOME_UNKNOWN", "unknown"],
   ["TRANSACTION_ABORTED", "aborted"],
 ]);
-const CHANGED_ITS_MIND = "the worker has changed its mind";
+const DELIBERATE_ABORT = "the worker has changed its mind";
 
 const settings = JSON.parse(process.argv[2] ?? "{}") as WorkerSettings;
 const random = seeded(settings.seed);
@@ -44,22 +51,22 @@ process.once("SIGTERM", () => {
 });
 
 const databases = {
-  postgres: participantAt("PostgreSQL", "postgres", settings.postgres, AT_ONCE + 2),
-  mariadb: participantAt("MariaDB", "mariadb", settings.mariadb, AT_ONCE + 2),
+  postgres: participantAt("PostgreSQL", "postgres", settings.postgres, CONCURRENCY + 2),
+  mariadb: participantAt("MariaDB", "mariadb", settings.mariadb, CONCURRENCY + 2),
 };
-const q = await connected();
+const q = await connectWithRetry();
 q.transactions.use(databases.postgres, databases.mariadb);
-say({ say: "ready" });
-await Promise.all(Array.from({ length: AT_ONCE }, workOn));
+report({ type: "ready" });
+await Promise.all(Array.from({ length: CONCURRENCY }, runTransfers));
 await q.close();
 await Promise.all(Object.values(databases).map((database) => database.close()));
 
 /** At once, and to the end: what is said before a `kill -9` is heard. */
-function say(said: Said): void {
-  writeSync(1, `${JSON.stringify(said)}\n`);
+function report(message: WorkerMessage): void {
+  writeSync(1, `${JSON.stringify(message)}\n`);
 }
 
-async function connected(): Promise<Quorate> {
+async function connectWithRetry(): Promise<Quorate> {
   for (;;) {
     try {
       return await connect(settings.endpoints, { sessionTtlMs: settings.ttlMs });
@@ -69,72 +76,74 @@ async function connected(): Promise<Quorate> {
   }
 }
 
-async function workOn(): Promise<void> {
+async function runTransfers(): Promise<void> {
   while (!stopping) {
-    await delay(random.below(LONGEST_REST_MS));
-    await transfer({ id: `${settings.name}-${++transfers}`, moves: someMoves() });
+    await delay(random.below(MAX_PAUSE_MS));
+    await runTransfer({ id: `${settings.name}-${++transfers}`, moves: randomMoves() });
   }
 }
 
 /** Between two accounts or three, wherever they are; in an order that all keep, or not. */
-function someMoves(): readonly Move[] {
-  const amount = 1 + random.below(LARGEST);
+function randomMoves(): readonly Move[] {
+  const amount = 1 + random.below(MAX_AMOUNT);
   const shares = random.below(3) === 0 ? [-2 * amount, amount, amount] : [-amount, amount];
   const moves = new Map<string, Move>();
-  for (const by of shares) {
-    const place = random.pick(PLACES);
-    const account = random.below(ACCOUNTS_EACH);
-    const key = `${place} ${account}`;
-    moves.set(key, { place, account, by: by + (moves.get(key)?.by ?? 0) });
+  for (const delta of shares) {
+    const participant = random.pick(PARTICIPANTS);
+    const account = random.below(ACCOUNTS_PER_PARTICIPANT);
+    const key = `${participant} ${account}`;
+    moves.set(key, { participant, account, delta: delta + (moves.get(key)?.delta ?? 0) });
   }
-  const rank = ({ place, account }: Move): number => PLACES.indexOf(place) * ACCOUNTS_EACH + account;
+  const rank = ({ participant, account }: Move): number =>
+    PARTICIPANTS.indexOf(participant) * ACCOUNTS_PER_PARTICIPANT + account;
   const inOrder = [...moves.values()].sort((a, b) => rank(a) - rank(b));
   return random.below(6) === 0 ? inOrder.reverse() : inOrder;
 }
 
-async function transfer(one: Transfer): Promise<void> {
-  const changesItsMind = random.below(12) === 0;
-  say({ say: "begins", transfer: one });
-  let fate: Fate = "committed";
-  let why = "";
+async function runTransfer(transfer: Transfer): Promise<void> {
+  const shouldAbort = random.below(12) === 0;
+  report({ type: "begins", transfer });
+  let outcome: Outcome = "committed";
+  let cause = "";
   try {
     await q.transaction(
       async (tx) => {
-        for (const move of one.moves) await make(tx, one.id, move);
-        for (const place of new Set(one.moves.map((move) => move.place))) await note(tx, one.id, place);
-        if (changesItsMind) throw new Error(CHANGED_ITS_MIND);
+        for (const move of transfer.moves) await applyMove(tx, transfer.id, move);
+        for (const participant of new Set(transfer.moves.map((move) => move.participant)))
+          await recordTransferId(tx, transfer.id, participant);
+        if (shouldAbort) throw new Error(DELIBERATE_ABORT);
       },
-      { timeoutMs: TRANSFER_MS },
+      { timeoutMs: TRANSFER_TIMEOUT_MS },
     );
   } catch (error) {
-    [fate, why] = fateOf(error);
+    [outcome, cause] = outcomeOf(error);
   }
-  say({ say: "ended", id: one.id, fate, why });
+  report({ type: "ended", id: transfer.id, outcome, cause });
 }
 
-function fateOf(error: unknown): [Fate, string] {
-  const fate = error instanceof QuorateError ? FATES.get(error.code) : undefined;
-  if (fate !== undefined) {
+function outcomeOf(error: unknown): [Outcome, string] {
+  const outcome = error instanceof QuorateError ? OUTCOME_BY_ERROR_CODE.get(error.code) : undefined;
+  if (outcome !== undefined) {
     const { cause } = error as QuorateError;
-    return [fate, cause instanceof QuorateError ? cause.code : String(cause)];
+    return [outcome, cause instanceof QuorateError ? cause.code : String(cause)];
   }
   const message = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  say({ say: "broken", message });
+  report({ type: "broken", message });
   return ["unknown", message];
 }
 
-async function make(tx: GlobalTransaction, id: string, { place, account, by }: Move): Promise<void> {
-  if (place === "kv") {
+async function applyMove(tx: GlobalTransaction, id: string, { participant, account, delta }: Move): Promise<void> {
+  if (participant === "kv") {
     const kv = tx.on(q.kv);
     const balance = (await kv.get(`bank/account/${account}`))?.text();
     if (balance === undefined) throw new Error(`account ${account} is not there for ${id}`);
-    await kv.put(`bank/account/${account}`, String(Number(balance) + by));
+    await kv.put(`bank/account/${account}`, String(Number(balance) + delta));
     return;
   }
-  await tx.on(databases[place]).query(`UPDATE accounts SET balance = balance + (${by}) WHERE id = ${account}`);
+  await tx.on(databases[participant]).query(`UPDATE accounts SET balance = balance + (${delta}) WHERE id = ${account}`);
 }
 
-async function note(tx: GlobalTransaction, id: string, place: Move["place"]): Promise<void> {
-  if (place === "kv") await tx.on(q.kv).put(`bank/made/${id}`, "");
-  else await tx.on(databases[place]).query(`INSERT INTO made VALUES ('${id}')`);
+async function recordTransferId(tx: GlobalTransaction, id: string, participant: Move["participant"]): Promise<void> {
+  if (participant === "kv") await tx.on(q.kv).put(`bank/made/${id}`, "");
+  else await tx.on(databases[participant]).query(`INSERT INTO made VALUES ('${id}')`);
 }

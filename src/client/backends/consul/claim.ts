@@ -51,8 +51,8 @@ export class ConsulClaim implements Claim {
   }
 
   async acquire(ctx: OperationContext): Promise<Grant | null> {
-    const { what, blocking } = this.#request;
-    const value = encodeValue(this.#request.value, what);
+    const { description, blocking } = this.#request;
+    const value = encodeValue(this.#request.value, description);
     let state = await read(this.#api, this.#layout.key, ctx);
     for (;;) {
       const outcome = await this.#attempt(state, value, ctx);
@@ -76,8 +76,8 @@ export class ConsulClaim implements Claim {
   }
 
   async proclaim(value: string, ctx: OperationContext): Promise<boolean> {
-    const { what } = this.#request;
-    const Value = encodeValue(value, what);
+    const { description } = this.#request;
+    const Value = encodeValue(value, description);
     const Session = this.#session?.id ?? "";
     for (;;) {
       const entry = this.#layout.heldBy(await read(this.#api, this.#layout.key, ctx), Session);
@@ -88,7 +88,7 @@ export class ConsulClaim implements Claim {
         { Verb: "check-index", Key, Index },
         { Verb: "lock", Key, Flags, Session, Value },
       ];
-      if (typeof (await transact(this.#api, what, operations)) !== "string") return true;
+      if (typeof (await transact(this.#api, description, operations)) !== "string") return true;
     }
   }
 
@@ -100,7 +100,7 @@ export class ConsulClaim implements Claim {
     // Set if an earlier attempt succeeded and its response was lost.
     let entry = this.#session && this.#layout.heldBy(state, this.#session.id);
     if (entry === undefined && !this.#layout.isAvailable(state)) return "taken";
-    this.#session ??= await ConsulSession.create(this.#api, this.#request.what, this.#terms);
+    this.#session ??= await ConsulSession.create(this.#api, this.#request.description, this.#terms);
     const session = this.#session;
     session.lease.assertHeld();
     ctx.throwIfDone();

@@ -5,10 +5,10 @@
  */
 import { randomUUID } from "node:crypto";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
-import { numberOf } from "../../coordination/counter.ts";
+import { parseCounterValue } from "../../coordination/counter.ts";
 import { outcomeUnknown } from "../../coordination/errors.ts";
 import type { CounterDriver } from "../../drivers/driver.ts";
-import { described } from "../../kv/names.ts";
+import { describeNamed } from "../../kv/names.ts";
 import type { ConsulApi } from "./api.ts";
 import { prefixOf } from "./keys.ts";
 import { encodeValue, read, textOf, transact } from "./kv.ts";
@@ -27,7 +27,7 @@ interface Update {
 
 interface Batch {
   readonly key: string;
-  readonly what: string;
+  readonly description: string;
   readonly updates: readonly Update[];
   /** Writes with an unknown outcome, by ID, with the function that reports their results. Only one can take effect. */
   readonly unresolved: Map<string, () => void>;
@@ -47,16 +47,16 @@ export class Counters {
 
   driver(name: string): CounterDriver {
     const key = `${prefixOf(name)}.counter`;
-    const what = described("counter", name);
+    const description = describeNamed("counter", name);
     const update = (apply: Update["apply"], ctx: OperationContext): Promise<bigint> => {
       const result = Promise.withResolvers<bigint>();
       const queue = this.#queues.get(key);
-      if (queue === undefined) void this.#drain(key, what, [{ apply, ctx, result }]);
+      if (queue === undefined) void this.#drain(key, description, [{ apply, ctx, result }]);
       else queue.push({ apply, ctx, result });
       return result.promise;
     };
     return {
-      get: async (ctx) => (await this.#read(key, what, ctx)).value,
+      get: async (ctx) => (await this.#read(key, description, ctx)).value,
       add: async (delta, ctx) => (await update((value) => value + delta, ctx)) + delta,
       set: (value, ctx) => update(() => value, ctx),
     };
@@ -67,10 +67,10 @@ export class Counters {
     await (await this.#session)?.destroy();
   }
 
-  async #drain(key: string, what: string, queue: Update[]): Promise<void> {
+  async #drain(key: string, description: string, queue: Update[]): Promise<void> {
     this.#queues.set(key, queue);
     while (queue.length > 0) {
-      const batch: Batch = { key, what, updates: queue.splice(0), unresolved: new Map() };
+      const batch: Batch = { key, description, updates: queue.splice(0), unresolved: new Map() };
       const options = { background: true };
       let failure: unknown;
       try {
@@ -79,11 +79,11 @@ export class Counters {
       } catch (error) {
         if (hasCode(error, "SESSION_LOST")) batch.session?.lease.close();
         if (batch.unresolved.size === 0) failure = error;
-        else failure = outcomeUnknown(what, error);
+        else failure = outcomeUnknown(description, error);
       }
       // Without a failure, only updates whose callers have given up are still unsettled.
       for (const { result, ctx } of batch.updates) {
-        if (failure !== undefined || ctx.isDone) result.reject(failure ?? outcomeUnknown(what, undefined));
+        if (failure !== undefined || ctx.isDone) result.reject(failure ?? outcomeUnknown(description, undefined));
       }
     }
     this.#queues.delete(key);
@@ -91,12 +91,12 @@ export class Counters {
 
   /** Returns false if another write came first. */
   async #attempt(batch: Batch): Promise<boolean> {
-    const { key, what, unresolved } = batch;
+    const { key, description, unresolved } = batch;
     if (batch.updates.every((update) => update.ctx.isDone)) return true;
-    batch.session ??= await this.#currentSession(what);
+    batch.session ??= await this.#currentSession(description);
     const receiptKey = `${key}-${batch.session.id}`;
     // The counter is read before the receipt, so a write that arrives later makes the swap fail.
-    const current = await this.#read(key, what);
+    const current = await this.#read(key, description);
     const receipt = unresolved.size === 0 ? undefined : (await read(this.#api, receiptKey)).entries.get(receiptKey);
     const reportApplied = receipt && unresolved.get(textOf(receipt));
     if (reportApplied !== undefined) {
@@ -105,9 +105,9 @@ export class Counters {
     }
     const { value, report } = combine(current.value, batch.updates);
     const id = randomUUID();
-    const outcome = await transact(this.#api, what, [
-      { Verb: "cas", Key: key, Index: current.index, Value: encodeValue(`${value}`, what) },
-      { Verb: "lock", Key: receiptKey, Session: batch.session.id, Value: encodeValue(id, what) },
+    const outcome = await transact(this.#api, description, [
+      { Verb: "cas", Key: key, Index: current.index, Value: encodeValue(`${value}`, description) },
+      { Verb: "lock", Key: receiptKey, Session: batch.session.id, Value: encodeValue(id, description) },
     ]).catch((error: unknown) => {
       if (hasCode(error, "OUTCOME_UNKNOWN")) unresolved.set(id, report);
       throw error;
@@ -117,17 +117,20 @@ export class Counters {
     return true;
   }
 
-  async #read(key: string, what: string, ctx?: OperationContext): Promise<{ value: bigint; index: number }> {
+  async #read(key: string, description: string, ctx?: OperationContext): Promise<{ value: bigint; index: number }> {
     const entry = (await read(this.#api, key, ctx)).entries.get(key);
-    return { value: numberOf(entry === undefined ? null : textOf(entry), what), index: entry?.ModifyIndex ?? 0 };
+    return {
+      value: parseCounterValue(entry === undefined ? null : textOf(entry), description),
+      index: entry?.ModifyIndex ?? 0,
+    };
   }
 
-  #currentSession(what: string): Promise<ConsulSession> {
+  #currentSession(description: string): Promise<ConsulSession> {
     if (this.#session === undefined) {
       const forget = (): void => {
         this.#session = undefined;
       };
-      this.#session = ConsulSession.create(this.#api, what, { ttlMs: this.#ttlMs, lockDelayMs: 0 });
+      this.#session = ConsulSession.create(this.#api, description, { ttlMs: this.#ttlMs, lockDelayMs: 0 });
       this.#session.then((session) => session.lease.onEnd(forget), forget);
     }
     return this.#session;

@@ -59,7 +59,11 @@ export async function readAfter(
 }
 
 /** @throws QuorateError SESSION_LOST, PERMISSION_DENIED, and the errors of `ConsulApi.request` */
-export async function transact(api: ConsulApi, what: string, operations: readonly Operation[]): Promise<Outcome> {
+export async function transact(
+  api: ConsulApi,
+  description: string,
+  operations: readonly Operation[],
+): Promise<Outcome> {
   const { rawJSON } = JSON as JSON & { rawJSON: (text: string) => unknown };
   const body = operations.map((operation) => ({ KV: { ...operation, Flags: rawJSON(operation.Flags ?? "0") } }));
   const { status, value } = await api.request<TransactionResponse>("PUT", "txn", { body });
@@ -69,10 +73,10 @@ export async function transact(api: ConsulApi, what: string, operations: readonl
   const has = (pattern: RegExp): boolean => reasons.some((reason) => pattern.test(reason));
   if (has(/^Permission denied/)) {
     throw permissionDenied(
-      `${what}: Consul denied writing ${JSON.stringify(operations[0]?.Key)}: grant the ACL token "write" on that key prefix`,
+      `${description}: Consul denied writing ${JSON.stringify(operations[0]?.Key)}: grant the ACL token "write" on that key prefix`,
     );
   }
-  if (has(/^invalid session/)) throw leaseLost(what, "its Consul session has ended");
+  if (has(/^invalid session/)) throw leaseLost(description, "its Consul session has ended");
   if (has(/due to lock delay$/)) return "delayed";
   if (has(/^failed (session|index) check|( exists|doesn't exist|index is stale|lock is already held)$/))
     return "conflict";
@@ -80,20 +84,20 @@ export async function transact(api: ConsulApi, what: string, operations: readonl
     throw new QuorateError(
       "FAILED_PRECONDITION",
       GrpcStatus.failedPrecondition,
-      `${what}: Consul rejected the write: ${JSON.stringify(reasons)}`,
+      `${description}: Consul rejected the write: ${JSON.stringify(reasons)}`,
     );
   }
   throw new QuorateError(
     "MALFORMED_RESPONSE",
     GrpcStatus.internal,
-    `${what}: PUT /v1/txn returned ${status}: check that requests reach a Consul agent`,
+    `${description}: PUT /v1/txn returned ${status}: check that requests reach a Consul agent`,
   );
 }
 
-export function encodeValue(text: string, what: string): string {
+export function encodeValue(text: string, description: string): string {
   const bytes = Buffer.from(text);
   if (bytes.length <= MAX_VALUE_BYTES) return bytes.toString("base64");
-  const message = `the value of ${what} is ${bytes.length} bytes, limit is ${MAX_VALUE_BYTES}: use a shorter one`;
+  const message = `the value of ${description} is ${bytes.length} bytes, limit is ${MAX_VALUE_BYTES}: use a shorter one`;
   throw new QuorateError("REQUEST_TOO_LARGE", GrpcStatus.invalidArgument, message);
 }
 

@@ -37,11 +37,11 @@ export function electionDriver(api: ConsulApi, terms: SessionTerms, name: string
 function keyDriver(api: ConsulApi, terms: SessionTerms, key: string): LockDriver<LeaderClaim> {
   return {
     localQueue: "untilAcquired",
-    claim: (request) => new ConsulClaim(api, terms, lockLayout(api, key, request.what), request),
+    claim: (request) => new ConsulClaim(api, terms, lockLayout(api, key, request.description), request),
   };
 }
 
-function lockLayout(api: ConsulApi, Key: string, what: string): Layout {
+function lockLayout(api: ConsulApi, Key: string, description: string): Layout {
   return {
     key: Key,
     heldBy({ entries }, session) {
@@ -51,20 +51,20 @@ function lockLayout(api: ConsulApi, Key: string, what: string): Layout {
     isAvailable({ entries }) {
       const entry = entries.get(Key);
       if (entry !== undefined && entry.Flags !== LOCK_FLAGS) {
-        throw mismatch(what, `a semaphore or other data at the key ${JSON.stringify(Key)}`, "a lock");
+        throw mismatch(description, `a semaphore or other data at the key ${JSON.stringify(Key)}`, "a lock");
       }
       return entry?.Session === undefined;
     },
     take({ entries }, Session, Value) {
       const Index = entries.get(Key)?.ModifyIndex;
-      return transact(api, what, [
+      return transact(api, description, [
         // A key that a native client left behind is replaced, so that its CreateIndex is new.
         Index === undefined ? { Verb: "check-not-exists", Key } : { Verb: "delete-cas", Key, Index },
         { Verb: "lock", Key, Session, Value, Flags: LOCK_FLAGS },
       ]);
     },
     async leave(Session) {
-      await transact(api, what, [
+      await transact(api, description, [
         { Verb: "check-session", Key, Session },
         { Verb: "delete", Key },
       ]);

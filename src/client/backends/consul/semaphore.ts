@@ -4,7 +4,7 @@
  */
 import { mismatch } from "../../coordination/errors.ts";
 import type { LockDriver } from "../../drivers/driver.ts";
-import { described } from "../../kv/names.ts";
+import { describeNamed } from "../../kv/names.ts";
 import type { ConsulApi } from "./api.ts";
 import { ConsulClaim, type Layout } from "./claim.ts";
 import { prefixOf } from "./keys.ts";
@@ -42,7 +42,7 @@ class SemaphoreLayout implements Layout {
   readonly #listKey: string;
   readonly #api: ConsulApi;
   readonly #permits: number;
-  readonly #what: string;
+  readonly #description: string;
   readonly #releases: Map<string, Releases>;
 
   constructor(api: ConsulApi, releases: Map<string, Releases>, name: string, permits: number) {
@@ -50,7 +50,7 @@ class SemaphoreLayout implements Layout {
     this.#listKey = `${this.key}.lock`;
     this.#api = api;
     this.#permits = permits;
-    this.#what = described("semaphore", name);
+    this.#description = describeNamed("semaphore", name);
     this.#releases = releases;
   }
 
@@ -68,12 +68,12 @@ class SemaphoreLayout implements Layout {
       this.#store(list, [...others, Session]),
       { Verb: "lock", Key: this.key + Session, Session, Value, Flags: SEMAPHORE_FLAGS },
     ];
-    if (list.holders.length < this.#permits) return transact(this.#api, this.#what, join(list.holders));
+    if (list.holders.length < this.#permits) return transact(this.#api, this.#description, join(list.holders));
     for (const ended of list.holders.filter((holder) => this.#entryOf(state, holder) === undefined)) {
       // Locking the previous holder's key makes Consul apply that session's lock delay to the permit.
       const Key = this.key + ended;
       const others = list.holders.filter((holder) => holder !== ended);
-      const outcome = await transact(this.#api, this.#what, [
+      const outcome = await transact(this.#api, this.#description, [
         { Verb: "lock", Key, Session },
         { Verb: "delete", Key },
         ...join(others),
@@ -102,7 +102,7 @@ class SemaphoreLayout implements Layout {
         if (list?.holders.some((holder) => batch.includes(holder)) === true) {
           const others = list.holders.filter((holder) => !batch.includes(holder));
           const deletions = batch.map((session): Operation => ({ Verb: "delete", Key: this.key + session }));
-          if ((await transact(this.#api, this.#what, [this.#store(list, others), ...deletions])) === "conflict")
+          if ((await transact(this.#api, this.#description, [this.#store(list, others), ...deletions])) === "conflict")
             continue;
         }
         for (const session of batch) sessions.delete(session);
@@ -121,14 +121,18 @@ class SemaphoreLayout implements Layout {
     const Key = this.#listKey;
     if (holders.length === 0) return { Verb: "delete-cas", Key, Index };
     const text = JSON.stringify({ Limit: limit, Holders: Object.fromEntries(holders.map((holder) => [holder, true])) });
-    return { Verb: "cas", Key, Index, Value: encodeValue(text, this.#what), Flags: SEMAPHORE_FLAGS };
+    return { Verb: "cas", Key, Index, Value: encodeValue(text, this.#description), Flags: SEMAPHORE_FLAGS };
   }
 
   #matchingList(state: Snapshot): HolderList {
     const list = this.#list(state);
     if (list === null)
-      throw mismatch(this.#what, `a lock or other data at the key ${JSON.stringify(this.#listKey)}`, "a semaphore");
-    if (list.limit !== this.#permits) throw mismatch(this.#what, `${list.limit} permits`, `${this.#permits}`);
+      throw mismatch(
+        this.#description,
+        `a lock or other data at the key ${JSON.stringify(this.#listKey)}`,
+        "a semaphore",
+      );
+    if (list.limit !== this.#permits) throw mismatch(this.#description, `${list.limit} permits`, `${this.#permits}`);
     return list;
   }
 

@@ -20,7 +20,11 @@ export class ConsulSession {
   readonly #renewalTimeoutMs: number;
 
   /** If the response is lost, the session holds nothing and expires. */
-  static async create(api: ConsulApi, what: string, { ttlMs, lockDelayMs }: SessionTerms): Promise<ConsulSession> {
+  static async create(
+    api: ConsulApi,
+    description: string,
+    { ttlMs, lockDelayMs }: SessionTerms,
+  ): Promise<ConsulSession> {
     const body = {
       Name: "quorate",
       TTL: `${Math.ceil(ttlMs)}ms`,
@@ -36,7 +40,7 @@ export class ConsulSession {
       .catch((error: unknown) => {
         if (!hasCode(error, "PERMISSION_DENIED")) throw error;
         throw permissionDenied(
-          `${what}: Consul denied creating a session: use an ACL token with "write" on session_prefix ""`,
+          `${description}: Consul denied creating a session: use an ACL token with "write" on session_prefix ""`,
           error,
         );
       });
@@ -44,19 +48,19 @@ export class ConsulSession {
       throw new QuorateError(
         "MALFORMED_RESPONSE",
         GrpcStatus.internal,
-        `${what}: PUT /v1/session/create returned ${status}: check that requests reach a Consul agent`,
+        `${description}: PUT /v1/session/create returned ${status}: check that requests reach a Consul agent`,
       );
     }
     // No lock delay could cover a later deadline.
-    return new ConsulSession(api, what, value.ID, { ttlMs: Math.min(ttlMs, MAX_LOCK_DELAY_MS), sentAt });
+    return new ConsulSession(api, description, value.ID, { ttlMs: Math.min(ttlMs, MAX_LOCK_DELAY_MS), sentAt });
   }
 
-  private constructor(api: ConsulApi, what: string, id: string, terms: { ttlMs: number; sentAt: number }) {
+  private constructor(api: ConsulApi, description: string, id: string, terms: { ttlMs: number; sentAt: number }) {
     this.#api = api;
     this.id = id;
     // Leaves time to try other agents before the deadline.
     this.#renewalTimeoutMs = terms.ttlMs / 5;
-    this.lease = new Lease(nodeClock, what, { ...terms, renew: () => this.#renew() });
+    this.lease = new Lease(nodeClock, description, { ...terms, renew: () => this.#renew() });
   }
 
   /** Returns false if the session has ended. */

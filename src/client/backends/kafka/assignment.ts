@@ -100,7 +100,7 @@ export class Assignment {
     this.#validUntil = from + SAFE_FRACTION * this.#group.sessionTtlMs;
     this.#expiry?.cancel();
     const leftMs = Math.max(0, this.#validUntil - nodeClock.now());
-    this.#expiry = nodeClock.after(leftMs, () => this.end(sessionExpired(this.#group.what)));
+    this.#expiry = nodeClock.after(leftMs, () => this.end(sessionExpired(this.#group.description)));
   }
 
   async #sendHeartbeats(): Promise<never> {

@@ -54,8 +54,8 @@ export class Cluster {
     return new Backoff(this.#random, 25);
   }
 
-  context(what: string, options?: CallOptions): OperationContext {
-    return new OperationContext(nodeClock, { ...options, what }, this.lifetimeCtx);
+  context(description: string, options?: CallOptions): OperationContext {
+    return new OperationContext(nodeClock, { ...options, label: description }, this.lifetimeCtx);
   }
 
   errorOf(code: number, action: string, detail?: string | null): QuorateError {

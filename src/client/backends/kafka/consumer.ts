@@ -83,9 +83,9 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
   }
 
   async #run(): Promise<void> {
-    const { cluster, consumers, groupId, sessionTtlMs, topic, what } = this.#group;
+    const { cluster, consumers, groupId, sessionTtlMs, topic, description } = this.#group;
     using coordinator = new Coordinator(cluster, groupId, sessionTtlMs);
-    using ctx = cluster.context(what, { signal: this.#leaving.signal });
+    using ctx = cluster.context(description, { signal: this.#leaving.signal });
     consumers.add(this);
     while (!this.closing) {
       try {
@@ -101,7 +101,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
   }
 
   async #consume(assignment: Assignment, partitions: number, ctx: OperationContext): Promise<void> {
-    const { cluster, sessionTtlMs, what } = this.#group;
+    const { cluster, sessionTtlMs, description } = this.#group;
     const revoke = (reason: QuorateError): void => {
       this.#assignment = null;
       this.loseAll(reason);
@@ -114,18 +114,18 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
       const deadline = nodeClock.now() + Math.min(GRACE_MS, sessionTtlMs / 4);
       while (this.held > 0 && nodeClock.now() < deadline) await ctx.sleep(GRACE_POLL_MS);
     } finally {
-      revoke(revoked(what));
+      revoke(revoked(description));
       // If this commit fails, the next owner repeats the messages since the previous one.
-      using last = cluster.context(what, { timeoutMs: FINAL_COMMIT_MS });
+      using last = cluster.context(description, { timeoutMs: FINAL_COMMIT_MS });
       await last.race(assignment.commit()).catch(() => undefined);
-      assignment.end(revoked(what));
+      assignment.end(revoked(description));
     }
   }
 
   #lost(loss: TopicLoss): void {
     const { onLost } = this.#settings;
     if (onLost !== undefined) return onLost(loss);
-    const error = messagesLost(this.#group.what, loss.count, loss.partition, loss.offset);
+    const error = messagesLost(this.#group.description, loss.count, loss.partition, loss.offset);
     // The next commit passes the gap even if `receive` is never called again.
     warnOnce(error.message, "QUORATE_MESSAGES_LOST");
     this.report(error);
@@ -189,7 +189,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
 
   readonly #settle: Settle = (taken, how) => {
     const { assignment, window, entry } = taken;
-    if (!assignment.isValid) throw sessionExpired(this.#group.what);
+    if (!assignment.isValid) throw sessionExpired(this.#group.description);
     if (how.type === "ack") return this.#finish(taken);
     if (how.type === "reject") return this.#deadLetter(taken, how.reason);
     if (entry.attempts >= this.#group.attempts)
@@ -208,7 +208,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     window.finish(entry);
     if (!this.#settings.awaitsCommits) return assignment.commitSoon();
     return assignment.commit().catch((error: unknown) => {
-      throw isRebalance(error) ? revoked(this.#group.what) : error;
+      throw isRebalance(error) ? revoked(this.#group.description) : error;
     });
   }
 
@@ -220,7 +220,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     } catch (error) {
       // After an outage the member joins again and receives the message again. Other errors stop the consumer.
       assignment.fail(error);
-      throw hasCode(error, "UNAVAILABLE") ? revoked(this.#group.what) : error;
+      throw hasCode(error, "UNAVAILABLE") ? revoked(this.#group.description) : error;
     }
     await this.#finish(taken);
   }

@@ -21,5 +21,5 @@ export interface GroupContext<T = unknown> extends ClientContext {
   readonly codec: Codec<never, T>;
   readonly attempts: number;
   /** Names the group in errors. */
-  readonly what: string;
+  readonly description: string;
 }

@@ -25,8 +25,8 @@ export function failedPrecondition(message: string, cause?: unknown): QuorateErr
   return new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message, { cause });
 }
 
-export function damaged(what: string, cause: unknown): QuorateError {
-  const message = `${what} cannot be read (${messageOf(cause)}): restore the partition, or seek past it`;
+export function damaged(description: string, cause: unknown): QuorateError {
+  const message = `${description} cannot be read (${messageOf(cause)}): restore the partition, or seek past it`;
   return new QuorateError("MALFORMED", GrpcStatus.dataLoss, message, { cause });
 }
 

@@ -71,7 +71,7 @@ export class GroupOffsets implements AsyncDisposable {
       } catch (error) {
         if (!isRebalance(error)) throw error;
         isActive = true;
-        throw unavailable(`${this.#group.what} keeps rebalancing: retry later`, error);
+        throw unavailable(`${this.#group.description} keeps rebalancing: retry later`, error);
       }
     });
   }
@@ -80,7 +80,7 @@ export class GroupOffsets implements AsyncDisposable {
     const { generation, exclusive } = await this.#coordinator.join(this.#group.topic.name, true);
     if (exclusive) return generation;
     throw failedPrecondition(
-      `cannot move ${this.#group.what}: its leader uses another Kafka client; stop those members first`,
+      `cannot move ${this.#group.description}: its leader uses another Kafka client; stop those members first`,
     );
   }
 

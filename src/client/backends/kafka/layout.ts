@@ -4,7 +4,7 @@ import { badValue } from "../../../shared/arguments/check.ts";
 
 const LEGAL_TOPIC = /^[\w.-]{1,249}$/;
 const RESERVED = /^__|^\.\.?$|[._](?:name|dead|replay)-[\da-f]{32}$/;
-const LONGEST_GROUP = 249;
+const MAX_GROUP_LENGTH = 249;
 const READABLE_LENGTH = 200;
 
 export function topicName(name: string): string {
@@ -12,7 +12,7 @@ export function topicName(name: string): string {
 }
 
 export function groupId(name: string): string {
-  const isOrdinary = name.length <= LONGEST_GROUP && /^\P{Cc}+$/u.test(name) && name.trim() !== "";
+  const isOrdinary = name.length <= MAX_GROUP_LENGTH && /^\P{Cc}+$/u.test(name) && name.trim() !== "";
   return isOrdinary && !RESERVED.test(name) ? name : derivedName("name", name);
 }
 

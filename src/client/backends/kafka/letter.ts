@@ -4,7 +4,7 @@ import { formatOffset, parseOffset } from "./layout.ts";
 import type { KafkaRecord, StoredRecord } from "./records.ts";
 
 const HEADER = "quorate-dead-letter";
-const LONGEST_REASON = 4_096;
+const MAX_REASON_LENGTH = 4_096;
 
 /** A message as it was published. */
 export interface Original {
@@ -31,7 +31,7 @@ interface Details {
 
 export function letterRecord({ original: { partition, record, replay }, reason, attempts }: Letter): KafkaRecord {
   const details: Details = {
-    reason: reason.slice(0, LONGEST_REASON),
+    reason: reason.slice(0, MAX_REASON_LENGTH),
     attempts,
     key: record.key?.toString("base64") ?? null,
     publishedAt: record.timestamp,

@@ -56,7 +56,7 @@ export class Message<T> extends BrokerMessage<T> implements KafkaMessage<T> {
     return super.held && this.#taken.assignment.isValid;
   }
 
-  protected get what(): string {
+  protected get description(): string {
     return `the message ${this.offset}`;
   }
 

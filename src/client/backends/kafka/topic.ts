@@ -3,7 +3,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { encodeBody, encodeHeaders } from "../../drivers/messages/encoding.ts";
 import { BROKER_GROUP, BROKER_PUBLISH } from "../../drivers/messages/option-rules.ts";
 import { bytes, type Codec } from "../../kv/codec.ts";
-import { described, identifier } from "../../kv/names.ts";
+import { describeNamed, identifier } from "../../kv/names.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import type { MessageCapabilities } from "../../work/interfaces.ts";
@@ -83,7 +83,7 @@ export class Topic<In, Out> implements KafkaTopic<In, Out> {
       replayTopic: auxiliary("replay", "delete"),
       codec: this.#codec,
       attempts,
-      what: `${described("group", name)} of ${described("topic", this.name)}`,
+      description: `${describeNamed("group", name)} of ${describeNamed("topic", this.name)}`,
     };
     return new Group(name, context, from);
   }

@@ -6,7 +6,7 @@ import { nodeClock } from "../../../shared/node/clock.ts";
 import { HttpClient, HttpFailure, type HttpRequest, type HttpResponse } from "../../../shared/node/http-client.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { authFailed, permissionDenied, unavailable } from "../../drivers/errors.ts";
-import { closedSharing } from "../../session/errors.ts";
+import { clientClosed } from "../../session/errors.ts";
 import type { ClusterConfig } from "./config.ts";
 import { Credentials } from "./credentials.ts";
 import type { ClientLibrary } from "./library.ts";
@@ -101,7 +101,7 @@ export class Api {
         // A plugin that has worked before can fail while its identity provider is unreachable.
         throw this.#wasAuthorized ? unavailable(error.message, error) : error;
       });
-      if (this.#isClosed) throw closedSharing();
+      if (this.#isClosed) throw clientClosed();
       const headers = {
         ...credentials.headers,
         accept: "application/json",
@@ -168,27 +168,27 @@ export class Api {
 
   #refusal(status: number, { message = "no details", details }: Status): QuorateError {
     const { cluster, source } = this.#config;
-    const said = `Kubernetes at ${cluster.server} responded with HTTP ${status} (${message})`;
-    if (isTransient(status)) return unavailable(said);
+    const summary = `Kubernetes at ${cluster.server} responded with HTTP ${status} (${message})`;
+    if (isTransient(status)) return unavailable(summary);
     if (status === 401 || status === 403) {
       const error =
         status === 401
-          ? authFailed(`${said}: check the credentials of ${source}`)
-          : permissionDenied(`${said}: check the permissions of ${source}`);
+          ? authFailed(`${summary}: check the credentials of ${source}`)
+          : permissionDenied(`${summary}: check the permissions of ${source}`);
       const mayBeStarting = this.#wasAuthorized && nodeClock.now() - this.#failedAt < STARTUP_GRACE_MS;
       return mayBeStarting ? unavailable(error.message, error) : error;
     }
-    if (status === 409) return new QuorateError("CONFLICT", GrpcStatus.aborted, said, { retryable: true });
+    if (status === 409) return new QuorateError("CONFLICT", GrpcStatus.aborted, summary, { retryable: true });
     if (status === 404 && details?.kind === "leases")
-      return new QuorateError("KEY_NOT_FOUND", GrpcStatus.invalidArgument, said);
+      return new QuorateError("KEY_NOT_FOUND", GrpcStatus.invalidArgument, summary);
     if (status === 404 && details?.kind === "namespaces") {
       return new QuorateError(
         "NOT_FOUND",
         GrpcStatus.notFound,
-        `${said}: create the namespace, or name another in the URL`,
+        `${summary}: create the namespace, or name another in the URL`,
       );
     }
-    return new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, said);
+    return new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, summary);
   }
 }
 

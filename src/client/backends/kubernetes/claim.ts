@@ -147,6 +147,6 @@ export class LeaseClaim implements LeaderClaim {
     const bytes = Buffer.byteLength(JSON.stringify(value)) - 2;
     if (bytes <= MAX_VALUE_BYTES) return;
     const limit = `the label or value is ${bytes} bytes as JSON, limit is ${MAX_VALUE_BYTES}`;
-    throw invalidArgument(`${this.#request.what}: ${limit}; store it elsewhere and publish a reference`);
+    throw invalidArgument(`${this.#request.description}: ${limit}; store it elsewhere and publish a reference`);
   }
 }

@@ -45,14 +45,14 @@ export class Broker {
   }
 
   /** The wait of a new call by the application. @throws QuorateError `CLOSED` */
-  callContext(what: string, options?: CallOptions): OperationContext {
+  callContext(description: string, options?: CallOptions): OperationContext {
     if (this.isClosing) throw clientClosed();
-    return this.context(what, options);
+    return this.context(description, options);
   }
 
   /** A wait that ends when the client has disconnected. */
-  context(what: string, options?: CallOptions): OperationContext {
-    return new OperationContext(nodeClock, tryOnceIfZeroTimeout({ ...options, what }), this.#lifetimeCtx);
+  context(description: string, options?: CallOptions): OperationContext {
+    return new OperationContext(nodeClock, tryOnceIfZeroTimeout({ ...options, label: description }), this.#lifetimeCtx);
   }
 
   async connection(role: Role = "consume"): Promise<Connection> {
@@ -64,7 +64,7 @@ export class Broker {
   }
 
   /** Repeats an idempotent request during an outage, until the caller's timeout or else `requestTimeoutMs`. */
-  async request<T>(what: string, callerCtx: OperationContext, attempt: () => Promise<T>): Promise<T> {
+  async request<T>(description: string, callerCtx: OperationContext, attempt: () => Promise<T>): Promise<T> {
     const timeoutMs = callerCtx.callOptions().timeoutMs === undefined ? this.requestTimeoutMs : Infinity;
     using ctx = new OperationContext(nodeClock, { timeoutMs }, callerCtx);
     let failure: unknown;
@@ -74,13 +74,15 @@ export class Broker {
         return await ctx.race(attempt());
       } catch (error) {
         if (ctx.isDone) break;
-        failure = requestError(what, error);
+        failure = requestError(description, error);
         if (!hasCode(failure, "UNAVAILABLE")) throw failure;
       }
     }
     callerCtx.throwIfDone();
     const remedy = "check that a majority of its nodes is running";
-    throw failure ?? unavailable(`${what}: no response from ${this.#dialer.target} in ${timeoutMs} ms; ${remedy}`);
+    throw (
+      failure ?? unavailable(`${description}: no response from ${this.#dialer.target} in ${timeoutMs} ms; ${remedy}`)
+    );
   }
 
   close(): Promise<void> {

@@ -27,16 +27,16 @@ interface Pending extends Outcome {
 export class Confirms {
   readonly connection: Connection;
   readonly #channel: ConfirmChannel;
-  readonly #what: string;
+  readonly #description: string;
   readonly #pending = new InFlightMap<Pending, true>();
   readonly #watchdog: NodeJS.Timeout;
   #isOpen = true;
 
   /** @param timeoutMs the channel closes after this long without a confirmation, whether it is stalled or idle */
-  constructor(connection: Connection, channel: ConfirmChannel, what: string, timeoutMs: number) {
+  constructor(connection: Connection, channel: ConfirmChannel, description: string, timeoutMs: number) {
     this.connection = connection;
     this.#channel = channel;
-    this.#what = `a send to ${what}`;
+    this.#description = `a send to ${description}`;
     this.#watchdog = setTimeout(() => {
       this.#fail(new Error(`no confirmation within ${timeoutMs} ms: ${connection.blocked ?? "check the broker"}`));
       void closeChannel(channel);
@@ -75,8 +75,10 @@ export class Confirms {
       } catch (error) {
         // Older versions of amqplib have queued the callback, which would shift every later confirmation.
         this.#isOpen = false;
-        if ((error as Error).name === "IllegalOperationError") throw requestError(this.#what, error);
-        throw invalidArgument(`${this.#what}: cannot encode the headers (${messageOf(error)}); use smaller ones`);
+        if ((error as Error).name === "IllegalOperationError") throw requestError(this.#description, error);
+        throw invalidArgument(
+          `${this.#description}: cannot encode the headers (${messageOf(error)}); use smaller ones`,
+        );
       }
       if (this.#pending.size === 0) this.#watchdog.refresh();
       this.#pending.set(pending, true);
@@ -114,14 +116,14 @@ export class Confirms {
       this.#pending.delete(pending);
       const { batch, states, rejected, unroutable, resolve, reject } = pending;
       const unconfirmed = batch.indexes.filter((_, position) => states[position] !== "confirmed");
-      const largest = Math.max(...unconfirmed.map((index) => batch.body(index).length));
+      const maxBodyBytes = Math.max(...unconfirmed.map((index) => batch.body(index).length));
       const isNamed = cause.message.includes(`exchange '${batch.route.exchange || "amq.default"}'`);
       if (isNamed && code === NOT_FOUND) resolve({ rejected, unroutable: [...unroutable, ...unconfirmed] });
-      else if (isNamed && code === ACCESS_REFUSED) reject(requestError(this.#what, cause));
-      else if (largest <= limit) reject(storeErrors.outcomeUnknown(this.#what, cause));
+      else if (isNamed && code === ACCESS_REFUSED) reject(requestError(this.#description, cause));
+      else if (maxBodyBytes <= limit) reject(storeErrors.outcomeUnknown(this.#description, cause));
       else {
-        const problem = `message is ${largest} bytes, the broker's limit is ${limit}`;
-        reject(invalidArgument(`${this.#what}: ${problem}; raise max_message_size, or send a reference`));
+        const problem = `message is ${maxBodyBytes} bytes, the broker's limit is ${limit}`;
+        reject(invalidArgument(`${this.#description}: ${problem}; raise max_message_size, or send a reference`));
       }
     }
   }

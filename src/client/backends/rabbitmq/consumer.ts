@@ -75,13 +75,13 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
   };
 
   async #run(): Promise<void> {
-    const { broker, topology, what } = this.#context;
-    using ctx = broker.callContext(what);
+    const { broker, topology, description } = this.#context;
+    using ctx = broker.callContext(description);
     while (!this.closing) {
       try {
         await this.#consume();
       } catch (cause) {
-        const error = requestError(what, cause);
+        const error = requestError(description, cause);
         if (!hasCode(error, "UNAVAILABLE")) throw error;
       }
       this.#isolated = null;
@@ -157,8 +157,8 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
 
   /** Closing does not wait out an outage: the broker redelivers whatever is left. */
   async #whileConnected(work: Promise<void>): Promise<void> {
-    const { broker, what } = this.#context;
-    using ctx = broker.context(what, { timeoutMs: broker.requestTimeoutMs });
+    const { broker, description } = this.#context;
+    using ctx = broker.context(description, { timeoutMs: broker.requestTimeoutMs });
     await ctx.race(Promise.race([work, this.#subscription?.ended])).catch(() => undefined);
   }
 }

@@ -1,4 +1,4 @@
-import { described } from "../../kv/names.ts";
+import { describeNamed } from "../../kv/names.ts";
 import type { Broker } from "./broker.ts";
 import { DeadLetterScanner } from "./dead-letter-scanner.ts";
 import { Layout } from "./layout.ts";
@@ -10,7 +10,7 @@ import { Topology } from "./topology.ts";
 export interface QueueContext {
   readonly name: string;
   /** Names the queue in errors. */
-  readonly what: string;
+  readonly description: string;
   readonly broker: Broker;
   readonly layout: Layout;
   readonly topology: Topology;
@@ -20,11 +20,11 @@ export interface QueueContext {
 }
 
 export function queueContext(broker: Broker, name: string): QueueContext {
-  const what = described("queue", name);
+  const description = describeNamed("queue", name);
   const layout = new Layout(name);
   const topology = new Topology(broker, layout);
-  const publisher = new Publisher(broker, topology, what);
-  const sender = new Sender(broker, topology, publisher, what);
-  const scanner = new DeadLetterScanner(broker, layout, topology, `the dead letters of ${what}`);
-  return { name, what, broker, layout, topology, publisher, sender, scanner };
+  const publisher = new Publisher(broker, topology, description);
+  const sender = new Sender(broker, topology, publisher, description);
+  const scanner = new DeadLetterScanner(broker, layout, topology, `the dead letters of ${description}`);
+  return { name, description, broker, layout, topology, publisher, sender, scanner };
 }

@@ -15,21 +15,21 @@ const RETURN_POLL_MS = 10;
 const RETURN_POLLS = 300;
 
 /** Both "stop" and "remove" end the scan. */
-type Verdict = "next" | "stop" | "remove";
-type Visitor = (raw: Message) => Verdict | Promise<Verdict>;
+type ScanAction = "next" | "stop" | "remove";
+type Visitor = (raw: Message) => ScanAction | Promise<ScanAction>;
 
 export class DeadLetterScanner {
-  readonly what: string;
+  readonly description: string;
   readonly #broker: Broker;
   readonly #layout: Layout;
   readonly #topology: Topology;
   #previous: Promise<unknown> = Promise.resolve();
 
-  constructor(broker: Broker, layout: Layout, topology: Topology, what: string) {
+  constructor(broker: Broker, layout: Layout, topology: Topology, description: string) {
     this.#broker = broker;
     this.#layout = layout;
     this.#topology = topology;
-    this.what = what;
+    this.description = description;
   }
 
   /** Returns whether the visitor ended the scan. */
@@ -41,13 +41,13 @@ export class DeadLetterScanner {
 
   async #scanLocked(ctx: OperationContext, visit: Visitor): Promise<boolean> {
     const { dead, lock } = this.#layout;
-    if ((await this.#broker.request(this.what, ctx, () => this.#topology.count(dead))) === null) return false;
+    if ((await this.#broker.request(this.description, ctx, () => this.#topology.count(dead))) === null) return false;
     let locking: Promise<Connection> | undefined;
     try {
-      const connection = await this.#broker.request(this.what, ctx, () => (locking = this.#lock()));
+      const connection = await this.#broker.request(this.description, ctx, () => (locking = this.#lock()));
       return await this.#read(await connection.channel(), ctx, visit);
     } catch (error) {
-      throw requestError(this.what, error);
+      throw requestError(this.description, error);
     } finally {
       // Also releases a lock that is granted after the caller gave up. A lost connection releases it by itself.
       await locking?.then((owner) => owner.withChannel((channel) => channel.deleteQueue(lock))).catch(() => undefined);
@@ -66,7 +66,7 @@ export class DeadLetterScanner {
     const count = async (): Promise<number> => (await ctx.race(channel.checkQueue(dead))).messageCount;
     try {
       const total = await count();
-      let verdict: Verdict = "next";
+      let verdict: ScanAction = "next";
       for (let read = 0; read < total && verdict === "next"; read++) {
         const raw = await ctx.race(channel.get(dead));
         if (raw === false) break;

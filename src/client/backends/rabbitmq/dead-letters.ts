@@ -48,7 +48,7 @@ export class RabbitDeadLetters<T> implements DeadLetterQueue<QueueDeadLetter<T>>
     options: CallOptions,
   ): Promise<{ letters: Required<QueueDeadLetter<T>>[]; hasMore: boolean }> {
     const { broker, scanner } = this.#context;
-    using ctx = broker.callContext(scanner.what, options);
+    using ctx = broker.callContext(scanner.description, options);
     const letters: Required<QueueDeadLetter<T>>[] = [];
     let size = 0;
     const hasMore = await scanner.scan(ctx, (raw) => {
@@ -66,7 +66,7 @@ export class RabbitDeadLetters<T> implements DeadLetterQueue<QueueDeadLetter<T>>
     const call = `deadLetters.${action}`;
     is.text(messageId, call, "messageId");
     const { broker, scanner, publisher, layout } = this.#context;
-    using ctx = broker.callContext(scanner.what);
+    using ctx = broker.callContext(scanner.description);
     let isRemoving = false;
     try {
       return await scanner.scan(ctx, async (raw) => {

@@ -21,19 +21,19 @@ export function failedPrecondition(message: string, cause?: unknown): QuorateErr
   return new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message, { cause });
 }
 
-export function publishRejected(what: string): QuorateError {
-  const message = `RabbitMQ rejected a message for ${what}: check the queue's length limit on the broker, or set timeoutMs to wait for capacity`;
+export function publishRejected(description: string): QuorateError {
+  const message = `RabbitMQ rejected a message for ${description}: check the queue's length limit on the broker, or set timeoutMs to wait for capacity`;
   return new QuorateError("QUEUE_FULL", GrpcStatus.resourceExhausted, message, { retryable: true });
 }
 
-export function requestError(what: string, error: unknown): QuorateError {
+export function requestError(description: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
-  const problem = `${what}: ${messageOf(error)}`;
+  const problem = `${description}: ${messageOf(error)}`;
   switch (replyCode(error)) {
     case ACCESS_REFUSED:
       return permissionDenied(`${problem}; grant access with rabbitmqctl set_permissions`, error);
     case RESOURCE_LOCKED:
-      return unavailable(`${what}: another client has exclusive access; retry when it has finished`, error);
+      return unavailable(`${description}: another client has exclusive access; retry when it has finished`, error);
     case PRECONDITION_FAILED:
       return failedPrecondition(`${problem}; check the broker's queues and limits`, error);
     default:

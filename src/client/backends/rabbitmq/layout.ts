@@ -14,9 +14,9 @@ import { badValue } from "../../../shared/arguments/check.ts";
 
 export const TICK_MS = 100;
 /** Ten years, which is also RabbitMQ's largest TTL. */
-const LONGEST_DELAY_MS = 315_360_000_000;
+const MAX_DELAY_MS = 315_360_000_000;
 /** AMQP allows 255 bytes, including our prefixes. */
-const LONGEST_NAME_BYTES = 200;
+const MAX_NAME_BYTES = 200;
 
 export interface Route {
   readonly exchange: string;
@@ -34,7 +34,7 @@ export class Layout {
 
   constructor(name: string) {
     // RabbitMQ reserves "amq.", and strips line breaks from names.
-    const isOrdinary = Buffer.byteLength(name) <= LONGEST_NAME_BYTES && !/^(?:amq|quorate)\.|\p{Cc}/u.test(name);
+    const isOrdinary = Buffer.byteLength(name) <= MAX_NAME_BYTES && !/^(?:amq|quorate)\.|\p{Cc}/u.test(name);
     this.main = isOrdinary ? name : `quorate.hashed.${createHash("sha256").update(name).digest("hex")}`;
     this.dead = `quorate.dead.${this.main}`;
     this.lock = `quorate.lock.${this.main}`;
@@ -49,8 +49,8 @@ export class Layout {
 
   route(call: string, delayMs = 0): Route {
     if (delayMs === 0) return this.toMain;
-    if (delayMs > LONGEST_DELAY_MS) {
-      throw badValue(delayMs, call, "delayMs", `give at most ${LONGEST_DELAY_MS} (10 years) on RabbitMQ`);
+    if (delayMs > MAX_DELAY_MS) {
+      throw badValue(delayMs, call, "delayMs", `give at most ${MAX_DELAY_MS} (10 years) on RabbitMQ`);
     }
     const ticks = BigInt(Math.ceil(delayMs / TICK_MS)) | 1n;
     const bits = ticks.toString(2).split("").reverse();

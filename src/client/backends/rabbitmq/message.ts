@@ -46,13 +46,13 @@ export class RabbitMessage<T> extends BrokerMessage<T> implements QueueMessage<T
     return this.#headers;
   }
 
-  protected get what(): string {
+  protected get description(): string {
     return `the message ${this.messageId}`;
   }
 
   protected settle(how: Settlement): Promise<void> | void {
     const { context, subscription, raw } = this.#delivered;
-    if (!subscription.isOpen) throw fenced(this.what);
+    if (!subscription.isOpen) throw fenced(this.description);
     if (how.type === "ack") return subscription.ack(raw);
     if (how.type === "reject") return deadLetter(this.#delivered, this.attempt, how.reason);
     const route = context.layout.route("message.retry", how.delayMs);
@@ -67,7 +67,7 @@ export function deadLetter(delivered: Delivered, attempts: number, reason: strin
 /** Publishes a copy, and acknowledges the original once the copy is confirmed. A failure in between leaves both. */
 export async function move(delivered: Delivered, route: Route, properties: Options.Publish): Promise<void> {
   const { context, subscription, raw } = delivered;
-  using ctx = context.broker.context(context.what);
+  using ctx = context.broker.context(context.description);
   while (subscription.isOpen) {
     try {
       await context.publisher.publish(single(route, raw.content, properties), ctx);

@@ -13,21 +13,21 @@ const MAX_DECLARATIONS = 3;
 export class Publisher {
   readonly #broker: Broker;
   readonly #topology: Topology;
-  readonly #what: string;
+  readonly #description: string;
   #confirms: Confirms | null = null;
   #opening: Promise<Confirms> | null = null;
   /** By number of delay levels. Waiting sends share one, so they resume in order. */
   readonly #preparing = new Map<number, Promise<void>>();
 
-  constructor(broker: Broker, topology: Topology, what: string) {
+  constructor(broker: Broker, topology: Topology, description: string) {
     this.#broker = broker;
     this.#topology = topology;
-    this.#what = what;
+    this.#description = description;
   }
 
   /** Resolves when every message is stored. @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `UNAVAILABLE` */
   async publish(batch: Batch, ctx: OperationContext): Promise<void> {
-    if ((await this.offer(batch, ctx)).length > 0) throw publishRejected(this.#what);
+    if ((await this.offer(batch, ctx)).length > 0) throw publishRejected(this.#description);
   }
 
   /** As `publish`, but returns the indexes of the messages that the broker rejected. */
@@ -41,14 +41,16 @@ export class Publisher {
         await this.#ready(levels, ctx);
         continue;
       }
-      const outcome = await ctx.raceWrite(`a send to ${this.#what}`, () => confirms.publish(batch));
+      const outcome = await ctx.raceWrite(`a send to ${this.#description}`, () => confirms.publish(batch));
       rejected.push(...outcome.rejected);
       if (outcome.unroutable.length === 0) return rejected;
       batch = { ...batch, indexes: outcome.unroutable };
       this.#topology.invalidate();
       declarations++;
     }
-    throw unavailable(`RabbitMQ cannot route to ${this.#what}: check whether its queues or bindings are being deleted`);
+    throw unavailable(
+      `RabbitMQ cannot route to ${this.#description}: check whether its queues or bindings are being deleted`,
+    );
   }
 
   async #ready(levels: number, ctx: OperationContext): Promise<void> {
@@ -64,9 +66,9 @@ export class Publisher {
   }
 
   async #prepare(levels: number): Promise<void> {
-    using ctx = this.#broker.context(this.#what);
+    using ctx = this.#broker.context(this.#description);
     try {
-      await this.#broker.request(this.#what, ctx, async () => {
+      await this.#broker.request(this.#description, ctx, async () => {
         await this.#topology.ensure(levels);
         this.#opening ??= this.#open();
         this.#confirms = await this.#opening;
@@ -83,7 +85,12 @@ export class Publisher {
         throw unavailable(`RabbitMQ is blocking publishers (${connection.blocked}): free memory or disk space on it`);
       }
       if (this.#confirms?.isOpen) return this.#confirms;
-      return new Confirms(connection, await connection.confirmChannel(), this.#what, this.#broker.requestTimeoutMs);
+      return new Confirms(
+        connection,
+        await connection.confirmChannel(),
+        this.#description,
+        this.#broker.requestTimeoutMs,
+      );
     } finally {
       this.#opening = null;
     }

@@ -55,12 +55,12 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
 
   async send(value: In, options?: MessageSendOptions): Promise<SentMessage> {
     const call = "queue.send";
-    const { broker, what } = this.#context;
+    const { broker, description } = this.#context;
     options = checkOptions(call, options, BROKER_SEND);
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, options, (traced) => this.send(value, traced));
     }
-    using ctx = broker.callContext(what, options);
+    using ctx = broker.callContext(description, options);
     const messageId = randomUUID();
     const send = this.#sending(call, options, ctx, () => messageId);
     const body = encodeBody(this.#codec, value, call, broker.maxMessageBytes);
@@ -70,13 +70,13 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
 
   async sendAll(values: readonly In[], options?: MessageSendOptions): Promise<readonly SentMessage[]> {
     const call = "queue.sendAll";
-    const { broker, what } = this.#context;
+    const { broker, description } = this.#context;
     is.arrayOf(is.anything)(values, call, "values");
     options = checkOptions(call, options, BROKER_SEND);
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, options, (traced) => this.sendAll(values, traced));
     }
-    using ctx = broker.callContext(what, options);
+    using ctx = broker.callContext(description, options);
     const prefix = `${randomUUID()}-`;
     const messageIdAt = (index: number): string => prefix + index;
     const send = this.#sending(call, options, ctx, messageIdAt);
@@ -117,9 +117,9 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
   }
 
   async length(options?: CallOptions): Promise<MessageCounts> {
-    const { broker, topology, what } = this.#context;
-    using ctx = broker.callContext(what, checkOptions("queue.length", options, is.CALL));
-    return await broker.request(what, ctx, () => topology.counts());
+    const { broker, topology, description } = this.#context;
+    using ctx = broker.callContext(description, checkOptions("queue.length", options, is.CALL));
+    return await broker.request(description, ctx, () => topology.counts());
   }
 
   raw(): MessageQueue<Uint8Array> {

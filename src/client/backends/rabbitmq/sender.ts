@@ -14,7 +14,7 @@ export class Sender {
   readonly #broker: Broker;
   readonly #topology: Topology;
   readonly #publisher: Publisher;
-  readonly #what: string;
+  readonly #description: string;
   #admitted = 0;
   #finished = 0;
   /** Adding `#admitted` gives the estimated length. */
@@ -23,11 +23,11 @@ export class Sender {
   #counting: Promise<void> | null = null;
   #onIdle: (() => void) | undefined;
 
-  constructor(broker: Broker, topology: Topology, publisher: Publisher, what: string) {
+  constructor(broker: Broker, topology: Topology, publisher: Publisher, description: string) {
     this.#broker = broker;
     this.#topology = topology;
     this.#publisher = publisher;
-    this.#what = what;
+    this.#description = description;
     broker.beforeClose.add(() => this.#idle());
   }
 
@@ -40,7 +40,7 @@ export class Sender {
         try {
           const rejected = await this.#publisher.offer({ ...batch, indexes }, ctx);
           unsent = rejected.concat(unsent.slice(indexes.length));
-          if (rejected.length > 0) throw publishRejected(this.#what);
+          if (rejected.length > 0) throw publishRejected(this.#description);
         } finally {
           this.#finished += indexes.length;
           if (this.#finished === this.#admitted) this.#onIdle?.();
@@ -57,10 +57,10 @@ export class Sender {
   async #admit(wanted: number, maxLength: number, ctx: OperationContext): Promise<number> {
     const free = (): number => maxLength - this.#baseline - this.#admitted;
     if (free() < wanted || performance.now() - this.#countedAt > RECOUNT_MS) {
-      await this.#broker.request(this.#what, ctx, () => (this.#counting ??= this.#count()));
+      await this.#broker.request(this.#description, ctx, () => (this.#counting ??= this.#count()));
     }
     const count = Math.min(wanted, free());
-    if (count <= 0) throw queueFull(this.#what, maxLength);
+    if (count <= 0) throw queueFull(this.#description, maxLength);
     this.#admitted += count;
     return count;
   }

@@ -6,12 +6,12 @@ import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
-import { numberOf } from "../../coordination/counter.ts";
+import { parseCounterValue } from "../../coordination/counter.ts";
 import { mismatch, outcomeUnknown } from "../../coordination/errors.ts";
 import type { RateLimiterOptions } from "../../coordination/rate-limiter.ts";
 import type { CounterDriver, RateLimiterDriver } from "../../drivers/driver.ts";
 import { isTransient } from "../../drivers/runtime.ts";
-import { described } from "../../kv/names.ts";
+import { describeNamed } from "../../kv/names.ts";
 import type { Reply, Script } from "./connection/connection.ts";
 import type { Context } from "./context.ts";
 import { keyOf } from "./keys.ts";
@@ -30,29 +30,30 @@ export class Counters {
 
   counter(name: string): CounterDriver {
     const key = keyOf(this.#context.connection.keyPrefix, "counter", name);
-    const what = described("counter", name);
+    const description = describeNamed("counter", name);
     return {
-      get: async () => numberOf((await this.#context.connection.run(READ_COUNTER, [key], [])) as string | null, what),
-      add: (delta, ctx) => this.#update(what, ADD, key, [String(delta)], ctx),
-      set: (value, ctx) => this.#update(what, SET, key, [String(value)], ctx),
+      get: async () =>
+        parseCounterValue((await this.#context.connection.run(READ_COUNTER, [key], [])) as string | null, description),
+      add: (delta, ctx) => this.#update(description, ADD, key, [String(delta)], ctx),
+      set: (value, ctx) => this.#update(description, SET, key, [String(value)], ctx),
     };
   }
 
   rateLimiter(name: string, { limit, windowMs }: RateLimiterOptions): RateLimiterDriver {
     const key = keyOf(this.#context.connection.keyPrefix, "rate", name);
-    const what = described("rate limiter", name);
+    const description = describeNamed("rate limiter", name);
     // The bound, some 285,000 years, keeps the expiry time within what Redis accepts.
     const args = [String(limit), String(Math.min(Math.ceil(windowMs), Number.MAX_SAFE_INTEGER))];
     return {
       take: async (ctx) => {
-        const leftMs = await this.#update(what, ADMIT, key, args, ctx);
+        const leftMs = await this.#update(description, ADMIT, key, args, ctx);
         return leftMs === 0n ? null : Number(leftMs);
       },
     };
   }
 
   async #update(
-    what: string,
+    description: string,
     script: Script,
     key: string,
     operands: readonly string[],
@@ -68,13 +69,13 @@ export class Counters {
       if (!hasCode(error, "OUTCOME_UNKNOWN")) throw error;
       using boundedCtx = new OperationContext(nodeClock, { timeoutMs: Math.max(0, deadline - nodeClock.now()) }, ctx);
       reply = await this.#resend(script, key, args, boundedCtx).catch((cause: unknown) => {
-        throw outcomeUnknown(what, cause);
+        throw outcomeUnknown(description, cause);
       });
     } finally {
       this.#idleWriters.push(writer);
     }
     if (typeof reply === "string") return BigInt(reply);
-    throw mismatch(what, JSON.stringify(String(reply)), "a number");
+    throw mismatch(description, JSON.stringify(String(reply)), "a number");
   }
 
   async #resend(script: Script, key: string, args: readonly string[], ctx: OperationContext): Promise<Reply> {

@@ -12,7 +12,7 @@ import { lockKeys } from "./keys.ts";
 import { QueueEntry, type Resource } from "./queue-entry.ts";
 import { ACQUIRE_LOCK, RELEASE_LOCK, RENEW_LOCK } from "./scripts/lock.ts";
 
-const LARGEST_BATCH = 256;
+const MAX_BATCH_SIZE = 256;
 /** After this long, the next member asks the server again, in case the key was deleted or lost. */
 const CONFIRMATION_MS = 5;
 
@@ -96,7 +96,7 @@ class Batch {
   }
 
   accepts(label: string): boolean {
-    return this.#entry === undefined && this.#size < LARGEST_BATCH && label === this.#label;
+    return this.#entry === undefined && this.#size < MAX_BATCH_SIZE && label === this.#label;
   }
 
   /** Resolves when the request that joins the server's queue has settled. */

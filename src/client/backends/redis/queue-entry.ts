@@ -24,7 +24,7 @@ export class QueueEntry implements Claim {
   pending: Promise<unknown> | null = null;
   readonly #context: Context;
   readonly #resource: Resource;
-  readonly #what: string;
+  readonly #description: string;
   readonly #args: readonly string[];
   #mayBeStored = false;
 
@@ -33,7 +33,7 @@ export class QueueEntry implements Claim {
     this.id = context.newId();
     this.#context = context;
     this.#resource = resource;
-    this.#what = request.what;
+    this.#description = request.description;
     this.#args = [this.id, String(context.ttlMs), request.blocking ? "wait" : "try", ...args];
   }
 
@@ -49,7 +49,7 @@ export class QueueEntry implements Claim {
         if (reply === null) return null;
         if (typeof reply === "string") return this.#grant(reply, sentAt);
         const [fence, detail] = reply;
-        if (typeof detail === "string") throw mismatch(this.#what, `${detail} permits`, `${this.#args.at(-1)}`);
+        if (typeof detail === "string") throw mismatch(this.#description, `${detail} permits`, `${this.#args.at(-1)}`);
         const granted = await listener.next(Math.min(detail + 1, ttlMs / 3), ctx);
         // A grant lasts until the deadline that this request set. If that is near, the next request extends it.
         if (granted === fence && nodeClock.now() - sentAt < ttlMs / 3) return this.#grant(fence, sentAt);

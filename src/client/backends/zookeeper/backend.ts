@@ -4,7 +4,7 @@ import { hasCode, isRetryable, type OperationContext } from "../../context/opera
 import type { Capabilities } from "../../coordination/capabilities.ts";
 import type { Backend, CounterDriver, ElectionDriver, LockDriver } from "../../drivers/driver.ts";
 import { authFailed } from "../../drivers/errors.ts";
-import { described } from "../../kv/names.ts";
+import { describeNamed } from "../../kv/names.ts";
 import { zooKeeperCapabilities } from "./capabilities.ts";
 import type { Connection } from "./connection.ts";
 import type { Context } from "./context.ts";
@@ -42,7 +42,7 @@ export class ZooKeeperBackend implements Backend, Context {
   }
 
   /** Retries until `ctx` ends, because servers refuse connections during a leader election. */
-  async open(ctx: OperationContext, note: (cause: unknown) => void): Promise<this> {
+  async open(ctx: OperationContext, recordCause: (cause: unknown) => void): Promise<this> {
     try {
       for (;;) {
         try {
@@ -50,7 +50,7 @@ export class ZooKeeperBackend implements Backend, Context {
           return this;
         } catch (error) {
           if (ctx.isDone || !isRetryable(error)) throw error;
-          note(error);
+          recordCause(error);
         }
         await ctx.sleep(RETRY_DELAY_MS);
       }
@@ -87,7 +87,7 @@ export class ZooKeeperBackend implements Backend, Context {
   }
 
   counter(name: string): CounterDriver {
-    return new ZooKeeperCounter(this, this.#counterQueues, this.#path(name), described("counter", name));
+    return new ZooKeeperCounter(this, this.#counterQueues, this.#path(name), describeNamed("counter", name));
   }
 
   async close(ctx: OperationContext): Promise<void> {

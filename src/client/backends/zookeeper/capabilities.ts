@@ -13,11 +13,11 @@ export function zooKeeperCapabilities(sessionTtlMs: number): Capabilities {
     guard: false,
     services: false,
     // A follower reports activity within half a tick, and the leader rounds the expiry up to a whole tick.
-    takeoverMs: Math.ceil(sessionTtlMs + 1.5 * longestTickMs(sessionTtlMs)),
+    takeoverMs: Math.ceil(sessionTtlMs + 1.5 * maxTickMs(sessionTtlMs)),
   };
 }
 
 /** Clients cannot read `tickTime`, but by default a session timeout is at least two ticks. */
-export function longestTickMs(sessionTtlMs: number): number {
+export function maxTickMs(sessionTtlMs: number): number {
   return sessionTtlMs / 2;
 }

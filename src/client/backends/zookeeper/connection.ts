@@ -35,7 +35,7 @@ export class Connection implements EndSignal {
   readonly #socket: Socket;
   readonly #pending: Pending[] = [];
   readonly #watches = new Map<string, Set<() => void>>();
-  readonly #life = new Lifetime();
+  readonly #lifetime = new Lifetime();
   #handshake: PromiseWithResolvers<Decoded["ConnectResponse"]> | null = null;
   #received = NO_DATA;
   #lastXid = 0;
@@ -56,11 +56,11 @@ export class Connection implements EndSignal {
   }
 
   get ended(): boolean {
-    return this.#life.reason !== null;
+    return this.#lifetime.reason !== null;
   }
 
   onEnd(handle: (reason: QuorateError) => void): () => void {
-    return this.#life.onEnd(handle);
+    return this.#lifetime.onEnd(handle);
   }
 
   /** Ends the connection if the server owes a response and sends nothing for `timeoutMs`. */
@@ -83,7 +83,7 @@ export class Connection implements EndSignal {
 
   /** Returns the result, or null if the request fails with an `expected` status. */
   send<Result>(request: Request<Result>, ...expected: readonly number[]): Promise<Result | null> {
-    if (this.#life.reason !== null) return Promise.reject(this.#life.reason);
+    if (this.#lifetime.reason !== null) return Promise.reject(this.#lifetime.reason);
     // Negative IDs are reserved.
     this.#lastXid = (this.#lastXid % 0x7fff_ffff) + 1;
     const xid = request.xid ?? this.#lastXid;
@@ -105,8 +105,8 @@ export class Connection implements EndSignal {
   }
 
   destroy(reason: QuorateError): void {
-    if (this.#life.reason !== null) return;
-    this.#life.end(reason);
+    if (this.#lifetime.reason !== null) return;
+    this.#lifetime.end(reason);
     clearInterval(this.#timer);
     this.#socket.destroy();
     this.#handshake?.reject(reason);

@@ -69,7 +69,7 @@ export class Contender {
     children ??= await listChildren(connection, parent);
     // A znode that expired with its session was not evicted.
     session.lease.assertHeld();
-    if (!children.some((child) => this.is(child))) throw evicted(request.what);
+    if (!children.some((child) => this.is(child))) throw evicted(request.description);
     return children;
   }
 
@@ -131,7 +131,7 @@ export class Contender {
   async #watchForEviction(connection: Connection, path: string): Promise<void> {
     while (!this.#removing) {
       using watch = new Watch();
-      if ((await readNode(connection, path, watch)) === null) throw evicted(this.#settings.request.what);
+      if ((await readNode(connection, path, watch)) === null) throw evicted(this.#settings.request.description);
       await watch.fired;
     }
   }
@@ -139,7 +139,7 @@ export class Contender {
   #encode(value: string): Buffer {
     const data = Buffer.from(value);
     if (data.length <= MAX_VALUE_BYTES) return data;
-    const message = `the label or value of ${this.#settings.request.what} is ${data.length} bytes, limit is ${MAX_VALUE_BYTES}: store it elsewhere and publish a reference`;
+    const message = `the label or value of ${this.#settings.request.description} is ${data.length} bytes, limit is ${MAX_VALUE_BYTES}: store it elsewhere and publish a reference`;
     throw new QuorateError("REQUEST_TOO_LARGE", GrpcStatus.invalidArgument, message);
   }
 }

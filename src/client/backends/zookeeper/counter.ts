@@ -32,13 +32,13 @@ export class ZooKeeperCounter implements CounterDriver {
   readonly #context: Context;
   readonly #queues: UpdateQueues;
   readonly #path: string;
-  readonly #what: string;
+  readonly #description: string;
 
-  constructor(context: Context, queues: UpdateQueues, path: string, what: string) {
+  constructor(context: Context, queues: UpdateQueues, path: string, description: string) {
     this.#context = context;
     this.#queues = queues;
     this.#path = path;
-    this.#what = what;
+    this.#description = description;
   }
 
   async get(ctx: OperationContext): Promise<bigint> {
@@ -89,7 +89,7 @@ export class ZooKeeperCounter implements CounterDriver {
       const previous = value;
       const next = apply(previous);
       if (BigInt.asIntN(bits, next) !== next) {
-        const message = `${this.#what} cannot become ${next}: keep it within a signed ${bits}-bit integer`;
+        const message = `${this.#description} cannot become ${next}: keep it within a signed ${bits}-bit integer`;
         return () => reject(new QuorateError("OUT_OF_RANGE", GrpcStatus.outOfRange, message));
       }
       value = next;
@@ -145,7 +145,7 @@ export class ZooKeeperCounter implements CounterDriver {
         return node;
       });
     } catch (error) {
-      throw outcomeUnknown(this.#what, error);
+      throw outcomeUnknown(this.#description, error);
     }
   }
 
@@ -161,6 +161,6 @@ export class ZooKeeperCounter implements CounterDriver {
     const { dialect } = this.#context;
     if (dialect === "curator" && data.length === 8) return data.readBigInt64BE();
     if (dialect === "kazoo" && /^-?\d+$/.test(data.toString())) return BigInt(data.toString());
-    throw mismatch(this.#what, `${data.length} bytes of other data`, `an integer of the dialect "${dialect}"`);
+    throw mismatch(this.#description, `${data.length} bytes of other data`, `an integer of the dialect "${dialect}"`);
   }
 }

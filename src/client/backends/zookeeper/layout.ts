@@ -79,7 +79,7 @@ export function parentMode(dialect: ZooKeeperDialect): CreateMode {
   return dialect === "curator" ? CreateMode.container : CreateMode.persistent;
 }
 
-const LONGEST_NAME = 1_024;
+const MAX_NAME_LENGTH = 1_024;
 /** The UTF-16 code units that ZooKeeper rejects in a path. */
 const FORBIDDEN = /[^\x20-\x7e\xa0-\ud7ff\uf900-\uffef]/g;
 
@@ -89,7 +89,7 @@ export function isValidPath(path: string): boolean {
 
 /** The escape character is `~` because Curator waits for any child whose name sorts before a sequence number. */
 export function pathOf(chroot: string, name: string): string {
-  if (name.length > LONGEST_NAME) return `${chroot}/~sha256-${createHash("sha256").update(name).digest("hex")}`;
+  if (name.length > MAX_NAME_LENGTH) return `${chroot}/~sha256-${createHash("sha256").update(name).digest("hex")}`;
   const segments = name.split("/").map((segment, index) => {
     const escaped = segment.replaceAll("~", escapeUnit).replace(FORBIDDEN, escapeUnit);
     const reserved =

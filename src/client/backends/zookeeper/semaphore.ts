@@ -72,20 +72,20 @@ export class SemaphoreClaim implements Claim {
 
   /** Counts the other holders. @throws QuorateError `MISMATCH` if one uses another size or dialect */
   async #countOthers(connection: Connection, watch?: Watch): Promise<number> {
-    const { what } = this.#request;
+    const { description } = this.#request;
     const other = this.#dialect === "curator" ? "kazoo" : "curator";
     const [holders, foreign] = await Promise.all([
       this.#holders(connection, this.#dialect, watch),
       this.#holders(connection, other),
     ]);
-    if (foreign.length > 0) throw mismatch(what, `holders with dialect "${other}"`, `"${this.#dialect}"`);
+    if (foreign.length > 0) throw mismatch(description, `holders with dialect "${other}"`, `"${this.#dialect}"`);
     const limits = holders.map(({ limit }) => limit);
     if (this.#dialect === "kazoo" && limits.includes(null)) {
       const text = (await readNode(connection, this.#path))?.data?.toString() ?? "";
       if (/^\d+$/.test(text)) limits.push(storedLimit(Number(text)));
     }
     const different = limits.find((limit) => limit !== null && limit !== storedLimit(this.#limit));
-    if (different !== undefined) throw mismatch(what, `${different} permits`, String(this.#limit));
+    if (different !== undefined) throw mismatch(description, `${different} permits`, String(this.#limit));
     return holders.filter(({ name }) => !this.#permit.is(name)).length;
   }
 

@@ -8,16 +8,16 @@ import { nodeClock } from "../../../shared/node/clock.ts";
 import { type EndSignal, hasCode, OperationContext } from "../../context/operation-context.ts";
 import { leaseLost, unavailable } from "../../drivers/errors.ts";
 import { Lease } from "../../drivers/lease.ts";
-import { longestTickMs } from "./capabilities.ts";
+import { maxTickMs } from "./capabilities.ts";
 import { Connection, type Server } from "./connection.ts";
 import { SESSION, statusError } from "./errors.ts";
 import { type Decoded, type Protocol, Status } from "./protocol.ts";
 import { confirmWithQuorum } from "./znodes.ts";
 
 export const RETRY_DELAY_MS = 100;
-const SHORTEST_SILENCE_MS = 1_000;
+const MIN_SILENCE_MS = 1_000;
 /** Bounds one attempt at every server, so that a silent one is skipped even without a connect timeout. */
-const LONGEST_ROUND_MS = 30_000;
+const MAX_ROUND_MS = 30_000;
 
 export interface SessionSettings {
   readonly protocol: Protocol;
@@ -113,7 +113,7 @@ export class Session {
       if (reason.code === "SESSION_LOST" && this.#end === null) this.#lease?.lose("the server expired it");
     });
     this.#connection = connection;
-    const shareMs = Math.min(connectTimeoutMs, LONGEST_ROUND_MS) / servers.length;
+    const shareMs = Math.min(connectTimeoutMs, MAX_ROUND_MS) / servers.length;
     connection.limitSilence(this.#lease === null ? shareMs : Math.min(shareMs, this.#silenceMs()));
 
     const sentAt = nodeClock.now();
@@ -137,7 +137,7 @@ export class Session {
 
   /** Leaves time to renew through another server. */
   #silenceMs(): number {
-    return Math.max(SHORTEST_SILENCE_MS, this.ttlMs / 5);
+    return Math.max(MIN_SILENCE_MS, this.ttlMs / 5);
   }
 
   /**
@@ -149,7 +149,7 @@ export class Session {
     await this.retry(async (connection) => {
       if (connection !== established) return;
       await connection.send(connection.protocol.ping());
-      await pause(longestTickMs(this.ttlMs) / 2, connection);
+      await pause(maxTickMs(this.ttlMs) / 2, connection);
       await confirmWithQuorum(connection);
     });
     return true;

@@ -43,5 +43,5 @@ test("what is none is named", () => {
     );
   }
   assert.throws(() => parseEndpoints("ftp://a:1"), /ftp:\/\/ is not supported/);
-  for (const nothing of ["", " , ", [], undefined]) assert.throws(() => parseEndpoints(nothing), /no endpoints given/);
+  for (const empty of ["", " , ", [], undefined]) assert.throws(() => parseEndpoints(empty), /no endpoints given/);
 });

@@ -32,12 +32,12 @@ export function readEndpoint(text: string): Endpoint | string {
       scheme: isTlsUrl(text) ? "https" : null,
     };
   }
-  const written = /^([a-z][a-z0-9+.-]*):\/\//i.exec(text)?.[1];
-  const scheme = written?.toLowerCase() ?? null;
+  const rawScheme = /^([a-z][a-z0-9+.-]*):\/\//i.exec(text)?.[1];
+  const scheme = rawScheme?.toLowerCase() ?? null;
   if (scheme !== null && scheme !== "http" && scheme !== "https") {
     return `: ${scheme}:// is not supported; use http://, https://, unix://, unixs:// or host:port`;
   }
-  const authority = text.slice(written === undefined ? 0 : written.length + 3).replace(/\/$/, "");
+  const authority = text.slice(rawScheme === undefined ? 0 : rawScheme.length + 3).replace(/\/$/, "");
   const match = /^(?:\[([0-9a-f:.]+)\]|([^\s:/[\]@?#]+)):(\d{1,5})$/i.exec(authority);
   const host = match?.[1] ?? match?.[2];
   const port = Number(match?.[3]);
@@ -59,10 +59,10 @@ export function parseEndpoints(endpoints: string | readonly string[] = []): Endp
     .filter((text) => text !== "");
   if (texts.length === 0)
     throw storeErrors.invalidArgument("no endpoints given: pass at least one, such as 127.0.0.1:2379");
-  const read = texts.map((text) => {
+  const parsed = texts.map((text) => {
     const endpoint = readEndpoint(text);
     if (typeof endpoint === "string") throw storeErrors.invalidArgument(`endpoint ${JSON.stringify(text)}${endpoint}`);
     return endpoint;
   });
-  return [...new Map(read.map((endpoint) => [`${endpoint.scheme} ${endpoint.authority}`, endpoint])).values()];
+  return [...new Map(parsed.map((endpoint) => [`${endpoint.scheme} ${endpoint.authority}`, endpoint])).values()];
 }

@@ -2,13 +2,13 @@
 import { GrpcStatus } from "../../../errors.ts";
 import type { CallFault } from "../../../shared/grpc/client/client-call.ts";
 import { CallFailure } from "../channel.ts";
-import { overdue, unavailable } from "../no-response.ts";
+import { deadlineExceeded, unavailable } from "../no-response.ts";
 
 /** The member's answer is larger than it sends. */
 const RESPONSE_TOO_LARGE = /^grpc: trying to send message larger than max/;
 const REQUEST_TOO_LARGE = /^grpc: received message(?: after decompression)? larger than max/;
 /** An error of Go's that etcd lets slip out as it is, with the status unknown: it has waited for its cluster in vain. */
-const WAITED_IN_VAIN = /^context (deadline exceeded|canceled)$/;
+const GO_CONTEXT_ERROR = /^context (deadline exceeded|canceled)$/;
 
 /** What a member said. @param endpoint for people */
 export function failureOf(status: number, text: string, endpoint: string): CallFailure {
@@ -18,10 +18,10 @@ export function failureOf(status: number, text: string, endpoint: string): CallF
       mayHaveArrived: true,
     });
   }
-  if (status === GrpcStatus.unknown && WAITED_IN_VAIN.test(text)) return unavailable(endpoint, text, true);
+  if (status === GrpcStatus.unknown && GO_CONTEXT_ERROR.test(text)) return unavailable(endpoint, text, true);
   // What members say stays as it is: it is known by its text.
   if (/^(etcdserver|quorate|auth): /.test(text)) return CallFailure.answered(status, text);
-  if (status === GrpcStatus.deadlineExceeded) return overdue(endpoint, true);
+  if (status === GrpcStatus.deadlineExceeded) return deadlineExceeded(endpoint, true);
   return CallFailure.answered(status, `${endpoint}: ${text === "" ? `status ${status} with no message` : text}`);
 }
 
@@ -31,7 +31,7 @@ export function failureOfFault({ reason, status, text, mayHaveArrived }: CallFau
     case "lost":
       return unavailable(endpoint, text, mayHaveArrived);
     case "overdue":
-      return overdue(endpoint, mayHaveArrived);
+      return deadlineExceeded(endpoint, mayHaveArrived);
     case "tooLarge":
       return tooLarge(text, endpoint);
     case "broken":

@@ -11,9 +11,9 @@ const utf8 = {
   decode: (bytes: Uint8Array) => new TextDecoder().decode(bytes),
 };
 const method: Method<string, string> = { path: "/t.T/Any", repeatable: true, ...utf8 };
-const LIMIT = { timeoutMs: 1_000 };
+const CALL_OPTIONS = { timeoutMs: 1_000 };
 
-class Opened {
+class RecordedStream {
   readonly stream: OutboundStream<string>;
   readonly replies: string[] = [];
   readonly ends: (CallFailure | null)[] = [];
@@ -35,16 +35,16 @@ class Opened {
   }
 }
 
-function channel(): { t: TestClient; channel: GrpcChannel; lost: Error[] } {
+function createChannel(): { t: TestClient; createChannel: GrpcChannel; lost: Error[] } {
   const lost: Error[] = [];
   const t = new TestClient();
-  const made = new GrpcChannel({ endpoint: "here:1", client: t.client, maxRequestBytes: 100, clock: t.clock });
-  t.onShutdown = () => made.lose(t.shutdownReasons[0] ?? new Error("it was not told why"));
-  made.onLost((reason) => lost.push(reason));
-  return { t, channel: made, lost };
+  const grpcChannel = new GrpcChannel({ endpoint: "here:1", client: t.client, maxRequestBytes: 100, clock: t.clock });
+  t.onShutdown = () => grpcChannel.lose(t.shutdownReasons[0] ?? new Error("it was not told why"));
+  grpcChannel.onLost((reason) => lost.push(reason));
+  return { t, createChannel: grpcChannel, lost };
 }
 
-function failed(mayHaveArrived: boolean, message: RegExp): (error: unknown) => boolean {
+function isFailure(mayHaveArrived: boolean, message: RegExp): (error: unknown) => boolean {
   return (error) => {
     assert.ok(error instanceof CallFailure);
     assert.match(error.message, message);
@@ -54,22 +54,25 @@ function failed(mayHaveArrived: boolean, message: RegExp): (error: unknown) => b
 }
 
 test("a member that asks to go is left at once, but calls that it took are answered, also after close", async () => {
-  const { t, channel: one, lost } = channel();
-  const [taken, late] = [one.call(method, "a", LIMIT), one.call(method, "b", LIMIT)];
-  const watch = new Opened(one);
+  const { t, createChannel: channel, lost } = createChannel();
+  const [accepted, late] = [channel.call(method, "a", CALL_OPTIONS), channel.call(method, "b", CALL_OPTIONS)];
+  const watch = new RecordedStream(channel);
   watch.stream.send("w");
   t.clock.runImmediates();
   // As a store does.
-  one.onLost((reason) => {
+  channel.onLost((reason) => {
     lost.push(reason);
-    one.close();
+    channel.close();
   });
   t.server.goAway(1);
   assert.equal(lost.length, 1);
-  await assert.rejects(late, failed(false, /here:1: the server is closing the connection/));
-  await assert.rejects(one.call(method, "c", LIMIT), failed(false, /the server is closing the connection/));
+  await assert.rejects(late, isFailure(false, /here:1: the server is closing the connection/));
+  await assert.rejects(
+    channel.call(method, "c", CALL_OPTIONS),
+    isFailure(false, /the server is closing the connection/),
+  );
   t.server.respond(1, "done");
-  assert.equal(await taken, "done");
+  assert.equal(await accepted, "done");
   assert.deepEqual(
     watch.ends.map((end) => end?.mayHaveArrived),
     [false],
@@ -78,11 +81,11 @@ test("a member that asks to go is left at once, but calls that it took are answe
 });
 
 test("a stream that the member took does not hold a connection that is to end", async () => {
-  const { t, channel: one } = channel();
-  const watch = new Opened(one);
+  const { t, createChannel: channel } = createChannel();
+  const watch = new RecordedStream(channel);
   watch.stream.send("w");
   t.clock.runImmediates();
-  one.onLost(() => one.close());
+  channel.onLost(() => channel.close());
   t.server.goAway(1);
   assert.deepEqual(
     watch.ends.map((end) => [end?.code, end?.mayHaveArrived]),
@@ -93,16 +96,16 @@ test("a stream that the member took does not hold a connection that is to end", 
 });
 
 test("closed, it fails all, and is not lost", async () => {
-  const { t, channel: one, lost } = channel();
-  const sent = one.call(method, "a", LIMIT);
+  const { t, createChannel: channel, lost } = createChannel();
+  const sent = channel.call(method, "a", CALL_OPTIONS);
   t.clock.runImmediates();
-  const unsent = one.call(method, "b", LIMIT);
-  const watch = new Opened(one);
-  one.close();
-  await assert.rejects(sent, failed(true, /closed/));
-  await assert.rejects(unsent, failed(false, /closed/));
+  const unsent = channel.call(method, "b", CALL_OPTIONS);
+  const watch = new RecordedStream(channel);
+  channel.close();
+  await assert.rejects(sent, isFailure(true, /closed/));
+  await assert.rejects(unsent, isFailure(false, /closed/));
   assert.deepEqual([watch.ends.length, lost.length], [1, 0]);
-  const late = new Opened(one);
+  const late = new RecordedStream(channel);
   t.clock.runImmediates();
   assert.deepEqual(
     late.ends.map((end) => end?.mayHaveArrived),
@@ -111,17 +114,17 @@ test("closed, it fails all, and is not lost", async () => {
 });
 
 test("that it was lost is told also to who asks later", () => {
-  const { t, channel: one, lost } = channel();
+  const { t, createChannel: channel, lost } = createChannel();
   t.server.wire.destroy();
   assert.equal(lost.length, 1);
-  one.onLost((reason) => lost.push(reason));
+  channel.onLost((reason) => lost.push(reason));
   t.clock.runImmediates();
   assert.equal(lost.length, 2);
 });
 
 test("replies wait while a stream is paused, and its end behind them", () => {
-  const { t, channel: one } = channel();
-  const { stream, replies, ends } = new Opened(one);
+  const { t, createChannel: channel } = createChannel();
+  const { stream, replies, ends } = new RecordedStream(channel);
   t.clock.runImmediates();
   t.server.head(1);
   t.server.message(1, "a");
@@ -135,8 +138,8 @@ test("replies wait while a stream is paused, and its end behind them", () => {
 });
 
 test("a stream may be paused and given up by who takes its replies", () => {
-  const { t, channel: one } = channel();
-  const opened = new Opened(one);
+  const { t, createChannel: channel } = createChannel();
+  const opened = new RecordedStream(channel);
   t.clock.runImmediates();
   t.server.head(1);
   opened.stream.pause();
@@ -152,8 +155,8 @@ test("a stream may be paused and given up by who takes its replies", () => {
 });
 
 test("a reply that cannot be read ends its stream", () => {
-  const { t, channel: one } = channel();
-  const { ends } = new Opened(one, () => assert.fail("garbage"));
+  const { t, createChannel: channel } = createChannel();
+  const { ends } = new RecordedStream(channel, () => assert.fail("garbage"));
   t.clock.runImmediates();
   t.server.head(1);
   t.server.message(1, "a");
@@ -166,12 +169,12 @@ test("a reply that cannot be read ends its stream", () => {
 });
 
 test("what cannot be sent is refused, and certainly has not arrived", async () => {
-  const { t, channel: one } = channel();
+  const { t, createChannel: channel } = createChannel();
   const metadata = { authorization: "a\nb" };
-  await assert.rejects(one.call(method, "a", { ...LIMIT, metadata }), { code: "INVALID_ARGUMENT" });
-  await assert.rejects(one.call(method, "x".repeat(101), LIMIT), failed(false, /maxRequestBytes, 100/));
+  await assert.rejects(channel.call(method, "a", { ...CALL_OPTIONS, metadata }), { code: "INVALID_ARGUMENT" });
+  await assert.rejects(channel.call(method, "x".repeat(101), CALL_OPTIONS), isFailure(false, /maxRequestBytes, 100/));
   const ends: (CallFailure | null)[] = [];
-  one.open(method, { reply: () => undefined, ended: (error) => ends.push(error) }, metadata);
+  channel.open(method, { reply: () => undefined, ended: (error) => ends.push(error) }, metadata);
   assert.equal(ends.length, 0);
   t.clock.runImmediates();
   assert.deepEqual(
@@ -182,15 +185,15 @@ test("what cannot be sent is refused, and certainly has not arrived", async () =
 });
 
 test("a signal gives a call up, and is let go of when the call is over", async () => {
-  const { t, channel: one } = channel();
-  const control = new AbortController();
-  const call = one.call(method, "a", { ...LIMIT, signal: control.signal });
+  const { t, createChannel: channel } = createChannel();
+  const controller = new AbortController();
+  const call = channel.call(method, "a", { ...CALL_OPTIONS, signal: controller.signal });
   t.clock.runImmediates();
-  const other = one.call(method, "b", { ...LIMIT, signal: control.signal });
+  const other = channel.call(method, "b", { ...CALL_OPTIONS, signal: controller.signal });
   t.clock.runImmediates();
   t.server.respond(3, "b!");
   assert.equal(await other, "b!");
-  control.abort();
+  controller.abort();
   await assert.rejects(call, { code: "CANCELLED", mayHaveArrived: true });
   t.clock.runImmediates();
   assert.equal(t.server.request(1).reset, ErrorCode.cancel);

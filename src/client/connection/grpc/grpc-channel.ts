@@ -4,7 +4,7 @@ import type { CallEvents, ClientCall } from "../../../shared/grpc/client/client-
 import type { GrpcClient } from "../../../shared/grpc/client/grpc-client.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
 import { CallFailure, type Channel, type ChannelCall, type OutboundStream, type StreamEvents } from "../channel.ts";
-import { givenUp, unavailable, unreadable, unsendable } from "../no-response.ts";
+import { callCancelled, malformedResponse, unavailable, unsendable } from "../no-response.ts";
 import { fromQuorate } from "../no-space.ts";
 import { requestOverClientLimit } from "../request-size.ts";
 import { failureOf, failureOfFault } from "./failures.ts";
@@ -44,47 +44,47 @@ export class GrpcChannel implements Channel {
   call<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
-    { timeoutMs, signal, metadata = NONE }: ChannelCall,
+    { timeoutMs, signal, metadata = NO_METADATA }: ChannelCall,
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
       const { endpoint } = this;
       const { reason } = this.#client;
       if (reason !== null) return reject(unavailable(endpoint, reason.message, false, reason));
-      if (signal?.aborted === true) return reject(givenUp(endpoint, false));
+      if (signal?.aborted === true) return reject(callCancelled(endpoint, false));
       const bytes = this.#encode(method, request);
       if (bytes instanceof CallFailure) return reject(bytes);
       let call: ClientCall;
-      const over = (): void => signal?.removeEventListener("abort", abort);
+      const removeAbortListener = (): void => signal?.removeEventListener("abort", abort);
       const abort = (): void => {
-        over();
-        reject(givenUp(endpoint, call.cancel()));
+        removeAbortListener();
+        reject(callCancelled(endpoint, call.cancel()));
       };
-      let answer: Uint8Array | null = null;
+      let responseBytes: Uint8Array | null = null;
       const events: CallEvents = {
         message: (message) => {
-          answer = message;
+          responseBytes = message;
         },
         ended: (status, text, notApplied) => {
-          over();
+          removeAbortListener();
           if (status !== GrpcStatus.ok) {
             const failure = failureOf(status, text, endpoint);
             return reject(notApplied === true ? fromQuorate(failure) : failure);
           }
           try {
-            resolve(method.decode(answer ?? new Uint8Array(0)));
-          } catch (problem) {
-            reject(unreadable(endpoint, method.path, problem));
+            resolve(method.decode(responseBytes ?? new Uint8Array(0)));
+          } catch (error) {
+            reject(malformedResponse(endpoint, method.path, error));
           }
         },
         failed: (fault) => {
-          over();
+          removeAbortListener();
           reject(failureOfFault(fault, endpoint));
         },
       };
       try {
         call = this.#client.call(method.path, bytes, timeoutMs, metadata, events);
-      } catch (problem) {
-        return reject(unsendable(problem));
+      } catch (error) {
+        return reject(unsendable(error));
       }
       signal?.addEventListener("abort", abort);
     });
@@ -93,7 +93,7 @@ export class GrpcChannel implements Channel {
   open<Request, Response>(
     method: Method<Request, Response>,
     events: StreamEvents<Response>,
-    metadata: Metadata = NONE,
+    metadata: Metadata = NO_METADATA,
   ): OutboundStream<Request> {
     return this.#open(method, null, events, metadata);
   }
@@ -120,10 +120,10 @@ export class GrpcChannel implements Channel {
       return stream;
     }
     try {
-      stream.begin(this.#client.stream(method.path, metadata, stream, request));
+      stream.attach(this.#client.stream(method.path, metadata, stream, request));
       this.#streams.add(stream);
-    } catch (problem) {
-      this.#clock.afterEvent(() => stream.abandon(unsendable(problem)));
+    } catch (error) {
+      this.#clock.afterEvent(() => stream.abandon(unsendable(error)));
     }
     return stream;
   }
@@ -153,12 +153,12 @@ export class GrpcChannel implements Channel {
     let bytes: Uint8Array;
     try {
       bytes = method.encode(request);
-    } catch (problem) {
-      return unsendable(problem);
+    } catch (error) {
+      return unsendable(error);
     }
     if (bytes.length <= this.#maxRequestBytes) return bytes;
     return requestOverClientLimit(bytes.length, this.#maxRequestBytes);
   }
 }
 
-const NONE: Metadata = {};
+const NO_METADATA: Metadata = {};

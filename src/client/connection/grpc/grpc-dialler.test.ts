@@ -17,9 +17,14 @@ const utf8 = {
   decode: (bytes: Uint8Array) => new TextDecoder().decode(bytes),
 };
 const method = (name: string): Method<string, string> => ({ path: `/test.Test/${name}`, repeatable: true, ...utf8 });
-const raw = { requestSerialize: same, requestDeserialize: same, responseSerialize: same, responseDeserialize: same };
+const raw = {
+  requestSerialize: identity,
+  requestDeserialize: identity,
+  responseSerialize: identity,
+  responseDeserialize: identity,
+};
 
-function same(bytes: Buffer): Buffer {
+function identity(bytes: Buffer): Buffer {
   return bytes;
 }
 
@@ -31,10 +36,10 @@ async function serve(
 ): Promise<{ server: grpc.Server; port: number }> {
   const server = new grpc.Server();
   const unary = (name: string) => ({ path: `/test.Test/${name}`, requestStream: false, responseStream: false, ...raw });
-  const refusing =
+  const failWith =
     (code: grpc.status, details: string): Unary =>
-    (_, answer) =>
-      answer({ code, details });
+    (_, respond) =>
+      respond({ code, details });
   server.addService(
     {
       echo: unary("Echo"),
@@ -45,12 +50,12 @@ async function serve(
       stream: { path: "/test.Test/Stream", requestStream: true, responseStream: true, ...raw },
     },
     {
-      echo: ((call, answer) => answer(null, call.request)) satisfies Unary,
+      echo: ((call, respond) => respond(null, call.request)) satisfies Unary,
       hang: (() => undefined) satisfies Unary,
-      compacted: refusing(grpc.status.OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted"),
-      tooLarge: refusing(grpc.status.RESOURCE_EXHAUSTED, "grpc: received message larger than max (9 vs. 8)"),
-      metadata: ((call, answer) =>
-        answer(null, Buffer.from(String(call.metadata.get("authorization"))))) satisfies Unary,
+      compacted: failWith(grpc.status.OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted"),
+      tooLarge: failWith(grpc.status.RESOURCE_EXHAUSTED, "grpc: received message larger than max (9 vs. 8)"),
+      metadata: ((call, respond) =>
+        respond(null, Buffer.from(String(call.metadata.get("authorization"))))) satisfies Unary,
       stream: ((call) => {
         call.on("data", (bytes: Buffer) => {
           if (bytes.toString() === "end") call.end();
@@ -73,7 +78,7 @@ function dial(text: string, options: GrpcOptions = {}, timeoutMs = 30_000): Prom
   return grpcDialler(endpoint, options).dial(timeoutMs);
 }
 
-function expect(code: string, mayHaveArrived: boolean, message = /./): (error: unknown) => true {
+function isFailure(code: string, mayHaveArrived: boolean, message = /./): (error: unknown) => true {
   return (error) => {
     assert.ok(error instanceof CallFailure, String(error));
     assert.deepEqual(
@@ -90,7 +95,7 @@ test("an encrypted call to one who is not says what to use instead", async () =>
   const { server, port } = await serve();
   await assert.rejects(
     dial(`https://127.0.0.1:${port}`),
-    expect("UNAVAILABLE", false, /does not use TLS: use http:\/\//),
+    isFailure("UNAVAILABLE", false, /does not use TLS: use http:\/\//),
   );
   server.forceShutdown();
 });
@@ -114,32 +119,35 @@ describe("a channel over gRPC", () => {
     const metadata = { authorization: "token" };
     assert.equal(await channel.call(method("Metadata"), "", { timeoutMs, metadata }), "token");
     channel.close();
-    await assert.rejects(channel.call(method("Echo"), "late", { timeoutMs }), expect("UNAVAILABLE", false));
+    await assert.rejects(channel.call(method("Echo"), "late", { timeoutMs }), isFailure("UNAVAILABLE", false));
   });
 
   test("says of each failure whether the request may have arrived", async () => {
     const channel = await dial(endpoint, { maxRequestBytes: 1_000, maxResponseBytes: 500 });
     const call = (name: string, request: string, signal?: AbortSignal): Promise<string> =>
       channel.call(method(name), request, { timeoutMs, ...(signal === undefined ? {} : { signal }) });
-    await assert.rejects(call("Compacted", ""), expect("COMPACTED", true, /^etcdserver: /));
-    await assert.rejects(call("TooLarge", ""), expect("REQUEST_TOO_LARGE", true));
-    await assert.rejects(call("Echo", "x".repeat(1_001)), expect("REQUEST_TOO_LARGE", false, /maxRequestBytes, 1000/));
-    await assert.rejects(call("Echo", "x".repeat(501)), expect("RESPONSE_TOO_LARGE", true, /maxResponseBytes/));
-    await assert.rejects(channel.call(method("Hang"), "", { timeoutMs: 200 }), expect("DEADLINE_EXCEEDED", true));
-    await assert.rejects(call("Nothing", ""), expect("UNIMPLEMENTED", true));
-    const control = new AbortController();
-    const given = call("Hang", "", control.signal);
+    await assert.rejects(call("Compacted", ""), isFailure("COMPACTED", true, /^etcdserver: /));
+    await assert.rejects(call("TooLarge", ""), isFailure("REQUEST_TOO_LARGE", true));
+    await assert.rejects(
+      call("Echo", "x".repeat(1_001)),
+      isFailure("REQUEST_TOO_LARGE", false, /maxRequestBytes, 1000/),
+    );
+    await assert.rejects(call("Echo", "x".repeat(501)), isFailure("RESPONSE_TOO_LARGE", true, /maxResponseBytes/));
+    await assert.rejects(channel.call(method("Hang"), "", { timeoutMs: 200 }), isFailure("DEADLINE_EXCEEDED", true));
+    await assert.rejects(call("Nothing", ""), isFailure("UNIMPLEMENTED", true));
+    const controller = new AbortController();
+    const sent = call("Hang", "", controller.signal);
     // It was behind the request.
     await call("Echo", "");
-    const unsent = call("Hang", "", control.signal);
-    control.abort();
-    await assert.rejects(given, expect("CANCELLED", true));
-    await assert.rejects(unsent, expect("CANCELLED", false));
-    await assert.rejects(call("Echo", "", control.signal), expect("CANCELLED", false));
+    const unsent = call("Hang", "", controller.signal);
+    controller.abort();
+    await assert.rejects(sent, isFailure("CANCELLED", true));
+    await assert.rejects(unsent, isFailure("CANCELLED", false));
+    await assert.rejects(call("Echo", "", controller.signal), isFailure("CANCELLED", false));
     const unreadable = { ...method("Echo"), decode: () => assert.fail("garbage") };
-    await assert.rejects(channel.call(unreadable, "", { timeoutMs }), expect("MALFORMED_RESPONSE", true));
+    await assert.rejects(channel.call(unreadable, "", { timeoutMs }), isFailure("MALFORMED_RESPONSE", true));
     const unsendable = { ...method("Echo"), encode: () => assert.fail("not bytes") };
-    await assert.rejects(channel.call(unsendable, "", { timeoutMs }), expect("INVALID_ARGUMENT", false));
+    await assert.rejects(channel.call(unsendable, "", { timeoutMs }), isFailure("INVALID_ARGUMENT", false));
     channel.close();
   });
 
@@ -148,18 +156,18 @@ describe("a channel over gRPC", () => {
     const open = (): {
       send: (text: string) => void;
       cancel: () => void;
-      heard: string[];
+      received: string[];
       ended: Promise<CallFailure | null>;
     } => {
-      const heard: string[] = [];
+      const received: string[] = [];
       const { promise, resolve } = Promise.withResolvers<CallFailure | null>();
-      const stream = channel.open(method("Stream"), { reply: (text) => heard.push(text), ended: resolve });
-      return { send: (text) => stream.send(text), cancel: () => stream.cancel(), heard, ended: promise };
+      const stream = channel.open(method("Stream"), { reply: (text) => received.push(text), ended: resolve });
+      return { send: (text) => stream.send(text), cancel: () => stream.cancel(), received, ended: promise };
     };
     const ending = open();
     for (const text of ["a", "b", "end"]) ending.send(text);
     assert.equal(await ending.ended, null);
-    assert.deepEqual(ending.heard, ["a", "b"]);
+    assert.deepEqual(ending.received, ["a", "b"]);
     const failing = open();
     failing.send("fail");
     assert.equal((await failing.ended)?.code, "NO_LEADER");
@@ -169,7 +177,7 @@ describe("a channel over gRPC", () => {
     const other = open();
     other.send("end");
     await other.ended;
-    assert.deepEqual(canceled.heard, []);
+    assert.deepEqual(canceled.received, []);
     const broken = open();
     server.forceShutdown();
     assert.equal((await broken.ended)?.code, "UNAVAILABLE");
@@ -197,7 +205,7 @@ describe("a channel over gRPC", () => {
     const [reason] = lost;
     await assert.rejects(channel.call(method("Echo"), "", { timeoutMs }), (error: Error) => {
       assert.ok(reason !== undefined && error.message.includes(reason.message), error.message);
-      return expect("UNAVAILABLE", false)(error);
+      return isFailure("UNAVAILABLE", false)(error);
     });
     assert.equal(lost.length, 1);
   });
@@ -212,11 +220,11 @@ describe("an attempt to connect says why it failed", () => {
   after(() => silent.close());
 
   test("refused", async () => {
-    await assert.rejects(dial("127.0.0.1:1"), expect("UNAVAILABLE", false, /connection refused/));
+    await assert.rejects(dial("127.0.0.1:1"), isFailure("UNAVAILABLE", false, /connection refused/));
   });
 
   test("no such host", async () => {
-    await assert.rejects(dial("nowhere.invalid:2379"), expect("UNAVAILABLE", false, /host name not found/));
+    await assert.rejects(dial("nowhere.invalid:2379"), isFailure("UNAVAILABLE", false, /host name not found/));
   });
 
   test("nobody there who speaks gRPC, and leaves no socket behind", async () => {
@@ -224,7 +232,7 @@ describe("an attempt to connect says why it failed", () => {
     assert.ok(address !== null && typeof address === "object");
     const closed: Promise<unknown>[] = [];
     silent.on("connection", (socket) => closed.push(new Promise((resolve) => socket.resume().once("close", resolve))));
-    await assert.rejects(dial(`127.0.0.1:${address.port}`, {}, 300), expect("UNAVAILABLE", false, /within 300 ms/));
+    await assert.rejects(dial(`127.0.0.1:${address.port}`, {}, 300), isFailure("UNAVAILABLE", false, /within 300 ms/));
     await Promise.all(closed);
     assert.ok(closed.length > 0);
   });
@@ -234,7 +242,7 @@ describe("an attempt to connect says why it failed", () => {
     assert.ok(typeof endpoint !== "string");
     await assert.rejects(
       grpcDialler(endpoint).dial(1_000, AbortSignal.abort()),
-      expect("UNAVAILABLE", false, /attempt was cancelled/),
+      isFailure("UNAVAILABLE", false, /attempt was cancelled/),
     );
   });
 });
@@ -246,16 +254,16 @@ test("options that cannot be used are named", async () => {
   assert.throws(() => dial("http://127.0.0.1:1", { tls: {} }), invalid(/not encrypted/));
 });
 
-const openssl = spawnSync("openssl", ["version"]).status === 0;
+const hasOpenssl = spawnSync("openssl", ["version"]).status === 0;
 
-describe("encrypted", { skip: !openssl && "there is no openssl to make certificates with" }, () => {
+describe("encrypted", { skip: !hasOpenssl && "there is no openssl to make certificates with" }, () => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-tls-"));
   let server: grpc.Server;
   let port: number;
   const pem = (name: string): Buffer => readFileSync(join(folder, name));
-  const make = (...args: readonly string[]): void => {
-    const made = spawnSync("openssl", args, { cwd: folder, encoding: "utf8" });
-    assert.equal(made.status, 0, made.stderr);
+  const runOpenssl = (...args: readonly string[]): void => {
+    const result = spawnSync("openssl", args, { cwd: folder, encoding: "utf8" });
+    assert.equal(result.status, 0, result.stderr);
   };
   const key = (name: string): string[] => [
     "-newkey",
@@ -268,9 +276,9 @@ describe("encrypted", { skip: !openssl && "there is no openssl to make certifica
   ];
 
   before(async () => {
-    make("req", "-x509", ...key("ca"), "-out", "ca.pem", "-subj", "/CN=test authority", "-days", "2");
+    runOpenssl("req", "-x509", ...key("ca"), "-out", "ca.pem", "-subj", "/CN=test authority", "-days", "2");
     for (const name of ["server", "client"]) {
-      make(
+      runOpenssl(
         "req",
         ...key(name),
         "-out",
@@ -280,7 +288,7 @@ describe("encrypted", { skip: !openssl && "there is no openssl to make certifica
         "-addext",
         "subjectAltName=DNS:etcd.test",
       );
-      make(
+      runOpenssl(
         "x509",
         "-req",
         "-in",
@@ -316,14 +324,14 @@ describe("encrypted", { skip: !openssl && "there is no openssl to make certifica
   });
 
   test("says whom it does not trust", async () => {
-    await assert.rejects(dial(`https://127.0.0.1:${port}`), expect("UNAVAILABLE", false, /certificate/));
+    await assert.rejects(dial(`https://127.0.0.1:${port}`), isFailure("UNAVAILABLE", false, /certificate/));
     await assert.rejects(
       dial(`127.0.0.1:${port}`, { tls: { ca: pem("ca.pem") } }),
-      expect("UNAVAILABLE", false, /altnames/),
+      isFailure("UNAVAILABLE", false, /altnames/),
     );
   });
 
   test("and plain do not understand each other", async () => {
-    await assert.rejects(dial(`http://127.0.0.1:${port}`), expect("UNAVAILABLE", false));
+    await assert.rejects(dial(`http://127.0.0.1:${port}`), isFailure("UNAVAILABLE", false));
   });
 });

@@ -26,10 +26,10 @@ import { connectUnix } from "./unix-socket.ts";
 
 /** The system asks by itself whether the other end still lives after it was idle for this long, ms. */
 const SYSTEM_KEEPALIVE_MS = 10_000;
-const GIVEN_UP = "the connection attempt was cancelled";
+const CANCELLED_MESSAGE = "the connection attempt was cancelled";
 
 /** How one endpoint is reached. */
-interface Way {
+interface DialConfig {
   readonly endpoint: Endpoint;
   readonly settings: GrpcSettings;
   /** Null: plain. */
@@ -53,16 +53,21 @@ export function grpcDialler(endpoint: Endpoint, options: GrpcOptions = {}, holds
   }
   const isEncrypted = endpoint.scheme === "https" || settings.tls !== null;
   const encryption = isEncrypted ? encryptionOf(settings.tls ?? {}) : null;
-  const way: Way = { endpoint, settings, encryption, holdsProcess };
-  if (endpoint.path !== undefined) return socketDialler({ ...way, hostHeader: "localhost" }, endpoint.path);
-  if (isIP(endpoint.host) !== 0) return addressDialler(way, endpoint.host);
+  const config: DialConfig = { endpoint, settings, encryption, holdsProcess };
+  if (endpoint.path !== undefined) return socketDialler({ ...config, hostHeader: "localhost" }, endpoint.path);
+  if (isIP(endpoint.host) !== 0) return addressDialler(config, endpoint.host);
   const resolve = async (): Promise<Dialler[]> =>
-    (await addressesOf(endpoint.host)).map(({ address }) => addressDialler(way, address));
+    (await addressesOf(endpoint.host)).map(({ address }) => addressDialler(config, address));
   return {
     endpoint: endpoint.authority,
     resolve,
     dial: (timeoutMs, signal) =>
-      attempt(way, timeoutMs, signal, async (failed) => await firstChannel(await resolve(), timeoutMs, failed)),
+      dialWithTimeout(
+        config,
+        timeoutMs,
+        signal,
+        async (failed) => await firstChannel(await resolve(), timeoutMs, failed),
+      ),
   };
 }
 
@@ -74,51 +79,52 @@ export function dialPath(
   timeoutMs: number,
   signal?: AbortSignal,
 ): Promise<Channel> {
-  const way: Way = {
+  const config: DialConfig = {
     endpoint: { text: name, authority: name, host: "", port: 0, scheme: null },
     settings: grpcSettings(options),
     encryption: null,
     holdsProcess: false,
     hostHeader: "localhost",
   };
-  return attempt(way, timeoutMs, signal, (failed) => dial(way, connectUnix(path), failed));
+  return dialWithTimeout(config, timeoutMs, signal, (failed) => dial(config, connectUnix(path), failed));
 }
 
-function socketDialler(way: Way, path: string): Dialler {
-  const { endpoint, encryption } = way;
+function socketDialler(config: DialConfig, path: string): Dialler {
+  const { endpoint, encryption } = config;
   const socket = (): Socket =>
     encryption === null ? connectUnix(checkedSocketPath(path)) : connectEncrypted(endpoint, endpoint.host, encryption);
   return {
     endpoint: endpoint.authority,
-    dial: (timeoutMs, signal) => attempt(way, timeoutMs, signal, (failed) => dial(way, socket(), failed)),
+    dial: (timeoutMs, signal) => dialWithTimeout(config, timeoutMs, signal, (failed) => dial(config, socket(), failed)),
   };
 }
 
-function addressDialler(way: Way, ip: string): Dialler {
-  const { authority, port } = way.endpoint;
+function addressDialler(config: DialConfig, ip: string): Dialler {
+  const { authority, port } = config.endpoint;
   return {
     endpoint: authority,
     address: isIP(ip) === 6 ? `[${ip}]:${port}` : `${ip}:${port}`,
-    dial: (timeoutMs, signal) => attempt(way, timeoutMs, signal, (failed) => dial(way, open(way, ip), failed)),
+    dial: (timeoutMs, signal) =>
+      dialWithTimeout(config, timeoutMs, signal, (failed) => dial(config, openSocket(config, ip), failed)),
   };
 }
 
 /** Runs `make` within the time limit. Its signal is aborted if the attempt fails, and it must then close its sockets. */
-async function attempt(
-  { endpoint: { authority } }: Way,
+async function dialWithTimeout(
+  { endpoint: { authority } }: DialConfig,
   timeoutMs: number,
   signal: AbortSignal | undefined,
-  make: (failed: AbortSignal) => Promise<Channel>,
+  openChannel: (failed: AbortSignal) => Promise<Channel>,
 ): Promise<Channel> {
-  if (signal?.aborted === true) throw unavailable(authority, GIVEN_UP, false);
-  const { promise: over, reject } = Promise.withResolvers<never>();
-  const fail = (why: string): void => reject(unavailable(authority, why, false));
-  const abort = (): void => fail(GIVEN_UP);
+  if (signal?.aborted === true) throw unavailable(authority, CANCELLED_MESSAGE, false);
+  const { promise: interrupted, reject } = Promise.withResolvers<never>();
+  const fail = (reason: string): void => reject(unavailable(authority, reason, false));
+  const abort = (): void => fail(CANCELLED_MESSAGE);
   signal?.addEventListener("abort", abort);
   const timer = setTimeout(() => fail(`no connection within ${timeoutMs} ms`), timeoutMs);
   const failed = new AbortController();
   try {
-    return await Promise.race([make(failed.signal), over]);
+    return await Promise.race([openChannel(failed.signal), interrupted]);
   } catch (error) {
     failed.abort();
     throw error instanceof CallFailure ? error : unavailable(authority, reasonOf(error as Error), false, error);
@@ -128,16 +134,19 @@ async function attempt(
   }
 }
 
-function dial(way: Way, socket: Socket, failed: AbortSignal): Promise<Channel> {
+function dial(config: DialConfig, socket: Socket, failed: AbortSignal): Promise<Channel> {
   return new Promise((resolve, reject) => {
-    const fail = (why: string, cause: Error): void => reject(unavailable(way.endpoint.authority, why, false, cause));
+    const fail = (reason: string, cause: Error): void =>
+      reject(unavailable(config.endpoint.authority, reason, false, cause));
     failed.addEventListener("abort", () => socket.destroy());
     socket.on("error", reject);
-    socket.once(way.encryption === null ? "connect" : "secureConnect", () => greet(way, socket, resolve, fail));
+    socket.once(config.encryption === null ? "connect" : "secureConnect", () =>
+      handshake(config, socket, resolve, fail),
+    );
   });
 }
 
-function open({ endpoint, encryption }: Way, ip: string): Socket {
+function openSocket({ endpoint, encryption }: DialConfig, ip: string): Socket {
   const { port } = endpoint;
   const socket = encryption === null ? connect({ host: ip, port }) : connectEncrypted(endpoint, ip, encryption);
   // Small frames leave at once, as whole turns of calls do.
@@ -145,11 +154,11 @@ function open({ endpoint, encryption }: Way, ip: string): Socket {
 }
 
 /** On a socket that stands: says who we are, and has a channel once the member has said so, too. */
-function greet(
-  { endpoint, settings, encryption, holdsProcess, hostHeader }: Way,
+function handshake(
+  { endpoint, settings, encryption, holdsProcess, hostHeader }: DialConfig,
   socket: Socket,
-  greeted: (channel: Channel) => void,
-  fail: (why: string, cause: Error) => void,
+  onConnected: (channel: Channel) => void,
+  fail: (reason: string, cause: Error) => void,
 ): void {
   const { authority } = endpoint;
   const { maxRequestBytes, maxResponseBytes, keepaliveTimeMs, keepaliveTimeoutMs } = settings;
@@ -160,7 +169,7 @@ function greet(
       : "";
   const client = new GrpcClient(connectionOver(socket), {
     clock: nodeClock,
-    context: shared(),
+    context: sharedContext(),
     scheme: encryption === null ? "http" : "https",
     authority: hostHeader ?? encryption?.serverName ?? authority,
     maxMessageBytes: maxResponseBytes,
@@ -168,7 +177,7 @@ function greet(
     keepaliveTimeoutMs,
     onReady: () => {
       socket.unref();
-      greeted(channel);
+      onConnected(channel);
     },
     onShutdown: (reason) => {
       // Says nothing new to who has the channel already.
@@ -183,7 +192,7 @@ function greet(
 let context: { readonly slab: Slab; readonly flushScheduler: FlushScheduler } | null = null;
 
 /** What all connections of the program share; made with the first. */
-function shared(): { readonly slab: Slab; readonly flushScheduler: FlushScheduler } {
+function sharedContext(): { readonly slab: Slab; readonly flushScheduler: FlushScheduler } {
   context ??= { slab: new Slab(), flushScheduler: new FlushScheduler(nodeClock) };
   return context;
 }

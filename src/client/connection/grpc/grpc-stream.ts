@@ -1,7 +1,7 @@
 import type { CallEvents, CallFault, ClientCall } from "../../../shared/grpc/client/client-call.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
 import type { CallFailure, OutboundStream, StreamEvents } from "../channel.ts";
-import { unavailable, unreadable } from "../no-response.ts";
+import { malformedResponse, unavailable } from "../no-response.ts";
 import { failureOf, failureOfFault } from "./failures.ts";
 
 /** A stream of a channel over gRPC: messages in and out, replies that wait while it is paused, and its end. */
@@ -9,30 +9,35 @@ export class GrpcStream<Request, Response> implements OutboundStream<Request>, C
   readonly #endpoint: string;
   readonly #method: Method<Request, Response>;
   readonly #events: StreamEvents<Response>;
-  readonly #over: () => void;
+  readonly #onClosed: () => void;
   #call: ClientCall | null = null;
-  #isOver = false;
+  #isClosed = false;
   #isPaused = false;
   /** Replies that came while it was paused: as many as the member was allowed to send already. */
-  #waiting: Uint8Array[] = [];
+  #buffered: Uint8Array[] = [];
   /** The member's, behind those. */
-  #ending: { readonly failure: CallFailure | null } | null = null;
+  #pendingEnd: { readonly failure: CallFailure | null } | null = null;
 
   /** @param over called once, when nothing can come any more */
-  constructor(endpoint: string, method: Method<Request, Response>, events: StreamEvents<Response>, over: () => void) {
+  constructor(
+    endpoint: string,
+    method: Method<Request, Response>,
+    events: StreamEvents<Response>,
+    onClosed: () => void,
+  ) {
     this.#endpoint = endpoint;
     this.#method = method;
     this.#events = events;
-    this.#over = over;
+    this.#onClosed = onClosed;
   }
 
   /** Once, at once. */
-  begin(call: ClientCall): void {
+  attach(call: ClientCall): void {
     this.#call = call;
   }
 
   send(request: Request): void {
-    if (!this.#isOver) this.#call?.send(this.#method.encode(request));
+    if (!this.#isClosed) this.#call?.send(this.#method.encode(request));
   }
 
   pause(): void {
@@ -42,18 +47,18 @@ export class GrpcStream<Request, Response> implements OutboundStream<Request>, C
 
   resume(): void {
     this.#isPaused = false;
-    while (!this.#isPaused && !this.#isOver) {
-      const bytes = this.#waiting.shift();
+    while (!this.#isPaused && !this.#isClosed) {
+      const bytes = this.#buffered.shift();
       if (bytes === undefined) break;
-      this.#give(bytes);
+      this.#deliver(bytes);
     }
     if (this.#isPaused) return;
     this.#call?.resume();
-    if (this.#ending !== null) this.#end(this.#ending.failure);
+    if (this.#pendingEnd !== null) this.#end(this.#pendingEnd.failure);
   }
 
   cancel(): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#close();
     this.#call?.cancel();
   }
@@ -72,13 +77,13 @@ export class GrpcStream<Request, Response> implements OutboundStream<Request>, C
 
   /** What the call tells, from here on. */
   message(bytes: Uint8Array): void {
-    if (this.#isPaused) this.#waiting.push(bytes);
-    else this.#give(bytes);
+    if (this.#isPaused) this.#buffered.push(bytes);
+    else this.#deliver(bytes);
   }
 
   ended(status: number, text: string): void {
     const failure = status === 0 ? null : failureOf(status, text, this.#endpoint);
-    if (this.#isPaused) this.#ending = { failure };
+    if (this.#isPaused) this.#pendingEnd = { failure };
     else this.#end(failure);
   }
 
@@ -86,25 +91,25 @@ export class GrpcStream<Request, Response> implements OutboundStream<Request>, C
     this.#end(failureOfFault(fault, this.#endpoint));
   }
 
-  #give(bytes: Uint8Array): void {
+  #deliver(bytes: Uint8Array): void {
     let response: Response;
     try {
       response = this.#method.decode(bytes);
-    } catch (problem) {
-      return this.abandon(unreadable(this.#endpoint, this.#method.path, problem));
+    } catch (error) {
+      return this.abandon(malformedResponse(this.#endpoint, this.#method.path, error));
     }
     this.#events.reply(response);
   }
 
   #end(failure: CallFailure | null): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#close();
     this.#events.ended(failure);
   }
 
   #close(): void {
-    this.#isOver = true;
-    this.#waiting = [];
-    this.#over();
+    this.#isClosed = true;
+    this.#buffered = [];
+    this.#onClosed();
   }
 }

@@ -26,8 +26,8 @@ export function encryptionOf({ ca, cert, key, serverName, insecureSkipVerify = f
     const context = createSecureContext({ ...trust.options, cert: pem(cert), key: pem(key), minVersion: "TLSv1.2" });
     return { context, trust, serverName, insecureSkipVerify };
   } catch (error) {
-    const why = isError(error) ? error.message : String(error);
-    throw storeErrors.invalidArgument(`invalid tls options: ${why}: pass ca, cert and key in PEM format`);
+    const reason = isError(error) ? error.message : String(error);
+    throw storeErrors.invalidArgument(`invalid tls options: ${reason}: pass ca, cert and key in PEM format`);
   }
 }
 

@@ -7,14 +7,14 @@ const RESOLVE_INTERVAL_MS = 1_000;
 /** The addresses behind a store's endpoints. An endpoint stands for itself until its name has been resolved. */
 export class Addresses {
   readonly #clock: Clock;
-  readonly #changed: () => void;
+  readonly #onChange: () => void;
   readonly #byEndpoint: Map<Dialler, readonly Dialler[]>;
   /** When each name may be resolved again. */
   readonly #dueAt = new Map<Dialler, number>();
 
-  constructor(endpoints: readonly Dialler[], clock: Clock, changed: () => void) {
+  constructor(endpoints: readonly Dialler[], clock: Clock, onChange: () => void) {
     this.#clock = clock;
-    this.#changed = changed;
+    this.#onChange = onChange;
     this.#byEndpoint = new Map(endpoints.map((endpoint) => [endpoint, [endpoint]]));
   }
 
@@ -40,6 +40,6 @@ export class Addresses {
       endpoint,
       found.map((dialler) => known.find(({ address }) => address === dialler.address) ?? dialler),
     );
-    this.#changed();
+    this.#onChange();
   }
 }

@@ -15,21 +15,21 @@ import { CallFailure } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
 import { withQuotaRemedy } from "../no-space.ts";
 import { explainOversize } from "../request-size.ts";
-import { verdictOf } from "./classify-failure.ts";
+import { classifyFailure } from "./classify-failure.ts";
 import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
 import type { Connected, Member } from "./member.ts";
 import type { Members } from "./members.ts";
 import type { RemoteLimits } from "./options.ts";
-import { failedWrite } from "./unknown-outcome.ts";
+import { writeError } from "./unknown-outcome.ts";
 
 /**
  * Less is no time for an attempt, ms: what is left goes to one as a whole, and a member that does not answer within it
  * is under no suspicion.
  */
-export const LEAST_ATTEMPT_MS = 400;
+export const MIN_ATTEMPT_MS = 400;
 /** A call that is refused with one fresh token after the other gives up. */
-const MOST_TOKENS = 3;
+const MAX_TOKEN_REJECTIONS = 3;
 
 export interface CallsOptions {
   readonly members: Members;
@@ -39,7 +39,7 @@ export interface CallsOptions {
   readonly random: Random;
   readonly limits: RemoteLimits;
   /** An attempt had no effect, and another one follows. */
-  readonly retried: (what: string, endpoint: string, error: QuorateError) => void;
+  readonly onRetry: (description: string, endpoint: string, error: QuorateError) => void;
 }
 
 export interface CallKind {
@@ -56,7 +56,7 @@ export const WRITE: CallKind = { isRead: false, needsLeader: true, isCurrent: tr
 /** One attempt: it rejects with a `CallFailure`, after `timeoutMs` at the latest, or at once when `ctx` is over. */
 export type Attempt<T> = (connected: Connected, token: string, timeoutMs: number, ctx: OperationContext) => Promise<T>;
 
-export interface Answer<T> {
+export interface TimedResponse<T> {
   readonly response: T;
   /** When the request that was answered left, ms on the clock. */
   readonly sentAt: number;
@@ -75,70 +75,71 @@ export class Calls {
     request: Request,
     kind: CallKind,
     ctx: OperationContext,
-  ): Promise<Answer<Response>> {
-    const answer = await this.attempt<Response>(kind, ctx, ({ channel }, token, timeoutMs, { signal }) =>
+  ): Promise<TimedResponse<Response>> {
+    const result = await this.attempt<Response>(kind, ctx, ({ channel }, token, timeoutMs, { signal }) =>
       channel.call(method, request, { timeoutMs, signal, metadata: metadataOf(token, kind.needsLeader) }),
     ).catch((error: unknown) => {
       throw explainOversize(error, method, request);
     });
-    const revision = revisionOf(answer.response);
-    if (kind.isCurrent) this.#options.freshness.noteCurrent(answer.sentAt, revision);
-    else this.#options.freshness.note(revision);
-    return answer;
+    const revision = revisionOf(result.response);
+    if (kind.isCurrent) this.#options.freshness.observeLinearizable(result.sentAt, revision);
+    else this.#options.freshness.observe(revision);
+    return result;
   }
 
   /** What any exchange with a member goes by, however it is made. */
-  async attempt<T>(kind: CallKind, ctx: OperationContext, make: Attempt<T>): Promise<Answer<T>> {
-    const { members, credentials, clock, random, limits, retried } = this.#options;
-    const backOff = new Backoff(random, limits.firstBackOffMs, limits.longestBackOffMs);
+  async attempt<T>(kind: CallKind, ctx: OperationContext, send: Attempt<T>): Promise<TimedResponse<T>> {
+    const { members, credentials, clock, random, limits, onRetry } = this.#options;
+    const backoff = new Backoff(random, limits.firstBackOffMs, limits.longestBackOffMs);
     const tried = new Set<Member>();
-    let tokens = 0;
+    let tokenRejections = 0;
     for (;;) {
-      const connected = await members.reach(ctx, tried).catch((error: unknown) => {
-        throw overdue(ctx, error);
+      const connected = await members.getConnection(ctx, tried).catch((error: unknown) => {
+        throw explainTimeout(ctx, error);
       });
       let token: string | null = null;
       let sentAt = 0;
       try {
         token = await credentials.tokenFor(connected, ctx, this.#loginMs(ctx, tried.size));
         sentAt = clock.now();
-        const response = await make(connected, token, this.#attemptMs(kind, ctx, tried.size), ctx);
-        members.answered(connected, kind.needsLeader);
+        const response = await send(connected, token, this.#attemptMs(kind, ctx, tried.size), ctx);
+        members.recordResponse(connected, kind.needsLeader);
         return { response, sentAt };
       } catch (error) {
         const sent = token !== null && sentAt > 0 && error !== ctx.reason;
         if (!(error instanceof CallFailure))
-          throw kind.isRead || !sent ? overdue(ctx, error) : this.#broken(ctx, error);
-        const { effectOpen, remedy, doubt } = verdictOf(error);
-        const suspicion = ctx.reason === null ? doubt : "silent";
-        const lastedMs = clock.now() - sentAt;
-        if (suspicion !== null && !isGivenUp(ctx) && (suspicion !== "silent" || lastedMs >= LEAST_ATTEMPT_MS)) {
-          members.doubt(connected, suspicion, error);
+          throw kind.isRead || !sent ? explainTimeout(ctx, error) : this.#outcomeUnknown(ctx, error);
+        const { mayTakeEffect, remedy, suspectReason } = classifyFailure(error);
+        const suspicion = ctx.reason === null ? suspectReason : "silent";
+        const elapsedMs = clock.now() - sentAt;
+        if (suspicion !== null && !isCancelled(ctx) && (suspicion !== "silent" || elapsedMs >= MIN_ATTEMPT_MS)) {
+          members.suspect(connected, suspicion, error);
         }
-        const open = sent && effectOpen && !kind.isRead;
-        if (ctx.reason !== null) throw open ? failedWrite(ctx.what, error, ctx.reason) : overdue(ctx, ctx.reason);
-        if (open) throw failedWrite(ctx.what, error, withQuotaRemedy(error));
-        if (tokens === 0 && credentials.mayNeedLogin(token, error)) {
-          credentials.refused("", error);
-          tokens += 1;
+        const isOutcomeUnknown = sent && mayTakeEffect && !kind.isRead;
+        if (ctx.reason !== null)
+          throw isOutcomeUnknown ? writeError(ctx.what, error, ctx.reason) : explainTimeout(ctx, ctx.reason);
+        if (isOutcomeUnknown) throw writeError(ctx.what, error, withQuotaRemedy(error));
+        if (tokenRejections === 0 && credentials.mayNeedLogin(token, error)) {
+          credentials.onTokenRejected("", error);
+          tokenRejections += 1;
           continue;
         }
         if (remedy === "none") throw withQuotaRemedy(error);
         ctx.lastFailure = error;
         if (remedy === "token") {
-          credentials.refused(token ?? "", error);
-          if (++tokens === MOST_TOKENS) throw storeErrors.unauthenticated(error.message, error);
+          credentials.onTokenRejected(token ?? "", error);
+          if (++tokenRejections === MAX_TOKEN_REJECTIONS) throw storeErrors.unauthenticated(error.message, error);
         }
-        retried(ctx.what, connected.member.endpoint, error);
+        onRetry(ctx.what, connected.member.endpoint, error);
         if (remedy === "token") continue;
       }
-      const again = tried.has(connected.member);
+      const wasTried = tried.has(connected.member);
       tried.add(connected.member);
       // There are others yet. The same one twice: the others cannot be reached.
-      if (!again && tried.size < members.size) continue;
+      if (!wasTried && tried.size < members.size) continue;
       tried.clear();
-      await ctx.sleep(backOff.next(), { background: true }).catch((error: unknown) => {
-        throw overdue(ctx, error);
+      await ctx.sleep(backoff.next(), { background: true }).catch((error: unknown) => {
+        throw explainTimeout(ctx, error);
       });
     }
   }
@@ -150,7 +151,7 @@ export class Calls {
   #attemptMs({ isRead }: Pick<CallKind, "isRead">, ctx: OperationContext, tried: number): number {
     const { remainingMs } = ctx;
     const halfMs = remainingMs / 2;
-    const isLast = !isRead || tried + 1 >= this.#options.members.size || halfMs < LEAST_ATTEMPT_MS;
+    const isLast = !isRead || tried + 1 >= this.#options.members.size || halfMs < MIN_ATTEMPT_MS;
     return Math.max(1, isLast ? remainingMs : halfMs);
   }
 
@@ -160,7 +161,7 @@ export class Calls {
     return Math.max(MIN_LOGIN_MS, Number.isFinite(attemptMs) ? attemptMs : this.#options.limits.timeoutMs);
   }
 
-  #broken(ctx: OperationContext, error: unknown): QuorateError {
+  #outcomeUnknown(ctx: OperationContext, error: unknown): QuorateError {
     const cause = isError(error) ? error : new Error(String(error));
     return storeErrors.outcomeUnknown(ctx.what, cause);
   }
@@ -179,12 +180,12 @@ export function metadataOf(token: string, needsLeader: boolean): Readonly<Record
 }
 
 /** The caller gave it up: that says nothing about the member. */
-function isGivenUp({ reason }: OperationContext): boolean {
+function isCancelled({ reason }: OperationContext): boolean {
   return reason !== null && reason.code !== "TIMEOUT";
 }
 
 /** What a call that had no effect is rejected with. */
-function overdue(ctx: OperationContext, error: unknown): unknown {
+function explainTimeout(ctx: OperationContext, error: unknown): unknown {
   const last = ctx.lastFailure;
   if (error === ctx.reason && ctx.reason?.code === "TIMEOUT" && last?.code === "NO_LEADER") {
     return storeErrors.noLeader(ctx.what, last);

@@ -49,7 +49,7 @@ export class CheckedChannel implements Channel {
     call: ChannelCall,
   ): Promise<Response> {
     const identity = this.#identity;
-    const { generation, id, revision: floor } = identity;
+    const { generation, id, revision: minRevision } = identity;
     const token = call.metadata?.["authorization"];
     let response: Response;
     try {
@@ -72,9 +72,9 @@ export class CheckedChannel implements Channel {
     const revision = isLinearizable ? Number(header.revision) : 0;
     // A response that was in flight during a change counts only if it shows that change itself.
     const isLate = generation !== identity.generation;
-    if (isLate && evidenceOfChange({ id, revision: floor }, header.clusterId, revision, floor) === null)
-      throw this.#stale();
-    if (!this.#observe(header.clusterId, revision, isLate ? 0 : floor)) throw this.#stale();
+    if (isLate && evidenceOfChange({ id, revision: minRevision }, header.clusterId, revision, minRevision) === null)
+      throw this.#staleFailure();
+    if (!this.#observe(header.clusterId, revision, isLate ? 0 : minRevision)) throw this.#staleFailure();
     return response;
   }
 
@@ -102,13 +102,13 @@ export class CheckedChannel implements Channel {
   }
 
   /** False: the response must not be used, and the channel is given up. */
-  #observe(clusterId: bigint, revision: number, floor: number): boolean {
+  #observe(clusterId: bigint, revision: number, minRevision: number): boolean {
     if (this.#isAdmitted && this.#identity.isOther(clusterId)) {
-      this.#onLost?.(this.#stale());
+      this.#onLost?.(this.#staleFailure());
       return false;
     }
     this.#isObserving = true;
-    this.#identity.observe(clusterId, revision, floor);
+    this.#identity.observe(clusterId, revision, minRevision);
     this.#isObserving = false;
     return true;
   }
@@ -119,11 +119,11 @@ export class CheckedChannel implements Channel {
    */
   #suspectToken(token: string | undefined, error: unknown): void {
     if (token === undefined || token === this.#acceptedToken || !(error instanceof CallFailure)) return;
-    const isUnanswered = error.status === GrpcStatus.deadlineExceeded || error.status === GrpcStatus.cancelled;
-    if (isUnanswered) this.#credentials.refused(token, error);
+    const gotNoResponse = error.status === GrpcStatus.deadlineExceeded || error.status === GrpcStatus.cancelled;
+    if (gotNoResponse) this.#credentials.onTokenRejected(token, error);
   }
 
-  #stale(): CallFailure {
+  #staleFailure(): CallFailure {
     return unavailable(this.endpoint, CHANGED, true);
   }
 }

@@ -9,40 +9,40 @@
 import { GrpcStatus } from "../../../errors.ts";
 import type { CallFailure } from "../channel.ts";
 import { QuotaRejection } from "../no-space.ts";
-import type { Doubt } from "./member.ts";
+import type { SuspectReason } from "./member.ts";
 
-export interface Verdict {
+export interface FailureClass {
   /** The request may have taken effect, or may still take it. */
-  readonly effectOpen: boolean;
+  readonly mayTakeEffect: boolean;
   /**
    * `request`: it would fail anywhere. `token`: another proof of who we are is needed. `elsewhere`: another member, or
    * the same a little later, may do it.
    */
   readonly remedy: "none" | "token" | "elsewhere";
   /** What the member is under suspicion of. */
-  readonly doubt: Doubt | null;
+  readonly suspectReason: SuspectReason | null;
 }
 
-const refused: Verdict = { effectOpen: false, remedy: "none", doubt: null };
-const notNow: Verdict = { effectOpen: false, remedy: "elsewhere", doubt: null };
-const lost: Verdict = { effectOpen: true, remedy: "elsewhere", doubt: null };
-const silent: Verdict = { effectOpen: true, remedy: "elsewhere", doubt: "silent" };
-const leaderless: Verdict = { effectOpen: false, remedy: "elsewhere", doubt: "leaderless" };
-const needsToken: Verdict = { effectOpen: false, remedy: "token", doubt: null };
-const unknown: Verdict = { effectOpen: true, remedy: "none", doubt: null };
+const refused: FailureClass = { mayTakeEffect: false, remedy: "none", suspectReason: null };
+const retryLater: FailureClass = { mayTakeEffect: false, remedy: "elsewhere", suspectReason: null };
+const lost: FailureClass = { mayTakeEffect: true, remedy: "elsewhere", suspectReason: null };
+const silent: FailureClass = { mayTakeEffect: true, remedy: "elsewhere", suspectReason: "silent" };
+const leaderless: FailureClass = { mayTakeEffect: false, remedy: "elsewhere", suspectReason: "leaderless" };
+const needsToken: FailureClass = { mayTakeEffect: false, remedy: "token", suspectReason: null };
+const unknown: FailureClass = { mayTakeEffect: true, remedy: "none", suspectReason: null };
 
 /** By code, where the status alone says too little. Paths are those of etcd 3.7 under `server/etcdserver/`. */
-const BY_CODE: Readonly<Record<string, Verdict>> = {
+const BY_CODE: Readonly<Record<string, FailureClass>> = {
   // From the interceptor, before the handler runs (api/v3rpc/interceptor.go). Elsewhere only lease renewals and reads get them.
   NO_LEADER: leaderless,
   NOT_SUPPORTED_FOR_LEARNER: leaderless,
-  NOT_CAPABLE: notNow,
+  NOT_CAPABLE: retryLater,
   // Before the proposal (processInternalRaftRequestOnce in v3_server.go).
-  TOO_MANY_REQUESTS: notNow,
+  TOO_MANY_REQUESTS: retryLater,
   // etcd returns it only for reads (read/read.go) and lease lookups. That is not documented, so a write stays open.
   LEADER_CHANGED: lost,
   // While waiting for the result of a proposal (processInternalRaftRequestOnce, parseProposeCtxErr in server.go).
-  SERVER_STOPPED: { effectOpen: true, remedy: "elsewhere", doubt: "stopping" },
+  SERVER_STOPPED: { mayTakeEffect: true, remedy: "elsewhere", suspectReason: "stopping" },
   REQUEST_CANCELED: lost,
   TIMEOUT: silent,
   TIMEOUT_LEADER_FAIL: silent,
@@ -58,18 +58,18 @@ const BY_CODE: Readonly<Record<string, Verdict>> = {
 };
 
 /** Go errors that etcd has no gRPC status for, and sends as UNKNOWN with their text (togRPCError in api/v3rpc/util.go). */
-const BY_TEXT: readonly (readonly [text: string, verdict: Verdict])[] = [
+const BY_TEXT: readonly (readonly [text: string, failureClass: FailureClass])[] = [
   // ErrNotPrimary: the leader cannot confirm its leadership, and did not renew the lease (LeaseRenew in v3_server.go).
   ["not a primary lessor", leaderless],
   // Raft did not append the entry, for example during a leadership transfer.
-  ["raft proposal dropped", notNow],
-  ["raft: stopped", { effectOpen: true, remedy: "elsewhere", doubt: "stopping" }],
+  ["raft proposal dropped", retryLater],
+  ["raft: stopped", { mayTakeEffect: true, remedy: "elsewhere", suspectReason: "stopping" }],
 ];
 
-export function verdictOf(failure: CallFailure): Verdict {
+export function classifyFailure(failure: CallFailure): FailureClass {
   if (!failure.mayHaveArrived) {
     // What cannot be sent as it is cannot be sent to another either.
-    return failure.status === GrpcStatus.invalidArgument ? refused : notNow;
+    return failure.status === GrpcStatus.invalidArgument ? refused : retryLater;
   }
   if (failure instanceof QuotaRejection) return refused;
   const known = BY_CODE[failure.code];

@@ -5,11 +5,11 @@ import * as methods from "../../../shared/wire/methods.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import type { RemoteStore } from "./remote-store.ts";
 import { AddressedMember } from "./testing/addressed-member.ts";
-import { putOf, StoreWorld } from "./testing/store-fixture.ts";
+import { putRequest, StoreFixture } from "./testing/store-fixture.ts";
 
 const GET = rangeRequest("a");
 
-class Three extends StoreWorld {
+class ThreeMemberWorld extends StoreFixture {
   readonly a = new AddressedMember(1, this.clock);
   readonly b = new AddressedMember(2, this.clock);
   readonly c = new AddressedMember(3, this.clock);
@@ -19,7 +19,7 @@ class Three extends StoreWorld {
   async storeOnA(): Promise<RemoteStore> {
     stop(this.b, this.c);
     const store = this.store(this.all);
-    await this.play(store.range(GET));
+    await this.runUntil(store.range(GET));
     return store;
   }
 }
@@ -32,41 +32,41 @@ function stop(...members: readonly AddressedMember[]): void {
 }
 
 describe("endpoints of two clusters", () => {
-  for (const [what, other] of [
+  for (const [description, other] of [
     ["different IDs", { clusterId: 2n }],
     ["equal IDs and different revisions", { memberId: 1n, revision: 11 }],
   ] as const) {
-    test(`with ${what} are refused, whichever is tried first`, async () => {
+    test(`with ${description} are refused, whichever is tried first`, async () => {
       for (let seed = 1; seed <= 6; seed++) {
-        const world = new Three(seed);
+        const world = new ThreeMemberWorld(seed);
         Object.assign(world.b, other);
-        await assert.rejects(world.play(world.store([world.a, world.b]).connected()), { code: "CLUSTER_MISMATCH" });
+        await assert.rejects(world.runUntil(world.store([world.a, world.b]).connected()), { code: "CLUSTER_MISMATCH" });
         assert.equal(world.a.connections + world.b.connections, 0);
       }
     });
   }
 
   test("are not confused with two addresses of a busy member, or with a frozen member", async () => {
-    const world = new Three();
+    const world = new ThreeMemberWorld();
     const { a, b, c } = world;
     for (const member of [a, b])
       member.on(methods.status, () => ({ header: { ...a.header(), revision: a.revision++ } }));
     c.frozen = true;
     const store = world.store(world.all);
-    await world.play(store.connected({ timeoutMs: 500 }));
-    await world.pass(10_000);
+    await world.runUntil(store.connected({ timeoutMs: 500 }));
+    await world.advance(10_000);
     assert.equal(store.state.is, "connected");
   });
 
   for (const leader of [1n, 0n]) {
     test(`never get a write while the store's own cluster ${leader === 0n ? "elects a leader" : "works"}`, async () => {
-      const world = new Three();
+      const world = new ThreeMemberWorld();
       const store = await world.storeOnA();
       Object.assign(world.b, { clusterId: 2n, refusal: null });
       Object.assign(world.c, { leader, refusal: null });
       stop(world.a);
-      await world.pass(5_000);
-      await world.play(store.put(putOf("a", "v")));
+      await world.advance(5_000);
+      await world.runUntil(store.put(putRequest("a", "v")));
       assert.ok(world.b.callsOf(methods.status).length > 0);
       assert.equal(world.b.callsOf(methods.put).length, 0);
       assert.equal(store.clusterGeneration, 0);
@@ -75,22 +75,22 @@ describe("endpoints of two clusters", () => {
 });
 
 describe("a new generation", () => {
-  for (const [what, change, generation] of [
+  for (const [description, change, generation] of [
     ["another cluster ID", { clusterId: 2n, revision: 50 }, 1],
     ["a lower revision", { revision: 5 }, 1],
     ["a revision bump", { revision: 1e9 }, 1],
     ["a lagging member", { lag: 5 }, 0],
   ] as const) {
-    const verdict = `${generation === 1 ? "starts" : "does not start"} with ${what}`;
-    test(`${verdict}, when an idle store reconnects`, async () => {
-      const world = new Three();
+    const expectation = `${generation === 1 ? "starts" : "does not start"} with ${description}`;
+    test(`${expectation}, when an idle store reconnects`, async () => {
+      const world = new ThreeMemberWorld();
       const store = await world.storeOnA();
       Object.assign(world.a, change);
       world.a.breakAll();
-      await world.pass(10_000);
+      await world.advance(10_000);
       assert.equal(store.clusterGeneration, generation);
       const reads = world.a.callsOf(methods.range).length;
-      await world.play(store.range(GET, { consistency: "session" }));
+      await world.runUntil(store.range(GET, { consistency: "session" }));
       assert.equal(
         world.a.callsOf(methods.range).length,
         reads + 1,
@@ -98,42 +98,42 @@ describe("a new generation", () => {
       );
     });
 
-    test(`${verdict}, before a renewal on the same connection returns`, async () => {
-      const world = new Three();
+    test(`${expectation}, before a renewal on the same connection returns`, async () => {
+      const world = new ThreeMemberWorld();
       const store = await world.storeOnA();
       Object.assign(world.a, change);
-      await world.play(store.keepLeaseAlive(7n));
+      await world.runUntil(store.keepLeaseAlive(7n));
       assert.equal(store.clusterGeneration, generation);
     });
 
-    test(`${verdict}, and concurrent writes to that cluster succeed`, async () => {
-      const world = new Three();
+    test(`${expectation}, and concurrent writes to that cluster succeed`, async () => {
+      const world = new ThreeMemberWorld();
       const store = world.store([world.a]);
-      await world.play(store.range(GET));
+      await world.runUntil(store.range(GET));
       Object.assign(world.a, change);
-      await world.play(Promise.all(["a", "b", "c"].map((key) => store.put(putOf(key, "v")))));
+      await world.runUntil(Promise.all(["a", "b", "c"].map((key) => store.put(putRequest(key, "v")))));
       assert.equal(store.clusterGeneration, generation);
     });
   }
 
   test("withholds a late response of the old cluster", async () => {
-    const world = new Three();
+    const world = new ThreeMemberWorld();
     const store = await world.storeOnA();
     const old = { header: world.a.header(), result: { prevKv: null } };
     world.a.on(methods.put, () => new Promise((resolve) => void world.clock.after(100, () => resolve(old))));
-    const put = store.put(putOf("a", "v"));
+    const put = store.put(putRequest("a", "v"));
     world.a.revision = 5;
-    await world.play(store.range(GET));
-    await assert.rejects(world.play(put), { code: "OUTCOME_UNKNOWN" });
+    await world.runUntil(store.range(GET));
+    await assert.rejects(world.runUntil(put), { code: "OUTCOME_UNKNOWN" });
   });
 
   test("does not start with a response that a proxy cached from the old cluster", async () => {
-    const world = new Three();
+    const world = new ThreeMemberWorld();
     const store = await world.storeOnA();
     world.a.on(methods.range, ({ serializable }: RangeRequest) => ({
       header: { ...world.a.header(), clusterId: serializable ? 9n : 1n },
     }));
-    assert.equal((await world.play(store.range(GET, { consistency: "serializable" }))).header.clusterId, 1n);
+    assert.equal((await world.runUntil(store.range(GET, { consistency: "serializable" }))).header.clusterId, 1n);
     assert.equal(store.clusterGeneration, 0);
   });
 });

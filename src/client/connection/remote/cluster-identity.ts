@@ -51,9 +51,9 @@ export class ClusterIdentity {
    * Records the header of a response.
    * @param floor for a linearizable response, the value of `revision` when its request was sent
    */
-  observe(clusterId: bigint, revision: number, floor = 0): void {
+  observe(clusterId: bigint, revision: number, minRevision = 0): void {
     if (clusterId === 0n) return;
-    const evidence = evidenceOfChange(this, clusterId, revision, floor);
+    const evidence = evidenceOfChange(this, clusterId, revision, minRevision);
     this.#id = clusterId;
     if (evidence !== null || revision > this.#revision) this.#revision = revision;
     if (evidence !== null) this.invalidate(clusterChanged(evidence));
@@ -71,12 +71,12 @@ export function evidenceOfChange(
   known: Pick<ClusterIdentity, "id" | "revision">,
   clusterId: bigint,
   revision: number,
-  floor: number,
+  minRevision: number,
 ): string | null {
   if (known.id !== 0n && clusterId !== known.id)
     return `its ID changed from ${known.id.toString(16)} to ${clusterId.toString(16)}`;
-  if (revision > 0 && revision < floor)
-    return `it is at revision ${revision}, but the client has already seen revision ${floor}`;
+  if (revision > 0 && revision < minRevision)
+    return `it is at revision ${revision}, but the client has already seen revision ${minRevision}`;
   const isBump = known.revision > 0 && revision - known.revision >= BUMP_REVISIONS;
   return isBump ? `its revision jumped from ${known.revision} to ${revision}` : null;
 }

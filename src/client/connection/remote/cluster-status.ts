@@ -41,7 +41,7 @@ export interface ClusterStatus {
   readonly members: readonly ClusterMember[];
 }
 
-interface Access {
+interface StatusDependencies {
   readonly calls: Calls;
   readonly clock: Clock;
   readonly diallerFor: ((clientUrl: string) => Dialler) | undefined;
@@ -50,11 +50,11 @@ interface Access {
 const MEMBER_TIMEOUT_MS = 1_000;
 
 export async function readClusterStatus(
-  { calls, clock, diallerFor }: Access,
+  { calls, clock, diallerFor }: StatusDependencies,
   ctx: OperationContext,
 ): Promise<ClusterStatus> {
   const { signal } = ctx;
-  const ask = async (channel: Channel, token: string, timeoutMs: number) => {
+  const requestStatus = async (channel: Channel, token: string, timeoutMs: number) => {
     const sentAt = clock.now();
     const response = await channel.call(methods.status, {}, { timeoutMs, signal, metadata: metadataOf(token, false) });
     return { ...response, roundTripMs: clock.now() - sentAt };
@@ -63,22 +63,22 @@ export async function readClusterStatus(
   const { response: first } = await calls.attempt(local, ctx, async ({ channel }, token, timeoutMs) => ({
     token,
     list: await channel.call(methods.memberList, {}, { timeoutMs, signal, metadata: metadataOf(token, false) }),
-    report: await ask(channel, token, timeoutMs),
+    report: await requestStatus(channel, token, timeoutMs),
   }));
   const reports = new Map([[first.report.header?.memberId, first.report]]);
   const errors = new Map<bigint, string>();
-  const visit = async (id: bigint, url: string): Promise<void> => {
+  const queryMember = async (id: bigint, url: string): Promise<void> => {
     if (reports.has(id) || diallerFor === undefined) return;
     try {
       const channel = await diallerFor(url).dial(MEMBER_TIMEOUT_MS, signal);
-      const report = await ask(channel, first.token, MEMBER_TIMEOUT_MS).finally(() => channel.close());
+      const report = await requestStatus(channel, first.token, MEMBER_TIMEOUT_MS).finally(() => channel.close());
       if (report.header?.memberId === id) reports.set(id, report);
       else errors.set(id, `another member responded at ${url}: check --advertise-client-urls`);
     } catch (error) {
       errors.set(id, (error as Error).message);
     }
   };
-  await Promise.all(first.list.members.flatMap(({ ID, clientURLs }) => clientURLs.map((url) => visit(ID, url))));
+  await Promise.all(first.list.members.flatMap(({ ID, clientURLs }) => clientURLs.map((url) => queryMember(ID, url))));
 
   const all = [...reports.values()];
   const term = Math.max(...all.map(({ raftTerm }) => Number(raftTerm)));

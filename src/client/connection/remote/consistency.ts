@@ -17,7 +17,7 @@ import type { Freshness } from "./freshness.ts";
 export type Read<Response> = (serializable: boolean) => Promise<Response>;
 
 /** @throws QuorateError what `read` throws; INVALID_ARGUMENT for a consistency that does not exist */
-export async function readAs<Response extends { readonly header: ResponseHeader }>(
+export async function readWithConsistency<Response extends { readonly header: ResponseHeader }>(
   consistency: Consistency,
   freshness: Freshness,
   clock: Clock,
@@ -65,7 +65,7 @@ export function isRead({ success, failure }: TxnRequest): boolean {
 }
 
 /** Whether nothing of it is wanted but what its comparisons come to. */
-export function isBare({ success, failure }: TxnRequest): boolean {
+export function isCompareOnly({ success, failure }: TxnRequest): boolean {
   return success.length + failure.length === 0;
 }
 
@@ -73,7 +73,7 @@ export function isBare({ success, failure }: TxnRequest): boolean {
  * The same transaction with an operation that reads next to nothing. etcd tells by the operations how fresh an answer has to
  * be: one without any is answered from what the member has, also by one that is cut off from all others.
  */
-export function withOperation({ compare, failure }: TxnRequest): TxnRequest {
+export function withCountOnlyRead({ compare, failure }: TxnRequest): TxnRequest {
   // Who may compare a key may also count it.
   const request = rangeRequest(compare[0]?.key ?? "\0", { countOnly: true });
   return { compare, success: [{ type: "range", request }], failure };

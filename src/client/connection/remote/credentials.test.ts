@@ -3,75 +3,78 @@ import { test } from "node:test";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
-import { answered, type ScriptedMember } from "./testing/scripted-member.ts";
-import { putOf, ranged, StoreWorld, wasPut } from "./testing/store-fixture.ts";
+import { errorResponse, type ScriptedMember } from "./testing/scripted-member.ts";
+import { putRequest, putResponse, rangeResponse, StoreFixture } from "./testing/store-fixture.ts";
 
 const user = { name: "root", password: "secret" };
 
 /** A member that takes only the tokens it gave last. */
-function guarded(world: StoreWorld): { member: ScriptedMember; forget: () => void } {
+function memberWithAuth(world: StoreFixture): { member: ScriptedMember; revokeToken: () => void } {
   const [member] = world.members("a:1");
   assert.ok(member !== undefined);
-  let given = 0;
+  let issued = 0;
   let valid = "";
   const checked =
     (reply: unknown) =>
     (_: never, { metadata }: { metadata: Readonly<Record<string, string>> }) => {
       const token = metadata["authorization"];
-      if (token === undefined) throw answered(etcdErrors.userEmpty());
-      if (token !== valid) throw answered(etcdErrors.invalidAuthToken());
+      if (token === undefined) throw errorResponse(etcdErrors.userEmpty());
+      if (token !== valid) throw errorResponse(etcdErrors.invalidAuthToken());
       return reply;
     };
   member
     .on(methods.authenticate, ({ name, password }: typeof user) => {
-      if (name !== user.name || password !== user.password) throw answered(etcdErrors.authFailed());
-      valid = `token-${++given}`;
+      if (name !== user.name || password !== user.password) throw errorResponse(etcdErrors.authFailed());
+      valid = `token-${++issued}`;
       return { token: valid };
     })
-    .on(methods.range, checked(ranged(5)))
-    .on(methods.put, checked(wasPut(6)));
+    .on(methods.range, checked(rangeResponse(5)))
+    .on(methods.put, checked(putResponse(6)));
   return {
     member,
-    forget: () => {
+    revokeToken: () => {
       valid = "none";
     },
   };
 }
 
 test("one token serves all calls, and another is asked for once when it is not taken any more", async () => {
-  const world = new StoreWorld();
-  const { member, forget } = guarded(world);
+  const world = new StoreFixture();
+  const { member, revokeToken } = memberWithAuth(world);
   const store = world.store([member], { user });
   const readTwice = (): Promise<unknown> =>
-    world.play(Promise.all([store.range(rangeRequest("a")), store.range(rangeRequest("b"))]));
+    world.runUntil(Promise.all([store.range(rangeRequest("a")), store.range(rangeRequest("b"))]));
   await readTwice();
   await readTwice();
   assert.equal(member.callsOf(methods.authenticate).length, 1);
-  forget();
+  revokeToken();
   await readTwice();
   assert.equal(member.callsOf(methods.authenticate).length, 2);
 });
 
 test("a write that was refused for its token is made with another: the refusal came before any effect", async () => {
-  const world = new StoreWorld();
-  const { member, forget } = guarded(world);
+  const world = new StoreFixture();
+  const { member, revokeToken } = memberWithAuth(world);
   const store = world.store([member], { user });
-  await world.play(store.put(putOf("a", "1")));
-  forget();
-  await world.play(store.put(putOf("a", "2")));
+  await world.runUntil(store.put(putRequest("a", "1")));
+  revokeToken();
+  await world.runUntil(store.put(putRequest("a", "2")));
   assert.equal(member.callsOf(methods.put).length, 3);
   member.on(methods.put, () => {
-    throw answered(etcdErrors.authOldRevision());
+    throw errorResponse(etcdErrors.authOldRevision());
   });
-  await assert.rejects(world.play(store.put(putOf("a", "3"))), { code: "UNAUTHENTICATED", retryable: false });
+  await assert.rejects(world.runUntil(store.put(putRequest("a", "3"))), { code: "UNAUTHENTICATED", retryable: false });
 });
 
 test("a wrong password, and no user where one is needed, are said at once", async () => {
-  const world = new StoreWorld();
-  const { member } = guarded(world);
+  const world = new StoreFixture();
+  const { member } = memberWithAuth(world);
   const wrong = world.store([member], { user: { name: "root", password: "guess" } });
-  await assert.rejects(world.play(wrong.range(rangeRequest("a"))), { code: "UNAUTHENTICATED", message: /user "root"/ });
-  await assert.rejects(world.play(world.store([member]).range(rangeRequest("a"))), {
+  await assert.rejects(world.runUntil(wrong.range(rangeRequest("a"))), {
+    code: "UNAUTHENTICATED",
+    message: /user "root"/,
+  });
+  await assert.rejects(world.runUntil(world.store([member]).range(rangeRequest("a"))), {
     code: "UNAUTHENTICATED",
     message: /provide a username and password/,
   });
@@ -79,48 +82,48 @@ test("a wrong password, and no user where one is needed, are said at once", asyn
 });
 
 test("a cluster without authentication takes everybody; when it is switched on, a token is asked for", async () => {
-  const world = new StoreWorld();
-  const { member } = guarded(world);
+  const world = new StoreFixture();
+  const { member } = memberWithAuth(world);
   const store = world.store([member], { user });
   member.on(methods.authenticate, () => {
-    throw answered(etcdErrors.authNotEnabled());
+    throw errorResponse(etcdErrors.authNotEnabled());
   });
   member.on(methods.range, (_, { metadata }) => {
     assert.equal(metadata["authorization"], undefined);
-    return ranged(5);
+    return rangeResponse(5);
   });
-  await world.play(store.range(rangeRequest("a")));
-  await world.play(store.range(rangeRequest("a")));
+  await world.runUntil(store.range(rangeRequest("a")));
+  await world.runUntil(store.range(rangeRequest("a")));
   assert.equal(member.callsOf(methods.authenticate).length, 1);
   member.on(methods.authenticate, () => ({ token: "new" }));
   member.on(methods.range, (_, { metadata }) => {
-    if (metadata["authorization"] !== "new") throw answered(etcdErrors.userEmpty());
-    return ranged(5);
+    if (metadata["authorization"] !== "new") throw errorResponse(etcdErrors.userEmpty());
+    return rangeResponse(5);
   });
-  await world.play(store.range(rangeRequest("a")));
+  await world.runUntil(store.range(rangeRequest("a")));
 });
 
 test("a slow login has as long as the call that waits for it", async () => {
-  const world = new StoreWorld();
-  const { member } = guarded(world);
+  const world = new StoreFixture();
+  const { member } = memberWithAuth(world);
   member.on(
     methods.authenticate,
     () => new Promise((resolve) => world.clock.after(7_000, () => resolve({ token: "t" }))),
   );
-  member.on(methods.put, () => wasPut(6));
-  await world.play(world.store([member], { user }).put(putOf("a", "1"), { timeoutMs: 30_000 }));
-  await world.play(world.store([member], { user, timeoutMs: 30_000 }).put(putOf("a", "2")));
+  member.on(methods.put, () => putResponse(6));
+  await world.runUntil(world.store([member], { user }).put(putRequest("a", "1"), { timeoutMs: 30_000 }));
+  await world.runUntil(world.store([member], { user, timeoutMs: 30_000 }).put(putRequest("a", "2")));
   assert.equal(member.callsOf(methods.authenticate).length, 2);
 });
 
 test("a login that one member never responds to is repeated at another", async () => {
-  const world = new StoreWorld();
+  const world = new StoreFixture();
   const members = world.members("a:1", "b:1");
   let logins = 0;
   for (const member of members) {
     member.on(methods.authenticate, () => (++logins === 1 ? new Promise(() => undefined) : { token: "t" }));
-    member.on(methods.put, () => wasPut(6));
+    member.on(methods.put, () => putResponse(6));
   }
-  await world.play(world.store(members, { user, timeoutMs: 30_000 }).put(putOf("a", "1")));
+  await world.runUntil(world.store(members, { user, timeoutMs: 30_000 }).put(putRequest("a", "1")));
   assert.equal(logins, 2);
 });

@@ -18,7 +18,7 @@ export class Credentials {
   /** "": none is needed, or there is no user. */
   #token: string | null;
   /** By channel, so that a member that does not respond delays no login at another. */
-  readonly #exchanges = new Map<Channel, Promise<string>>();
+  readonly #logins = new Map<Channel, Promise<string>>();
 
   constructor(user: UserCredentials | null) {
     this.#user = user;
@@ -44,11 +44,11 @@ export class Credentials {
     ctx: Pick<OperationContext, "race">,
     timeoutMs: number,
   ): Promise<string> {
-    return this.#token ?? (await ctx.race(this.#exchanged(channel, timeoutMs)));
+    return this.#token ?? (await ctx.race(this.#sharedLogin(channel, timeoutMs)));
   }
 
   /** A member does not take this one. @throws QuorateError UNAUTHENTICATED if there is no user to get another for */
-  refused(token: string, failure: QuorateError): void {
+  onTokenRejected(token: string, failure: QuorateError): void {
     if (this.#user === null) {
       throw storeErrors.unauthenticated(
         `the cluster requires authentication (${failure.message}): provide a username and password`,
@@ -71,14 +71,14 @@ export class Credentials {
     if (this.#user !== null) this.#token = null;
   }
 
-  #exchanged(channel: Channel, timeoutMs: number): Promise<string> {
-    const exchange =
-      this.#exchanges.get(channel) ?? this.#ask(channel, timeoutMs).finally(() => this.#exchanges.delete(channel));
-    this.#exchanges.set(channel, exchange);
-    return exchange;
+  #sharedLogin(channel: Channel, timeoutMs: number): Promise<string> {
+    const login =
+      this.#logins.get(channel) ?? this.#login(channel, timeoutMs).finally(() => this.#logins.delete(channel));
+    this.#logins.set(channel, login);
+    return login;
   }
 
-  async #ask(channel: Channel, timeoutMs: number): Promise<string> {
+  async #login(channel: Channel, timeoutMs: number): Promise<string> {
     const user = this.#user as UserCredentials;
     try {
       const { token } = await channel.call(authenticate, user, { timeoutMs });
@@ -86,7 +86,7 @@ export class Credentials {
     } catch (error) {
       if (!(error instanceof CallFailure)) throw error;
       if (error.code === "AUTH_NOT_ENABLED") this.#token = "";
-      else if (isRefusal(error))
+      else if (isLoginRejected(error))
         throw storeErrors.unauthenticated(`user ${JSON.stringify(user.name)}: ${error.message}`, error);
       else throw error;
     }
@@ -98,7 +98,7 @@ export class Credentials {
 export const MIN_LOGIN_MS = 5_000;
 
 /** Beside its own text for a wrong password, etcd sends raw ones as of unknown status: `auth: ...`. */
-function isRefusal(failure: CallFailure): boolean {
+function isLoginRejected(failure: CallFailure): boolean {
   return (
     failure.code === "AUTH_FAILED" ||
     failure.code === "USER_NOT_FOUND" ||

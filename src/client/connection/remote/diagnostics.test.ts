@@ -5,26 +5,28 @@ import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { fromQuorate } from "../no-space.ts";
-import { Listener } from "../testing/diagnostics-recorder.ts";
-import { answered } from "./testing/scripted-member.ts";
-import { putOf, StoreWorld, wasPut } from "./testing/store-fixture.ts";
+import { DiagnosticsRecorder } from "../testing/diagnostics-recorder.ts";
+import { errorResponse } from "./testing/scripted-member.ts";
+import { putRequest, putResponse, StoreFixture } from "./testing/store-fixture.ts";
 
 test("a call, each attempt that was repeated, and the states of a store are told of", async () => {
-  const world = new StoreWorld();
-  const { diagnostics, on } = bound(new Listener());
+  const world = new StoreFixture();
+  const { diagnostics, on } = bound(new DiagnosticsRecorder());
   const members = world.members("a:1", "b:1");
-  let asked = 0;
+  let attempts = 0;
   for (const member of members) {
     member.on(methods.put, () => {
-      asked++;
-      if (asked === 1) throw answered(etcdErrors.noLeader());
-      return wasPut(2);
+      attempts++;
+      if (attempts === 1) throw errorResponse(etcdErrors.noLeader());
+      return putResponse(2);
     });
   }
   const store = world.store(members, { diagnostics });
   const key = byteStringOfText("ü");
-  await world.play(store.put(putOf(key, "v")));
-  await assert.rejects(world.play(store.put(putOf("k", "v"), { signal: AbortSignal.abort() })), { code: "ABORTED" });
+  await world.runUntil(store.put(putRequest(key, "v")));
+  await assert.rejects(world.runUntil(store.put(putRequest("k", "v"), { signal: AbortSignal.abort() })), {
+    code: "ABORTED",
+  });
   const [retry, ...retries] = on("quorate:retry");
   assert.deepEqual([retry?.what, retry?.error.code, retries.length], ['put "ü"', "NO_LEADER", 0]);
   assert.match(retry?.endpoint ?? "", /^[ab]:1$/);
@@ -39,19 +41,19 @@ test("a call, each attempt that was repeated, and the states of a store are told
 });
 
 test("a call that failed is told of with its error", async () => {
-  const world = new StoreWorld();
-  const { diagnostics, on } = bound(new Listener());
+  const world = new StoreFixture();
+  const { diagnostics, on } = bound(new DiagnosticsRecorder());
   const members = world.members("a:1");
   members[0]?.on(methods.put, () => {
-    throw fromQuorate(answered(etcdErrors.noSpace()));
+    throw fromQuorate(errorResponse(etcdErrors.noSpace()));
   });
   const store = world.store(members, { diagnostics });
-  await assert.rejects(world.play(store.put(putOf("k", "v"))), { code: "NO_SPACE" });
+  await assert.rejects(world.runUntil(store.put(putRequest("k", "v"))), { code: "NO_SPACE" });
   const [call] = on("quorate:call");
   assert.ok(call?.error instanceof QuorateError);
   assert.equal(call.error.code, "NO_SPACE");
 });
 
-function bound(listener: Listener): Pick<Listener, "diagnostics" | "on"> {
+function bound(listener: DiagnosticsRecorder): Pick<DiagnosticsRecorder, "diagnostics" | "on"> {
   return { diagnostics: listener.diagnostics, on: (name) => listener.on(name) };
 }

@@ -5,69 +5,69 @@ import { GrpcStatus } from "../../../errors.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { CallFailure } from "../channel.ts";
 import { AddressedMember } from "./testing/addressed-member.ts";
-import { putOf, StoreWorld, watchOf } from "./testing/store-fixture.ts";
+import { putRequest, StoreFixture, watchRequest } from "./testing/store-fixture.ts";
 import { WatchCluster } from "./testing/watch-cluster.ts";
-import { heard, response, taking } from "./testing/watch-fixture.ts";
+import { consume, receivedRequests, response } from "./testing/watch-fixture.ts";
 
 test("an idle member keeps its watch stream and reports later progress, and a frozen one loses it", async () => {
-  const world = new StoreWorld();
+  const world = new StoreFixture();
   const members = world.members("a:1", "b:1");
   const cluster = new WatchCluster(members, world.random);
   const store = world.store(members);
   const streams = (): number => members.flatMap((member) => member.streams).length;
-  const { batches } = taking(store.watch(watchOf("a", { startRevision: 2, progress: true })));
-  await world.pass(120_000);
-  cluster.commit({ type: "put", request: putOf("other", "v") });
+  const { batches } = consume(store.watch(watchRequest("a", { startRevision: 2, progress: true })));
+  await world.advance(120_000);
+  cluster.commit({ type: "put", request: putRequest("other", "v") });
   for (const member of cluster.members) member.catchUp(1);
-  await world.pass(10_000);
+  await world.advance(10_000);
   assert.deepEqual([streams(), batches], [1, ["2:"]]);
-  await world.play(store.watch(watchOf("a", { startRevision: 3 })).ready);
+  await world.runUntil(store.watch(watchRequest("a", { startRevision: 3 })).ready);
   for (const member of members) member.frozen = member.streams.length > 0;
-  await world.pass(120_000);
+  await world.advance(120_000);
   assert.equal(streams(), 2);
 });
 
 test("a proxy gets no progress requests, and a watch that it refuses during an outage is retried", async () => {
-  const world = new StoreWorld();
+  const world = new StoreFixture();
   const proxy = new AddressedMember(1, world.clock);
   const refusal = response(-1, 0, { created: true, canceled: true, cancelReason: "context deadline exceeded" });
-  proxy.opened = (stream) => {
-    stream.heard = () => stream.say(stream.requests.length === 2 ? response(0, 10, { created: true }) : refusal);
+  proxy.onStream = (stream) => {
+    stream.onRequest = () => stream.send(stream.requests.length === 2 ? response(0, 10, { created: true }) : refusal);
   };
-  const { over } = taking(world.store([proxy]).watch(watchOf("a")));
-  await world.pass(120_000);
+  const { done } = consume(world.store([proxy]).watch(watchRequest("a")));
+  await world.advance(120_000);
   assert.deepEqual(
-    proxy.streams.map((stream) => heard(stream, "progressRequest")),
+    proxy.streams.map((stream) => receivedRequests(stream, "progressRequest")),
     [[]],
   );
   proxy.clusterId = 2n;
-  await assert.rejects(world.play(over), { code: "COMPACTED", message: /ID changed/ });
+  await assert.rejects(world.runUntil(done), { code: "COMPACTED", message: /ID changed/ });
 });
 
 test("ErrNotPrimary moves renewals and later calls to another member", async () => {
-  const world = new StoreWorld();
+  const world = new StoreFixture();
   const members = [1, 2].map((number) => new AddressedMember(number, world.clock));
   const store = world.store(members);
-  const { header } = await world.play(store.put(putOf("a", "v")));
+  const { header } = await world.runUntil(store.put(putRequest("a", "v")));
   const deposed = members.find(({ memberId }) => memberId === header.memberId);
   assert.ok(deposed !== undefined);
-  deposed.opened = (stream) => {
-    stream.heard = () =>
+  deposed.onStream = (stream) => {
+    stream.onRequest = () =>
       stream.end(CallFailure.answered(GrpcStatus.unknown, `${deposed.endpoint}: not a primary lessor`));
   };
-  assert.equal((await world.play(store.keepLeaseAlive(7n))).ttlSeconds, 30);
-  assert.notEqual((await world.play(store.put(putOf("a", "v")))).header.memberId, header.memberId);
+  assert.equal((await world.runUntil(store.keepLeaseAlive(7n))).ttlSeconds, 30);
+  assert.notEqual((await world.runUntil(store.put(putRequest("a", "v")))).header.memberId, header.memberId);
 });
 
 test("a denied renewal does not fail the others on its stream", async () => {
-  const world = new StoreWorld();
+  const world = new StoreFixture();
   const member = new AddressedMember(1, world.clock);
   const denied = CallFailure.answered(GrpcStatus.permissionDenied, "etcdserver: permission denied");
-  member.opened = (stream) => {
-    stream.heard = ({ ID }: { ID: bigint }) => (ID === 1n ? stream.end(denied) : stream.say({ ID, TTL: 9n }));
+  member.onStream = (stream) => {
+    stream.onRequest = ({ ID }: { ID: bigint }) => (ID === 1n ? stream.end(denied) : stream.send({ ID, TTL: 9n }));
   };
   const store = world.store([member]);
-  const results = await world.play(Promise.allSettled([1n, 2n].map((id) => store.keepLeaseAlive(id))));
+  const results = await world.runUntil(Promise.allSettled([1n, 2n].map((id) => store.keepLeaseAlive(id))));
   assert.deepEqual(
     results.map(({ status }) => status),
     ["rejected", "fulfilled"],
@@ -75,7 +75,7 @@ test("a denied renewal does not fail the others on its stream", async () => {
 });
 
 test("an overdue lease is not reported as gone before it is revoked", async () => {
-  const world = new StoreWorld();
+  const world = new StoreFixture();
   const member = new AddressedMember(1, world.clock);
   const store = world.store([member]);
   for (const [grantedTTL, expected] of [
@@ -83,6 +83,6 @@ test("an overdue lease is not reported as gone before it is revoked", async () =
     [0n, -1],
   ]) {
     member.on(methods.leaseTimeToLive, () => ({ TTL: -1n, grantedTTL, keys: [] }));
-    assert.equal((await world.play(store.leaseState(7n, false))).ttlSeconds, expected);
+    assert.equal((await world.runUntil(store.leaseState(7n, false))).ttlSeconds, expected);
   }
 });

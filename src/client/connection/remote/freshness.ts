@@ -9,9 +9,9 @@
  */
 
 /** Pairs kept; when there are more, every second one goes: a bound is then met a little less often. */
-const MOST_PAIRS = 128;
+const MAX_SAMPLES = 128;
 
-interface Pair {
+interface Sample {
   readonly sentAt: number;
   readonly revision: number;
 }
@@ -19,7 +19,7 @@ interface Pair {
 export class Freshness {
   #seen = 0;
   /** Ascending by `sentAt`. */
-  #pairs: Pair[] = [];
+  #samples: Sample[] = [];
 
   /** The highest revision that was read or written through this store; 0: nothing was. */
   get seen(): number {
@@ -27,38 +27,39 @@ export class Freshness {
   }
 
   /** A caller is given something as of this revision. */
-  note(revision: number): void {
+  observe(revision: number): void {
     if (revision > this.#seen) this.#seen = revision;
   }
 
   /** The store knows less than it did: what was known of it is of other data. */
-  restart(revision: number): void {
+  reset(revision: number): void {
     this.#seen = revision;
-    this.#pairs = [];
+    this.#samples = [];
   }
 
   /** `note` for an answer that holds everything acknowledged before `sentAt`, ms on the store's clock. */
-  noteCurrent(sentAt: number, revision: number): void {
+  observeLinearizable(sentAt: number, revision: number): void {
     if (revision === 0) return;
-    this.note(revision);
-    const pairs = this.#pairs;
-    let at = pairs.length;
-    while (at > 0 && (pairs[at - 1] as Pair).sentAt > sentAt) at--;
-    const before = pairs[at - 1];
+    this.observe(revision);
+    const samples = this.#samples;
+    let position = samples.length;
+    while (position > 0 && (samples[position - 1] as Sample).sentAt > sentAt) position--;
+    const previous = samples[position - 1];
     // The same revision, asked for later, says more.
-    if (before?.revision === revision && at === pairs.length) pairs[at - 1] = { sentAt, revision };
-    else pairs.splice(at, 0, { sentAt, revision });
-    if (pairs.length > MOST_PAIRS) this.#pairs = pairs.filter((_, index) => index % 2 === (pairs.length - 1) % 2);
+    if (previous?.revision === revision && position === samples.length) samples[position - 1] = { sentAt, revision };
+    else samples.splice(position, 0, { sentAt, revision });
+    if (samples.length > MAX_SAMPLES)
+      this.#samples = samples.filter((_, index) => index % 2 === (samples.length - 1) % 2);
   }
 
   /** The revision from which on a state holds everything acknowledged before `time`; null: not known. */
   revisionAt(time: number): number | null {
-    let least: number | null = null;
-    for (let at = this.#pairs.length - 1; at >= 0; at--) {
-      const { sentAt, revision } = this.#pairs[at] as Pair;
+    let lowest: number | null = null;
+    for (let index = this.#samples.length - 1; index >= 0; index--) {
+      const { sentAt, revision } = this.#samples[index] as Sample;
       if (sentAt < time) break;
-      if (least === null || revision < least) least = revision;
+      if (lowest === null || revision < lowest) lowest = revision;
     }
-    return least;
+    return lowest;
   }
 }

@@ -26,8 +26,8 @@ export class InFlightCalls {
   }
 
   /** @throws QuorateError `CLOSED` */
-  assertOpen(what: string): void {
-    if (this.#closed !== null) throw storeErrors.closed(what, this.#closed.reason);
+  assertOpen(description: string): void {
+    if (this.#closed !== null) throw storeErrors.closed(description, this.#closed.reason);
   }
 
   /**
@@ -36,17 +36,17 @@ export class InFlightCalls {
    * @param timeoutMs `Infinity` for no timeout
    * @throws QuorateError `CLOSED`, `ABORTED`, or `INVALID_ARGUMENT` if the timeout is out of range
    */
-  begin(what: string, timeoutMs: number, { signal }: Pick<CallOptions, "signal"> = {}): OperationContext {
-    this.assertOpen(what);
+  begin(description: string, timeoutMs: number, { signal }: Pick<CallOptions, "signal"> = {}): OperationContext {
+    this.assertOpen(description);
     const hasTimeout = timeoutMs !== Number.POSITIVE_INFINITY;
     if (hasTimeout && !(timeoutMs > 0 && timeoutMs <= MAX_TIMER_MS)) {
       throw storeErrors.invalidArgument(
-        `${what}: timeoutMs is ${timeoutMs}: it must be above 0 and at most ${MAX_TIMER_MS}`,
+        `${description}: timeoutMs is ${timeoutMs}: it must be above 0 and at most ${MAX_TIMER_MS}`,
       );
     }
-    if (signal?.aborted === true) throw storeErrors.aborted(what, signal.reason);
+    if (signal?.aborted === true) throw storeErrors.aborted(description, signal.reason);
     const id = this.#nextId++;
-    const options: { what: string; signal?: AbortSignal; timeoutMs?: number } = { what };
+    const options: { label: string; signal?: AbortSignal; timeoutMs?: number } = { label: description };
     if (signal) options.signal = signal;
     if (hasTimeout) options.timeoutMs = timeoutMs;
     const ctx = OperationContext.forRequest(this.#clock, options, () => {

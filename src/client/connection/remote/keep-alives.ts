@@ -13,7 +13,7 @@ import type { LeaseId } from "../../../shared/wire/kv.ts";
 import { leaseKeepAlive, memberList } from "../../../shared/wire/methods.ts";
 import { CallFailure, type OutboundStream } from "../channel.ts";
 import type { LeaseRenewal } from "../store.ts";
-import { type Attempt, LEAST_ATTEMPT_MS, metadataOf } from "./calls.ts";
+import { type Attempt, MIN_ATTEMPT_MS, metadataOf } from "./calls.ts";
 import type { Connected } from "./member.ts";
 
 /** The proxy sends renewals every 500 ms. One that takes this long has joined an earlier stream's schedule, ms. */
@@ -24,7 +24,7 @@ export interface Renewal extends LeaseRenewal {
   readonly revision: number;
 }
 
-interface Waiting {
+interface PendingRenewal {
   /** Its position among the requests of the stream. */
   readonly sequence: number;
   readonly sentAt: number;
@@ -46,12 +46,14 @@ export class KeepAlives {
     return (connected, token, timeoutMs, ctx) => {
       if (!this.#isProxy.has(connected)) this.#detectProxy(connected, token, timeoutMs);
       if (this.#isProxy.get(connected) === true) {
-        const own = new KeepAliveStream(connected, token, this.#clock);
-        return own.renew(id, Math.min(timeoutMs, PROXY_ATTEMPT_MS), ctx.signal).finally(() => own.close(interrupted()));
+        const dedicated = new KeepAliveStream(connected, token, this.#clock);
+        return dedicated
+          .renew(id, Math.min(timeoutMs, PROXY_ATTEMPT_MS), ctx.signal)
+          .finally(() => dedicated.close(interrupted()));
       }
       let stream = this.#stream;
-      if (stream === null || stream.isOver || stream.connected !== connected || stream.token !== token) {
-        stream?.close(new CallFailure("UNAVAILABLE", GrpcStatus.unavailable, MOVED, { mayHaveArrived: true }));
+      if (stream === null || stream.isClosed || stream.connected !== connected || stream.token !== token) {
+        stream?.close(new CallFailure("UNAVAILABLE", GrpcStatus.unavailable, MOVED_MESSAGE, { mayHaveArrived: true }));
         stream = new KeepAliveStream(connected, token, this.#clock);
         this.#stream = stream;
       }
@@ -89,7 +91,7 @@ function interrupted(): CallFailure {
   });
 }
 
-const MOVED = "renewals have moved to another connection";
+const MOVED_MESSAGE = "renewals have moved to another connection";
 
 class KeepAliveStream {
   readonly connected: Connected;
@@ -97,9 +99,9 @@ class KeepAliveStream {
   readonly #clock: Clock;
   readonly #outbound: OutboundStream<{ readonly ID: bigint }>;
   /** Those of one lease in the order in which they were sent, which is that of their answers. */
-  readonly #waiting = new Map<LeaseId, Waiting[]>();
+  readonly #pending = new Map<LeaseId, PendingRenewal[]>();
   #sent = 0;
-  #over: CallFailure | null = null;
+  #endError: CallFailure | null = null;
 
   constructor(connected: Connected, token: string, clock: Clock) {
     this.connected = connected;
@@ -109,7 +111,7 @@ class KeepAliveStream {
       leaseKeepAlive,
       {
         // The proxy reports a missing lease as -1, a member as 0.
-        reply: ({ ID, TTL, header }) => this.#answered(ID, Math.max(0, Number(TTL)), Number(header?.revision ?? 0)),
+        reply: ({ ID, TTL, header }) => this.#onResponse(ID, Math.max(0, Number(TTL)), Number(header?.revision ?? 0)),
         ended: (error) =>
           this.#end(error ?? CallFailure.answered(GrpcStatus.unavailable, "the member ended the stream")),
       },
@@ -117,61 +119,61 @@ class KeepAliveStream {
     );
   }
 
-  get isOver(): boolean {
-    return this.#over !== null;
+  get isClosed(): boolean {
+    return this.#endError !== null;
   }
 
   renew(id: LeaseId, timeoutMs: number, signal: AbortSignal): Promise<Renewal> {
-    if (this.#over !== null) return Promise.reject(this.#over);
+    if (this.#endError !== null) return Promise.reject(this.#endError);
     const { promise, resolve, reject } = Promise.withResolvers<Renewal>();
-    const waiting: Waiting = { sequence: this.#sent++, sentAt: this.#clock.now(), resolve, reject };
-    const queue = this.#waiting.get(id);
-    if (queue === undefined) this.#waiting.set(id, [waiting]);
-    else queue.push(waiting);
-    const give = (error: CallFailure): void => {
+    const renewal: PendingRenewal = { sequence: this.#sent++, sentAt: this.#clock.now(), resolve, reject };
+    const queue = this.#pending.get(id);
+    if (queue === undefined) this.#pending.set(id, [renewal]);
+    else queue.push(renewal);
+    const abandon = (error: CallFailure): void => {
       // Its answer may still come, and is then taken for nobody: the order of the others holds.
       reject(error);
-      if (this.#clock.now() - waiting.sentAt >= LEAST_ATTEMPT_MS) this.close(error);
+      if (this.#clock.now() - renewal.sentAt >= MIN_ATTEMPT_MS) this.close(error);
     };
-    const overdue = this.#clock.after(timeoutMs, () =>
-      give(
+    const timer = this.#clock.after(timeoutMs, () =>
+      abandon(
         new CallFailure("DEADLINE_EXCEEDED", GrpcStatus.deadlineExceeded, `no response within ${timeoutMs} ms`, {
           mayHaveArrived: true,
         }),
       ),
     );
     const abort = (): void =>
-      give(
+      abandon(
         new CallFailure("CANCELLED", GrpcStatus.cancelled, "the lease renewal was cancelled", { mayHaveArrived: true }),
       );
     signal.addEventListener("abort", abort, { once: true });
     this.#outbound.send({ ID: id });
     return promise.finally(() => {
-      overdue.cancel();
+      timer.cancel();
       signal.removeEventListener("abort", abort);
     });
   }
 
   close(error: CallFailure): void {
-    if (this.#over !== null) return;
+    if (this.#endError !== null) return;
     this.#outbound.cancel();
     this.#end(error);
   }
 
-  #answered(id: LeaseId, ttlSeconds: number, revision: number): void {
-    const queue = this.#waiting.get(id);
+  #onResponse(id: LeaseId, ttlSeconds: number, revision: number): void {
+    const queue = this.#pending.get(id);
     const first = queue?.shift();
-    if (queue?.length === 0) this.#waiting.delete(id);
+    if (queue?.length === 0) this.#pending.delete(id);
     first?.resolve({ ttlSeconds, sentAt: first.sentAt, revision });
   }
 
   #end(error: CallFailure): void {
-    if (this.#over !== null) return;
-    this.#over = error;
-    const all = [...this.#waiting.values()].flat().sort((a, b) => a.sequence - b.sequence);
-    this.#waiting.clear();
+    if (this.#endError !== null) return;
+    this.#endError = error;
+    const all = [...this.#pending.values()].flat().sort((a, b) => a.sequence - b.sequence);
+    this.#pending.clear();
     // A denied renewal ends the whole stream, but the denial concerns only the oldest request.
     const isDenial = error.status === GrpcStatus.permissionDenied;
-    for (const [at, waiting] of all.entries()) waiting.reject(isDenial && at > 0 ? interrupted() : error);
+    for (const [index, renewal] of all.entries()) renewal.reject(isDenial && index > 0 ? interrupted() : error);
   }
 }

@@ -2,15 +2,15 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as methods from "../../../shared/wire/methods.ts";
 import { AddressedMember } from "./testing/addressed-member.ts";
-import { putOf, StoreWorld, watchOf } from "./testing/store-fixture.ts";
+import { putRequest, StoreFixture, watchRequest } from "./testing/store-fixture.ts";
 
-class Cluster extends StoreWorld {
+class Cluster extends StoreFixture {
   readonly all = [1, 2, 3].map((number) => new AddressedMember(number, this.clock));
   readonly client = this.store(this.all);
 
   /** Returns the member that served a write. */
   async write(): Promise<AddressedMember> {
-    const { header } = await this.play(this.client.put(putOf("a", "")));
+    const { header } = await this.runUntil(this.client.put(putRequest("a", "")));
     return this.all[Number(header.memberId) - 1] as AddressedMember;
   }
 
@@ -24,7 +24,7 @@ class Cluster extends StoreWorld {
 
   async route(): Promise<void> {
     this.client.preferLeader();
-    await this.pass(1_100);
+    await this.advance(1_100);
   }
 }
 
@@ -56,14 +56,14 @@ test("an unreachable leader is looked for once per term, and calls continue", as
 
 test("open watches stay on their member, and new ones go to the leader", async () => {
   const cluster = new Cluster();
-  for (const member of cluster.all) member.opened = () => undefined;
+  for (const member of cluster.all) member.onStream = () => undefined;
   const before = await cluster.write();
-  cluster.client.watch(watchOf("a"));
+  cluster.client.watch(watchRequest("a"));
   const leader = await cluster.elect();
   await cluster.route();
-  cluster.client.watch(watchOf("b"));
-  await cluster.pass(10);
+  cluster.client.watch(watchRequest("b"));
+  await cluster.advance(10);
   for (const { streams } of [before, leader]) {
-    assert.equal(streams.filter(({ path, isOver }) => path === methods.watch.path && !isOver).length, 1);
+    assert.equal(streams.filter(({ path, isClosed }) => path === methods.watch.path && !isClosed).length, 1);
   }
 });

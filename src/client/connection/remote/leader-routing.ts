@@ -4,21 +4,21 @@
  */
 import type { Clock } from "../../../environment.ts";
 import type { Members } from "./members.ts";
-import type { Admission } from "./verify-cluster.ts";
+import type { ClusterVerifier } from "./verify-cluster.ts";
 
 /** Limits the surveys during a series of elections. */
 const SURVEY_INTERVAL_MS = 1_000;
 
 export class LeaderRouting {
   readonly #members: Members;
-  readonly #admission: Admission;
+  readonly #verifier: ClusterVerifier;
   readonly #clock: Clock;
   #routedTerm = 0;
   #nextSurveyAt = Number.NEGATIVE_INFINITY;
 
-  constructor(members: Members, admission: Admission, clock: Clock) {
+  constructor(members: Members, verifier: ClusterVerifier, clock: Clock) {
     this.#members = members;
-    this.#admission = admission;
+    this.#verifier = verifier;
     this.#clock = clock;
   }
 
@@ -27,7 +27,7 @@ export class LeaderRouting {
     if (term === this.#routedTerm || this.#members.size < 2 || this.#clock.now() < this.#nextSurveyAt) return;
     this.#routedTerm = term;
     this.#nextSurveyAt = this.#clock.now() + SURVEY_INTERVAL_MS;
-    void this.#admission.findLeader(term).then((address) => {
+    void this.#verifier.findLeader(term).then((address) => {
       if (address !== null && term === this.#routedTerm) this.#members.prefer(address);
     });
   }

@@ -12,7 +12,7 @@ import type { ClusterIdentity } from "./cluster-identity.ts";
 import { KeepAlives } from "./keep-alives.ts";
 
 /** Answered by the leader, but with the header of the member that was asked. */
-const ASK: CallKind = { isRead: true, needsLeader: true, isCurrent: false };
+const LEASE_QUERY: CallKind = { isRead: true, needsLeader: true, isCurrent: false };
 
 /** The calls of etcd's Lease service. */
 export class Leases {
@@ -53,11 +53,11 @@ export class Leases {
   }
 
   async keepAlive(id: LeaseId, ctx: OperationContext): Promise<LeaseRenewal> {
-    const floor = this.#identity.revision;
-    const { response } = await this.#calls.attempt(ASK, ctx, this.#keepAlives.renew(id));
+    const seenRevision = this.#identity.revision;
+    const { response } = await this.#calls.attempt(LEASE_QUERY, ctx, this.#keepAlives.renew(id));
     const { ttlSeconds, sentAt, revision } = response;
     // A restored etcd still renews the lease, but has lost the keys that were attached after the snapshot.
-    if (revision > 0 && revision < floor) {
+    if (revision > 0 && revision < seenRevision) {
       await this.#readRevision(ctx).catch((error: unknown) => {
         if (!(error instanceof QuorateError && error.code === "PERMISSION_DENIED")) throw error;
       });
@@ -66,7 +66,7 @@ export class Leases {
   }
 
   async state(id: LeaseId, withKeys: boolean, ctx: OperationContext): Promise<LeaseState> {
-    const { response } = await this.#calls.call(methods.leaseTimeToLive, { ID: id, keys: withKeys }, ASK, ctx);
+    const { response } = await this.#calls.call(methods.leaseTimeToLive, { ID: id, keys: withKeys }, LEASE_QUERY, ctx);
     return {
       id,
       // etcd reports a negative TTL for an overdue lease that it has not revoked yet, and that a new leader would extend.

@@ -13,15 +13,15 @@ export interface Connected {
 /**
  * How it is with the connection. `resting`: the last attempt failed, and the next one is not due yet.
  */
-export type Standing =
-  | { readonly is: "idle" }
-  | { readonly is: "dialling"; readonly attempt: AbortController }
-  | { readonly is: "up"; readonly connected: Connected }
-  | { readonly is: "resting"; readonly timer: Scheduled }
-  | { readonly is: "closed" };
+export type ConnectionState =
+  | { readonly type: "idle" }
+  | { readonly type: "dialling"; readonly attempt: AbortController }
+  | { readonly type: "up"; readonly connected: Connected }
+  | { readonly type: "resting"; readonly timer: Scheduled }
+  | { readonly type: "closed" };
 
 /** What was wrong with an answer, or with its absence. */
-export type Doubt = "leaderless" | "stopping" | "silent";
+export type SuspectReason = "leaderless" | "stopping" | "silent";
 
 export interface MemberPorts {
   readonly clock: Clock;
@@ -29,18 +29,18 @@ export interface MemberPorts {
   readonly limits: RemoteLimits;
   dial(dialler: Dialler, signal: AbortSignal): Promise<Channel>;
   /** Its standing, or what is thought of it, is another than before. */
-  changed(): void;
+  onChange(): void;
 }
 
 /** One address: its connection, and what calls have learned about it. */
 export class Member {
   readonly dialler: Dialler;
   readonly #ports: MemberPorts;
-  readonly #rests: Backoff;
-  readonly #doubts: Backoff;
-  #standing: Standing = { is: "idle" };
-  #doubt: Doubt | null = null;
-  #doubtedUntil = Number.NEGATIVE_INFINITY;
+  readonly #reconnectBackoff: Backoff;
+  readonly #suspicionBackoff: Backoff;
+  #connectionState: ConnectionState = { type: "idle" };
+  #suspectReason: SuspectReason | null = null;
+  #suspectedUntil = Number.NEGATIVE_INFINITY;
   /** Why it could not be used last. */
   error: Error | null = null;
 
@@ -48,121 +48,121 @@ export class Member {
     const { random, limits } = ports;
     this.dialler = dialler;
     this.#ports = ports;
-    this.#rests = new Backoff(random, limits.firstBackOffMs, limits.longestBackOffMs);
+    this.#reconnectBackoff = new Backoff(random, limits.firstBackOffMs, limits.longestBackOffMs);
     // Longer: a member is left alone for a while, not only for a pause, if there is another.
-    this.#doubts = new Backoff(random, 10 * limits.firstBackOffMs, 5 * limits.longestBackOffMs);
+    this.#suspicionBackoff = new Backoff(random, 10 * limits.firstBackOffMs, 5 * limits.longestBackOffMs);
   }
 
   get endpoint(): string {
     return this.dialler.endpoint;
   }
 
-  get standing(): Standing {
-    return this.#standing;
+  get connectionState(): ConnectionState {
+    return this.#connectionState;
   }
 
   get connected(): Connected | null {
-    return this.#standing.is === "up" ? this.#standing.connected : null;
+    return this.#connectionState.type === "up" ? this.#connectionState.connected : null;
   }
 
   /** Calls should rather go elsewhere for now. */
-  get isDoubted(): boolean {
-    return this.#doubtedUntil > this.#ports.clock.now();
+  get isSuspected(): boolean {
+    return this.#suspectedUntil > this.#ports.clock.now();
   }
 
   /** It said so, and nothing has shown the contrary since. */
   get isLeaderless(): boolean {
-    return this.#doubt === "leaderless";
+    return this.#suspectReason === "leaderless";
   }
 
-  get doubtedUntil(): number {
-    return this.#doubtedUntil;
+  get suspectedUntil(): number {
+    return this.#suspectedUntil;
   }
 
   /** Begins to connect, if it may. */
   dial(): void {
-    if (this.#standing.is !== "idle") return;
+    if (this.#connectionState.type !== "idle") return;
     const attempt = new AbortController();
-    this.#standing = { is: "dialling", attempt };
+    this.#connectionState = { type: "dialling", attempt };
     this.#ports.dial(this.dialler, attempt.signal).then(
-      (channel) => this.#reached(attempt, channel),
-      (error: unknown) => this.#missed(attempt, error),
+      (channel) => this.#onConnected(attempt, channel),
+      (error: unknown) => this.#onDialFailed(attempt, error),
     );
-    this.#ports.changed();
+    this.#ports.onChange();
   }
 
-  doubt(connected: Connected, doubt: Doubt, error: Error): void {
+  suspect(connected: Connected, reason: SuspectReason, error: Error): void {
     if (this.connected !== connected) return;
     this.error = error;
-    this.#doubt = doubt;
+    this.#suspectReason = reason;
     // Calls that fail together are one reason to doubt, not many.
-    if (!this.isDoubted) this.#doubtedUntil = this.#ports.clock.now() + this.#doubts.next();
-    this.#ports.changed();
+    if (!this.isSuspected) this.#suspectedUntil = this.#ports.clock.now() + this.#suspicionBackoff.next();
+    this.#ports.onChange();
   }
 
   /** It did what only a member with a leader can. */
-  trust(connected: Connected): void {
+  clearSuspicion(connected: Connected): void {
     if (this.connected !== connected) return;
-    this.#doubts.reset();
-    if (this.#doubt === null) return;
-    this.#doubt = null;
-    this.#doubtedUntil = Number.NEGATIVE_INFINITY;
-    this.#ports.changed();
+    this.#suspicionBackoff.reset();
+    if (this.#suspectReason === null) return;
+    this.#suspectReason = null;
+    this.#suspectedUntil = Number.NEGATIVE_INFINITY;
+    this.#ports.onChange();
   }
 
   close(): void {
-    const standing = this.#standing;
-    this.#standing = { is: "closed" };
-    switch (standing.is) {
+    const state = this.#connectionState;
+    this.#connectionState = { type: "closed" };
+    switch (state.type) {
       case "dialling":
-        standing.attempt.abort();
+        state.attempt.abort();
         break;
       case "up":
-        standing.connected.channel.close();
+        state.connected.channel.close();
         break;
       case "resting":
-        standing.timer.cancel();
+        state.timer.cancel();
         break;
       default:
         break;
     }
   }
 
-  #reached(attempt: AbortController, channel: Channel): void {
-    const standing = this.#standing;
-    if (standing.is !== "dialling" || standing.attempt !== attempt) return channel.close();
+  #onConnected(attempt: AbortController, channel: Channel): void {
+    const state = this.#connectionState;
+    if (state.type !== "dialling" || state.attempt !== attempt) return channel.close();
     const connected: Connected = { member: this, channel };
-    this.#standing = { is: "up", connected };
-    this.#doubt = null;
-    this.#doubtedUntil = Number.NEGATIVE_INFINITY;
+    this.#connectionState = { type: "up", connected };
+    this.#suspectReason = null;
+    this.#suspectedUntil = Number.NEGATIVE_INFINITY;
     channel.onLost((reason) => {
       if (this.connected !== connected) return;
       channel.close();
       this.error = reason;
       // One that loses each connection at once is no better than one that refuses them.
-      this.#rest();
+      this.#backOff();
     });
-    this.#ports.changed();
+    this.#ports.onChange();
   }
 
-  #missed(attempt: AbortController, error: unknown): void {
-    const standing = this.#standing;
-    if (standing.is !== "dialling" || standing.attempt !== attempt) return;
+  #onDialFailed(attempt: AbortController, error: unknown): void {
+    const state = this.#connectionState;
+    if (state.type !== "dialling" || state.attempt !== attempt) return;
     this.error = isError(error) ? error : new Error(String(error));
-    this.#rest();
+    this.#backOff();
   }
 
-  #rest(): void {
-    const timer = this.#ports.clock.after(this.#rests.next(), () => {
-      this.#standing = { is: "idle" };
-      this.#ports.changed();
+  #backOff(): void {
+    const timer = this.#ports.clock.after(this.#reconnectBackoff.next(), () => {
+      this.#connectionState = { type: "idle" };
+      this.#ports.onChange();
     });
-    this.#standing = { is: "resting", timer };
-    this.#ports.changed();
+    this.#connectionState = { type: "resting", timer };
+    this.#ports.onChange();
   }
 
   /** A call was answered over its connection: the next one that is lost is the first again. */
-  proved(connected: Connected): void {
-    if (this.connected === connected) this.#rests.reset();
+  resetBackoff(connected: Connected): void {
+    if (this.connected === connected) this.#reconnectBackoff.reset();
   }
 }

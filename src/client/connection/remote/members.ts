@@ -13,7 +13,7 @@ import type { Dialler } from "../channel.ts";
 import { type EndpointReport, storeErrors } from "../errors.ts";
 import type { StoreState } from "../store.ts";
 import { Addresses } from "./addresses.ts";
-import { type Connected, type Doubt, Member, type MemberPorts } from "./member.ts";
+import { type Connected, Member, type MemberPorts, type SuspectReason } from "./member.ts";
 import type { RemoteLimits } from "./options.ts";
 
 export interface MembersOptions {
@@ -30,8 +30,8 @@ export class Members {
   /** The one in use, or to be tried, is the first. */
   #order: readonly Member[] = [];
   readonly #addresses: Addresses;
-  readonly #waiting = new Set<() => void>();
-  #stagger: Scheduled | null = null;
+  readonly #waiters = new Set<() => void>();
+  #staggerTimer: Scheduled | null = null;
   /** Becomes the member in use if the connection attempt in progress succeeds. */
   #preferred: Member | null = null;
   #moves = 0;
@@ -40,7 +40,7 @@ export class Members {
 
   constructor(options: MembersOptions) {
     this.#options = options;
-    this.#addresses = new Addresses(options.diallers, options.clock, () => this.#changed());
+    this.#addresses = new Addresses(options.diallers, options.clock, () => this.#onChange());
   }
 
   get state(): StoreState {
@@ -62,24 +62,24 @@ export class Members {
     if (member === undefined || member === this.#order[0]) return;
     this.#preferred = member;
     member.dial();
-    this.#changed();
+    this.#onChange();
   }
 
   /** Begins to connect. */
   start(): void {
-    this.#changed();
+    this.#onChange();
   }
 
   /**
    * A member to talk to: the one in use, unless it is among `without`. If nothing better can be had, one that is.
    * @throws QuorateError UNAVAILABLE instead of TIMEOUT if none was reached, else why `ctx` is over
    */
-  async reach(ctx: OperationContext, without: ReadonlySet<Member> = NONE): Promise<Connected> {
+  async getConnection(ctx: OperationContext, excluded: ReadonlySet<Member> = NONE): Promise<Connected> {
     for (;;) {
-      const found = this.#find(without);
+      const found = this.#find(excluded);
       if (found !== null) return found;
       const { promise, resolve } = Promise.withResolvers<void>();
-      this.#waiting.add(resolve);
+      this.#waiters.add(resolve);
       try {
         await ctx.race(promise);
       } catch (error) {
@@ -88,7 +88,7 @@ export class Members {
         }
         throw error;
       } finally {
-        this.#waiting.delete(resolve);
+        this.#waiters.delete(resolve);
       }
     }
   }
@@ -101,122 +101,122 @@ export class Members {
   }
 
   /** It failed a call or a stream in a way that others may not. */
-  doubt(connected: Connected, doubt: Doubt, error: Error): void {
-    connected.member.doubt(connected, doubt, error);
+  suspect(connected: Connected, reason: SuspectReason, error: Error): void {
+    connected.member.suspect(connected, reason, error);
   }
 
   /** It answered; `withLeader`: what only a member with a leader can. */
-  answered(connected: Connected, withLeader: boolean): void {
-    connected.member.proved(connected);
-    if (withLeader) connected.member.trust(connected);
+  recordResponse(connected: Connected, withLeader: boolean): void {
+    connected.member.resetBackoff(connected);
+    if (withLeader) connected.member.clearSuspicion(connected);
   }
 
   close(reason: Error | null): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#stagger?.cancel();
+    this.#staggerTimer?.cancel();
     for (const member of this.#order) member.close();
-    this.#tell({ is: "closed", error: reason });
+    this.#setState({ is: "closed", error: reason });
   }
 
-  #find(without: ReadonlySet<Member>): Connected | null {
+  #find(excluded: ReadonlySet<Member>): Connected | null {
     for (const member of this.#order) {
-      if (!without.has(member) && !member.isDoubted && member.connected !== null) return member.connected;
+      if (!excluded.has(member) && !member.isSuspected && member.connected !== null) return member.connected;
     }
     // Better to wait for a connection than to ask again who has failed, but not for one that nobody is making.
-    if (this.#dialNext(without)) return null;
+    if (this.#dialNext(excluded)) return null;
     const up = this.#order.filter(({ connected }) => connected !== null);
-    const fresh = up.filter((member) => !without.has(member));
-    const [best] = (fresh.length > 0 ? fresh : up).sort((a, b) => a.doubtedUntil - b.doubtedUntil);
+    const eligible = up.filter((member) => !excluded.has(member));
+    const [best] = (eligible.length > 0 ? eligible : up).sort((a, b) => a.suspectedUntil - b.suspectedUntil);
     return best?.connected ?? null;
   }
 
   /** Sees to it that a connection is being made to a member that may be of use. False: there is none to make. */
-  #dialNext(without: ReadonlySet<Member>): boolean {
-    const useful = this.#order.filter((member) => !without.has(member) && member !== this.#preferred);
-    if (useful.some(({ standing }) => standing.is === "dialling")) return true;
-    const next = useful.find(({ standing }) => standing.is === "idle");
+  #dialNext(excluded: ReadonlySet<Member>): boolean {
+    const candidates = this.#order.filter((member) => !excluded.has(member) && member !== this.#preferred);
+    if (candidates.some(({ connectionState }) => connectionState.type === "dialling")) return true;
+    const next = candidates.find(({ connectionState }) => connectionState.type === "idle");
     if (next === undefined) return false;
     this.#dial(next);
     return true;
   }
 
   #dial(member: Member): void {
-    this.#stagger?.cancel();
-    this.#stagger = this.#options.clock.after(this.#options.limits.dialStaggerMs, () => {
-      this.#stagger = null;
-      if (this.#hasGood()) return;
-      const idle = this.#order.find(({ standing }) => standing.is === "idle");
+    this.#staggerTimer?.cancel();
+    this.#staggerTimer = this.#options.clock.after(this.#options.limits.dialStaggerMs, () => {
+      this.#staggerTimer = null;
+      if (this.#hasHealthyMember()) return;
+      const idle = this.#order.find(({ connectionState }) => connectionState.type === "idle");
       if (idle !== undefined) this.#dial(idle);
     });
     member.dial();
   }
 
-  #hasGood(): boolean {
-    return this.#order.some((member) => member.connected !== null && !member.isDoubted);
+  #hasHealthyMember(): boolean {
+    return this.#order.some((member) => member.connected !== null && !member.isSuspected);
   }
 
   /** A member came, went, or is thought of otherwise. */
-  #changed(): void {
+  #onChange(): void {
     if (this.#closed) return;
-    this.#followAddresses();
+    this.#syncAddresses();
     this.#moveToPreferred();
-    const good = this.#order.findIndex((member) => member.connected !== null && !member.isDoubted);
-    if (good > 0) this.#order = [...this.#order.slice(good), ...this.#order.slice(0, good)];
-    if (good === -1) {
+    const healthyIndex = this.#order.findIndex((member) => member.connected !== null && !member.isSuspected);
+    if (healthyIndex > 0) this.#order = [...this.#order.slice(healthyIndex), ...this.#order.slice(0, healthyIndex)];
+    if (healthyIndex === -1) {
       this.#addresses.refresh();
       this.#dialNext(NONE);
     }
-    this.#tell(this.#stateNow());
-    const waiting = [...this.#waiting];
-    this.#waiting.clear();
-    for (const wake of waiting) wake();
+    this.#setState(this.#computeState());
+    const waiters = [...this.#waiters];
+    this.#waiters.clear();
+    for (const wake of waiters) wake();
   }
 
   #moveToPreferred(): void {
     const member = this.#preferred;
-    if (member === null || member.standing.is === "dialling") return;
+    if (member === null || member.connectionState.type === "dialling") return;
     this.#preferred = null;
-    if (member.connected === null || member.isDoubted) return;
+    if (member.connected === null || member.isSuspected) return;
     this.#order = [member, ...this.#order.filter((other) => other !== member)];
     this.#moves += 1;
   }
 
   /** Adds a member for each new address. A member whose address is gone stays until its connection ends. */
-  #followAddresses(): void {
+  #syncAddresses(): void {
     const { clock, random, limits, dial } = this.#options;
     const { current } = this.#addresses;
-    const kept = this.#order.filter(({ dialler, connected }) => connected !== null || current.includes(dialler));
-    for (const member of this.#order) if (!kept.includes(member)) member.close();
+    const retained = this.#order.filter(({ dialler, connected }) => connected !== null || current.includes(dialler));
+    for (const member of this.#order) if (!retained.includes(member)) member.close();
     const added = current
-      .filter((dialler) => !kept.some((member) => member.dialler === dialler))
-      .map((dialler) => new Member(dialler, { clock, random, limits, dial, changed: () => this.#changed() }));
+      .filter((dialler) => !retained.some((member) => member.dialler === dialler))
+      .map((dialler) => new Member(dialler, { clock, random, limits, dial, onChange: () => this.#onChange() }));
     const first = added.length === 0 ? 0 : random.uint32() % added.length;
-    this.#order = [...kept, ...added.slice(first), ...added.slice(0, first)];
+    this.#order = [...retained, ...added.slice(first), ...added.slice(0, first)];
   }
 
-  #stateNow(): StoreState {
+  #computeState(): StoreState {
     const up = this.#order.filter(({ connected }) => connected !== null);
     const [inUse] = up;
     if (inUse === undefined) {
       return { is: "connecting", error: this.#order.find(({ error }) => error !== null)?.error ?? null };
     }
-    const leading = up.find(({ isLeaderless }) => !isLeaderless);
-    return leading === undefined
+    const withLeader = up.find(({ isLeaderless }) => !isLeaderless);
+    return withLeader === undefined
       ? { is: "leaderless", endpoint: inUse.endpoint }
-      : { is: "connected", endpoint: leading.endpoint };
+      : { is: "connected", endpoint: withLeader.endpoint };
   }
 
-  #tell(state: StoreState): void {
-    const before = this.#state;
+  #setState(state: StoreState): void {
+    const previous = this.#state;
     this.#state = state;
-    if (!isSame(before, state)) this.#options.stateChanged(state);
+    if (!isSameState(previous, state)) this.#options.stateChanged(state);
   }
 }
 
 const NONE: ReadonlySet<Member> = new Set();
 
-function isSame(a: StoreState, b: StoreState): boolean {
+function isSameState(a: StoreState, b: StoreState): boolean {
   if (a.is === "connecting") return b.is === "connecting" && a.error?.message === b.error?.message;
   if (a.is === "closed" || b.is === "closed" || b.is === "connecting") return a.is === b.is;
   return a.is === b.is && a.endpoint === b.endpoint;

@@ -87,6 +87,6 @@ const DEFAULTS: RemoteLimits = {
 };
 
 /** @throws QuorateError INVALID_ARGUMENT naming the option that cannot be used */
-export function limitsOf(options: RemoteStoreOptions): RemoteLimits {
+export function resolveLimits(options: RemoteStoreOptions): RemoteLimits {
   return { ...DEFAULTS, ...pick<Partial<RemoteLimits>>(checkOptions("RemoteStore", options, REMOTE_STORE), LIMITS) };
 }

@@ -4,7 +4,7 @@ import { GrpcStatus } from "../../../errors.ts";
 import type { ResponseHeader } from "../../../shared/wire/kv.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { CallFailure, type Channel, type Dialler } from "../channel.ts";
-import { overdue, unavailable } from "../no-response.ts";
+import { deadlineExceeded, unavailable } from "../no-response.ts";
 import { metadataOf } from "./calls.ts";
 import { watchProbe } from "./watch-probe.ts";
 
@@ -44,9 +44,9 @@ export async function identify(
   channel: Channel,
   options: SurveyOptions,
 ): Promise<MemberReport | null> {
-  for (const ask of [byStatus, byWatchProbe]) {
+  for (const query of [identifyByStatus, identifyByWatchProbe]) {
     try {
-      const report = await ask(channel, options);
+      const report = await query(channel, options);
       if (report.clusterId !== 0n) return { endpoint: address, ...report };
     } catch (error) {
       if (!(error instanceof CallFailure && REFUSALS.has(error.status))) throw error;
@@ -57,7 +57,7 @@ export async function identify(
 
 type Identity = Omit<MemberReport, "endpoint">;
 
-async function byStatus(channel: Channel, { timeoutMs, signal }: SurveyOptions): Promise<Identity> {
+async function identifyByStatus(channel: Channel, { timeoutMs, signal }: SurveyOptions): Promise<Identity> {
   const { header, leader } = await channel.call(methods.status, {}, { timeoutMs, signal });
   const { clusterId = 0n, memberId = 0n, revision = 0n, raftTerm = 0n } = header ?? {};
   const leaderInTerm = leader === memberId ? Number(raftTerm) : undefined;
@@ -65,7 +65,7 @@ async function byStatus(channel: Channel, { timeoutMs, signal }: SurveyOptions):
 }
 
 /** With authentication enabled, Status may need a token. The refusal of a watch has a header even without one. */
-async function byWatchProbe(channel: Channel, options: SurveyOptions): Promise<Identity> {
+async function identifyByWatchProbe(channel: Channel, options: SurveyOptions): Promise<Identity> {
   try {
     return { ...(await probe(channel, true, options)), hasLeader: true };
   } catch (error) {
@@ -84,7 +84,7 @@ function probe(channel: Channel, needsLeader: boolean, { clock, timeoutMs }: Sur
     },
     metadataOf("", needsLeader),
   );
-  const timer = clock.after(timeoutMs, () => reject(overdue(channel.endpoint, true)));
+  const timer = clock.after(timeoutMs, () => reject(deadlineExceeded(channel.endpoint, true)));
   stream.send(watchProbe(1));
   return promise.finally(() => {
     timer.cancel();

@@ -29,7 +29,7 @@ import type { Method } from "../../../shared/wire/methods.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
-import { type Diagnostics, type ObservedStore, tell } from "../diagnostics.ts";
+import { type Diagnostics, type ObservedStore, publishDiagnostic } from "../diagnostics.ts";
 import { storeErrors } from "../errors.ts";
 import type {
   CallOptions,
@@ -47,23 +47,30 @@ import { type CallKind, Calls, WRITE } from "./calls.ts";
 import { checkRequest } from "./check-request.ts";
 import { ClusterIdentity } from "./cluster-identity.ts";
 import { type ClusterStatus, readClusterStatus } from "./cluster-status.ts";
-import { canBeSerializable, isBare, isRead, readAs, withOperation, withSerializable } from "./consistency.ts";
+import {
+  canBeSerializable,
+  isCompareOnly,
+  isRead,
+  readWithConsistency,
+  withCountOnlyRead,
+  withSerializable,
+} from "./consistency.ts";
 import { Credentials } from "./credentials.ts";
 import { Freshness } from "./freshness.ts";
 import { InFlightCalls } from "./in-flight-calls.ts";
 import { LeaderRouting } from "./leader-routing.ts";
 import { Leases } from "./leases.ts";
 import { Members } from "./members.ts";
-import { limitsOf, type RemoteLimits, type RemoteStoreOptions } from "./options.ts";
+import { type RemoteLimits, type RemoteStoreOptions, resolveLimits } from "./options.ts";
 import { States } from "./states.ts";
-import { Admission } from "./verify-cluster.ts";
+import { ClusterVerifier } from "./verify-cluster.ts";
 import { Watches } from "./watches.ts";
 
 const WATCH_CALL: Spec<WatchCall> = { ...is.SIGNAL, background: is.boolean };
-const READ: CallKind = { isRead: true, needsLeader: true, isCurrent: true };
-const READ_HERE: CallKind = { isRead: true, needsLeader: false, isCurrent: false };
+const LINEARIZABLE_READ: CallKind = { isRead: true, needsLeader: true, isCurrent: true };
+const SERIALIZABLE_READ: CallKind = { isRead: true, needsLeader: false, isCurrent: false };
 
-interface Headed<Result> {
+interface WithHeader<Result> {
   readonly header: ResponseHeader;
   readonly result: Result;
 }
@@ -78,7 +85,7 @@ export class RemoteStore implements ObservedStore {
   readonly #members: Members;
   readonly #freshness = new Freshness();
   readonly #identity = new ClusterIdentity();
-  readonly #admission: Admission;
+  readonly #verifier: ClusterVerifier;
   readonly #calls: Calls;
   readonly #diallerFor: RemoteStoreOptions["diallerFor"];
   readonly #leases: Leases;
@@ -93,40 +100,48 @@ export class RemoteStore implements ObservedStore {
   constructor(options: RemoteStoreOptions) {
     const { clock, random, diallers } = options;
     if (diallers.length === 0) throw storeErrors.invalidArgument("no endpoints given: pass at least one");
-    const limits = limitsOf(options);
+    const limits = resolveLimits(options);
     this.clock = clock;
     this.random = random;
     this.diagnostics = options.diagnostics;
     this.#limits = limits;
     this.#inFlight = new InFlightCalls(clock, options.busy);
     const stateChanged = (state: StoreState): void => {
-      tell(this, "quorate:status", () => ({ store: this, state }));
-      this.#states.tell(state);
+      publishDiagnostic(this, "quorate:status", () => ({ store: this, state }));
+      this.#states.publish(state);
     };
-    const retried = (what: string, endpoint: string, error: QuorateError): void =>
-      tell(this, "quorate:retry", () => ({ store: this, what, endpoint, error }));
+    const onRetry = (description: string, endpoint: string, error: QuorateError): void =>
+      publishDiagnostic(this, "quorate:retry", () => ({ store: this, what: description, endpoint, error }));
     const credentials = new Credentials(options.user ?? null);
     const identity = this.#identity;
     const checkRevision = (key?: string): void => this.#checkRevision(key);
-    const mixed = (error: QuorateError): void => {
+    const onClusterMismatch = (error: QuorateError): void => {
       this.fail(error);
       identity.invalidate(error);
     };
-    const admission = new Admission({ diallers, identity, credentials, clock, limits, mixed, checkRevision });
-    this.#admission = admission;
+    const verifier = new ClusterVerifier({
+      diallers,
+      identity,
+      credentials,
+      clock,
+      limits,
+      onClusterMismatch,
+      checkRevision,
+    });
+    this.#verifier = verifier;
     const members = new Members({
       diallers,
       clock,
       random,
       limits,
       stateChanged,
-      dial: admission.dial.bind(admission),
+      dial: verifier.dial.bind(verifier),
     });
     const freshness = this.#freshness;
     this.#members = members;
-    this.#routing = new LeaderRouting(members, admission, clock);
+    this.#routing = new LeaderRouting(members, verifier, clock);
     this.#diallerFor = options.diallerFor;
-    this.#calls = new Calls({ members, credentials, freshness, clock, random, limits, retried });
+    this.#calls = new Calls({ members, credentials, freshness, clock, random, limits, onRetry });
     this.#leases = new Leases(this.#calls, clock, identity, (ctx) => this.#readRevision(identity.readableKey, ctx));
     this.#watches = new Watches({
       members,
@@ -139,7 +154,7 @@ export class RemoteStore implements ObservedStore {
       checkRevision,
     });
     identity.onChange((reason) => {
-      freshness.restart(identity.revision);
+      freshness.reset(identity.revision);
       credentials.reset();
       this.#watches.invalidate(reason);
       this.#leases.close();
@@ -148,36 +163,43 @@ export class RemoteStore implements ObservedStore {
   }
 
   range(request: RangeRequest, options: ReadOptions = {}): Promise<Reply<RangeResult>> {
-    return this.#limited(`get ${shown(request.key)}`, options, (ctx) =>
-      readAs(options.consistency ?? "linearizable", this.#freshness, this.clock, (serializable) =>
-        this.#reply(methods.range, { ...request, serializable }, serializable ? READ_HERE : READ, ctx),
+    return this.#withContext(`get ${formatKey(request.key)}`, options, (ctx) =>
+      readWithConsistency(options.consistency ?? "linearizable", this.#freshness, this.clock, (serializable) =>
+        this.#send(
+          methods.range,
+          { ...request, serializable },
+          serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ,
+          ctx,
+        ),
       ),
     );
   }
 
   put(request: PutRequest, options: CallOptions = {}): Promise<Reply<PutResult>> {
-    return this.#limited(`put ${shown(request.key)}`, options, (ctx) => this.#reply(methods.put, request, WRITE, ctx));
+    return this.#withContext(`put ${formatKey(request.key)}`, options, (ctx) =>
+      this.#send(methods.put, request, WRITE, ctx),
+    );
   }
 
   deleteRange(
     request: { readonly key: string; readonly rangeEnd: string; readonly prevKv: boolean },
     options: CallOptions = {},
   ): Promise<Reply<DeleteRangeResult>> {
-    return this.#limited(`delete ${shown(request.key)}`, options, (ctx) =>
-      this.#reply(methods.deleteRange, request, WRITE, ctx),
+    return this.#withContext(`delete ${formatKey(request.key)}`, options, (ctx) =>
+      this.#send(methods.deleteRange, request, WRITE, ctx),
     );
   }
 
   txn(request: TxnRequest, options: ReadOptions = {}): Promise<Reply<TxnResult>> {
-    return this.#limited("transaction", options, async (ctx) => {
-      if (!isRead(request)) return await this.#reply(methods.txn, request, WRITE, ctx);
-      if (!isBare(request)) return await this.#readTxn(request, options, ctx);
-      return { ...(await this.#readTxn(withOperation(request), options, ctx)), responses: [] };
+    return this.#withContext("transaction", options, async (ctx) => {
+      if (!isRead(request)) return await this.#send(methods.txn, request, WRITE, ctx);
+      if (!isCompareOnly(request)) return await this.#readTxn(request, options, ctx);
+      return { ...(await this.#readTxn(withCountOnlyRead(request), options, ctx)), responses: [] };
     });
   }
 
   compact(revision: number, options: CallOptions = {}): Promise<ResponseHeader> {
-    return this.#limited(`compact ${revision}`, options, async (ctx) => {
+    return this.#withContext(`compact ${revision}`, options, async (ctx) => {
       const compact = {
         ...methods.compact,
         decode: (bytes: Uint8Array) => ({ header: methods.compact.decode(bytes) }),
@@ -188,19 +210,19 @@ export class RemoteStore implements ObservedStore {
   }
 
   grantLease(ttlSeconds: number, id: LeaseId = 0n, options: CallOptions = {}): Promise<LeaseGrant> {
-    return this.#limited("lease grant", options, (ctx) => this.#leases.grant(ttlSeconds, id, ctx));
+    return this.#withContext("lease grant", options, (ctx) => this.#leases.grant(ttlSeconds, id, ctx));
   }
 
   revokeLease(id: LeaseId, options: CallOptions = {}): Promise<void> {
-    return this.#limited(`revocation of lease ${id}`, options, (ctx) => this.#leases.revoke(id, ctx));
+    return this.#withContext(`revocation of lease ${id}`, options, (ctx) => this.#leases.revoke(id, ctx));
   }
 
   keepLeaseAlive(id: LeaseId, options: CallOptions = {}): Promise<LeaseRenewal> {
-    return this.#limited(`renewal of lease ${id}`, options, (ctx) => this.#leases.keepAlive(id, ctx));
+    return this.#withContext(`renewal of lease ${id}`, options, (ctx) => this.#leases.keepAlive(id, ctx));
   }
 
   leaseState(id: LeaseId, withKeys: boolean, options: CallOptions = {}): Promise<LeaseState> {
-    return this.#limited(`state of lease ${id}`, options, (ctx) => this.#leases.state(id, withKeys, ctx));
+    return this.#withContext(`state of lease ${id}`, options, (ctx) => this.#leases.state(id, withKeys, ctx));
   }
 
   watch(request: WatchRequest, options: WatchCall = {}): Watch {
@@ -210,7 +232,7 @@ export class RemoteStore implements ObservedStore {
   /** Lists the cluster's members and asks each for its status, at its advertised client URLs. Needs no quorum. */
   clusterStatus(options: CallOptions = {}): Promise<ClusterStatus> {
     const access = { calls: this.#calls, clock: this.clock, diallerFor: this.#diallerFor };
-    return this.#limited("cluster status", options, (ctx) => readClusterStatus(access, ctx));
+    return this.#withContext("cluster status", options, (ctx) => readClusterStatus(access, ctx));
   }
 
   get clusterGeneration(): number {
@@ -232,7 +254,7 @@ export class RemoteStore implements ObservedStore {
   }
 
   states(): AsyncIterable<StoreState> {
-    return this.#states.from(() => this.state);
+    return this.#states.subscribe(() => this.state);
   }
 
   /**
@@ -241,7 +263,7 @@ export class RemoteStore implements ObservedStore {
    */
   async connected(options: CallOptions = {}): Promise<void> {
     try {
-      await this.#limited("connect", options, (ctx) => this.#members.reach(ctx));
+      await this.#withContext("connect", options, (ctx) => this.#members.getConnection(ctx));
     } catch (error) {
       const { cause } = error as Error;
       throw cause instanceof QuorateError && cause.code === "CLUSTER_MISMATCH" ? cause : error;
@@ -266,12 +288,12 @@ export class RemoteStore implements ObservedStore {
     this.#watches.close(reason);
     this.#leases.close();
     this.#members.close(reason);
-    this.#admission.close();
+    this.#verifier.close();
   }
 
   /** A linearizable read made only for its header, from which `ClusterIdentity` learns of a restore. */
   async #readRevision(key: string, ctx: OperationContext): Promise<void> {
-    await this.#calls.call(methods.range, rangeRequest(key || "\0", { countOnly: true }), READ, ctx);
+    await this.#calls.call(methods.range, rangeRequest(key || "\0", { countOnly: true }), LINEARIZABLE_READ, ctx);
   }
 
   /** `#readRevision` in the background, retried until the cluster responds. */
@@ -284,43 +306,57 @@ export class RemoteStore implements ObservedStore {
         this.clock.after(this.#limits.longestBackOffMs, () => this.#checkRevision(key));
       }
     };
-    this.#limited("revision check", {}, (ctx) => this.#readRevision(key, ctx)).then(finish, finish);
+    this.#withContext("revision check", {}, (ctx) => this.#readRevision(key, ctx)).then(finish, finish);
   }
 
-  async #limited<T>(what: string, given: ReadOptions, run: (ctx: OperationContext) => Promise<T>): Promise<T> {
-    const options = checkOptions("store", given, is.READ);
-    const ctx = this.#inFlight.begin(what, options.timeoutMs ?? this.#limits.timeoutMs, options);
-    const isHeard = this.diagnostics?.["quorate:call"].hasSubscribers === true;
+  async #withContext<T>(
+    description: string,
+    rawOptions: ReadOptions,
+    run: (ctx: OperationContext) => Promise<T>,
+  ): Promise<T> {
+    const options = checkOptions("store", rawOptions, is.READ);
+    const ctx = this.#inFlight.begin(description, options.timeoutMs ?? this.#limits.timeoutMs, options);
+    const hasSubscribers = this.diagnostics?.["quorate:call"].hasSubscribers === true;
     try {
-      return await (isHeard ? this.#told(what, run(ctx)) : run(ctx));
+      return await (hasSubscribers ? this.#withDiagnostics(description, run(ctx)) : run(ctx));
     } finally {
       ctx.release();
     }
   }
 
-  async #told<T>(what: string, call: Promise<T>): Promise<T> {
-    const begun = this.clock.now();
-    const told = (error: unknown): void =>
-      tell(this, "quorate:call", () => ({ store: this, what, tookMs: this.clock.now() - begun, error }));
+  async #withDiagnostics<T>(description: string, call: Promise<T>): Promise<T> {
+    const startedAt = this.clock.now();
+    const publishOutcome = (error: unknown): void =>
+      publishDiagnostic(this, "quorate:call", () => ({
+        store: this,
+        what: description,
+        tookMs: this.clock.now() - startedAt,
+        error,
+      }));
     try {
-      const answer = await call;
-      told(null);
-      return answer;
+      const result = await call;
+      publishOutcome(null);
+      return result;
     } catch (error) {
-      told(error);
+      publishOutcome(error);
       throw error;
     }
   }
 
   #readTxn(request: TxnRequest, { consistency }: ReadOptions, ctx: OperationContext): Promise<Reply<TxnResult>> {
     const wanted = canBeSerializable(request) ? (consistency ?? "linearizable") : "linearizable";
-    return readAs(wanted, this.#freshness, this.clock, (serializable) =>
-      this.#reply(methods.txn, withSerializable(request, serializable), serializable ? READ_HERE : READ, ctx),
+    return readWithConsistency(wanted, this.#freshness, this.clock, (serializable) =>
+      this.#send(
+        methods.txn,
+        withSerializable(request, serializable),
+        serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ,
+        ctx,
+      ),
     );
   }
 
-  async #reply<Request extends object, Result>(
-    method: Method<Request, Headed<Result>>,
+  async #send<Request extends object, Result>(
+    method: Method<Request, WithHeader<Result>>,
     request: Request,
     kind: CallKind,
     ctx: OperationContext,
@@ -333,7 +369,7 @@ export class RemoteStore implements ObservedStore {
 }
 
 /** A key in an error message. Made for each call, so that most are not decoded. */
-function shown(key: string): string {
+function formatKey(key: string): string {
   const start = key.slice(0, 64);
   const text = /[\u0080-\u00ff]/.test(start) ? textOf(start) : start;
   return JSON.stringify(key.length > 64 ? `${text}…` : text);

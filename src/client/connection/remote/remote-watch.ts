@@ -4,17 +4,17 @@ import type { Watch, WatchBatch, WatchRequest } from "../store.ts";
 import type { Freshness } from "./freshness.ts";
 
 /** About what an event, and a batch, cost beside their keys and values, bytes. */
-const OVERHEAD = 96;
+const OVERHEAD_BYTES = 96;
 
 export interface RemoteWatchPorts {
   readonly freshness: Freshness;
   readonly bufferBytes: number;
   /** It was held back, and has room again. */
-  drained(watch: RemoteWatch): void;
+  onDrained(watch: RemoteWatch): void;
   /** Its consumer wants no more. */
-  stopped(watch: RemoteWatch): void;
+  onStopped(watch: RemoteWatch): void;
   /** It has ended, for whatever reason. */
-  over(): void;
+  onEnd(): void;
 }
 
 /**
@@ -29,7 +29,7 @@ export class RemoteWatch implements Watch {
   readonly #ports: RemoteWatchPorts;
   readonly #ready = Promise.withResolvers<number>();
   /** The first revision that it has not told of; 0: to be learned from the member where it is created. */
-  #next: number;
+  #nextRevision: number;
   /** What the store had seen when it began: a watch from now on does not tell of that. */
   readonly #seenAtStart: number;
   #queue: WatchBatch[] = [];
@@ -37,14 +37,14 @@ export class RemoteWatch implements Watch {
   #end: { readonly error: QuorateError | null } | null = null;
   #wake: (() => void) | null = null;
   /** It is on no stream until its consumer has taken some of what is there. */
-  isHeldBack = false;
+  isPaused = false;
   /** Another token was tried because a member refused it. */
   deniedOnce = false;
 
   constructor(request: WatchRequest, ports: RemoteWatchPorts) {
     this.request = request;
     this.#ports = ports;
-    this.#next = request.startRevision;
+    this.#nextRevision = request.startRevision;
     this.#seenAtStart = ports.freshness.seen;
     this.ready = this.#ready.promise;
     // Who does not ask whether it is ready is told by the iteration.
@@ -52,11 +52,11 @@ export class RemoteWatch implements Watch {
   }
 
   /** Where to go on from; 0: from the present revision of the member that is asked. */
-  get next(): number {
-    return this.#next;
+  get nextRevision(): number {
+    return this.#nextRevision;
   }
 
-  get isOver(): boolean {
+  get hasEnded(): boolean {
     return this.#end !== null;
   }
 
@@ -66,37 +66,37 @@ export class RemoteWatch implements Watch {
   }
 
   /** A member has it in place, and had come to this revision before. */
-  created(revision: number): void {
+  onCreated(revision: number): void {
     this.deniedOnce = false;
-    if (this.#next === 0) this.#next = Math.max(revision, this.#seenAtStart) + 1;
-    this.#ready.resolve(this.#next);
+    if (this.#nextRevision === 0) this.#nextRevision = Math.max(revision, this.#seenAtStart) + 1;
+    this.#ready.resolve(this.#nextRevision);
   }
 
   /** All of its changes of one revision. */
-  take(revision: number, events: readonly WatchEvent[]): void {
-    if (this.#end !== null || revision < this.#next) return;
-    this.#next = revision + 1;
-    this.#push({ revision, events }, OVERHEAD + events.reduce((sum, event) => sum + sizeOf(event), 0));
+  addEvents(revision: number, events: readonly WatchEvent[]): void {
+    if (this.#end !== null || revision < this.#nextRevision) return;
+    this.#nextRevision = revision + 1;
+    this.#push({ revision, events }, OVERHEAD_BYTES + events.reduce((sum, event) => sum + sizeOf(event), 0));
   }
 
   /** Nothing is missing up to this revision. */
-  mark(revision: number): void {
-    if (this.#end !== null || this.#next === 0 || revision < this.#next) return;
-    this.#next = revision + 1;
+  recordProgress(revision: number): void {
+    if (this.#end !== null || this.#nextRevision === 0 || revision < this.#nextRevision) return;
+    this.#nextRevision = revision + 1;
     if (!this.request.progress) return;
     // Of marks behind each other the last says all.
     if (this.#queue.at(-1)?.events.length === 0) this.#queue.pop();
-    else this.#bytes += OVERHEAD;
+    else this.#bytes += OVERHEAD_BYTES;
     this.#push({ revision, events: [] }, 0);
   }
 
   /** Ends it: with an error once its consumer has taken what is there, or at once. */
-  end(error: QuorateError | null, whyNotReady: QuorateError): void {
+  end(error: QuorateError | null, readyError: QuorateError): void {
     if (this.#end !== null) return;
     this.#end = { error };
     if (error === null) this.clear();
-    this.#ports.over();
-    this.#ready.reject(whyNotReady);
+    this.#ports.onEnd();
+    this.#ready.reject(readyError);
     this.#wake?.();
   }
 
@@ -104,7 +104,7 @@ export class RemoteWatch implements Watch {
     return {
       next: () => this.#nextBatch(),
       return: async () => {
-        this.#ports.stopped(this);
+        this.#ports.onStopped(this);
         return { done: true, value: undefined };
       },
     };
@@ -114,7 +114,7 @@ export class RemoteWatch implements Watch {
     for (;;) {
       const batch = this.#queue.shift();
       if (batch !== undefined) {
-        this.#taken(batch);
+        this.#onConsumed(batch);
         return { done: false, value: batch };
       }
       if (this.#end !== null) {
@@ -124,9 +124,9 @@ export class RemoteWatch implements Watch {
         return { done: true, value: undefined };
       }
       const { promise, resolve } = Promise.withResolvers<void>();
-      const before = this.#wake;
+      const previous = this.#wake;
       this.#wake = () => {
-        before?.();
+        previous?.();
         resolve();
       };
       await promise;
@@ -141,13 +141,13 @@ export class RemoteWatch implements Watch {
     wake?.();
   }
 
-  #taken({ revision, events }: WatchBatch): void {
-    this.#ports.freshness.note(revision);
-    this.#bytes -= OVERHEAD + events.reduce((sum, event) => sum + sizeOf(event), 0);
+  #onConsumed({ revision, events }: WatchBatch): void {
+    this.#ports.freshness.observe(revision);
+    this.#bytes -= OVERHEAD_BYTES + events.reduce((sum, event) => sum + sizeOf(event), 0);
     // Filled anew only once it is half empty, so that not every batch costs a new watch.
-    if (!this.isHeldBack || this.#bytes > this.#ports.bufferBytes / 2) return;
-    this.isHeldBack = false;
-    this.#ports.drained(this);
+    if (!this.isPaused || this.#bytes > this.#ports.bufferBytes / 2) return;
+    this.isPaused = false;
+    this.#ports.onDrained(this);
   }
 
   /** Discards what its consumer has not taken yet. */
@@ -159,5 +159,5 @@ export class RemoteWatch implements Watch {
 
 function sizeOf({ kv, prevKv }: WatchEvent): number {
   const previous = prevKv === null ? 0 : prevKv.key.length + prevKv.value.length;
-  return OVERHEAD + kv.key.length + kv.value.length + previous;
+  return OVERHEAD_BYTES + kv.key.length + kv.value.length + previous;
 }

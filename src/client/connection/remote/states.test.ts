@@ -3,36 +3,36 @@ import { test } from "node:test";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { States } from "./states.ts";
-import { answered } from "./testing/scripted-member.ts";
-import { putOf, StoreWorld, wasPut } from "./testing/store-fixture.ts";
+import { errorResponse } from "./testing/scripted-member.ts";
+import { putRequest, putResponse, StoreFixture } from "./testing/store-fixture.ts";
 
 test("the states of a store, from the present one to the last", async () => {
-  const world = new StoreWorld();
+  const world = new StoreFixture();
   const [member] = world.members("a:1");
   assert.ok(member !== undefined);
   const store = world.store([member]);
   const seen: string[] = [];
-  const over = (async () => {
+  const done = (async () => {
     for await (const state of store.states()) {
       const detail = state.is === "connected" || state.is === "leaderless" ? state.endpoint : state.error?.message;
       seen.push(`${state.is} ${detail ?? ""}`.trim());
     }
   })();
-  await world.pass(10);
+  await world.advance(10);
   member.on(methods.put, () => {
-    throw answered(etcdErrors.noLeader());
+    throw errorResponse(etcdErrors.noLeader());
   });
-  await assert.rejects(world.play(store.put(putOf("a", "1"), { timeoutMs: 500 })), { code: "NO_LEADER" });
-  member.on(methods.put, () => wasPut(2));
-  await world.play(store.put(putOf("a", "1")));
+  await assert.rejects(world.runUntil(store.put(putRequest("a", "1"), { timeoutMs: 500 })), { code: "NO_LEADER" });
+  member.on(methods.put, () => putResponse(2));
+  await world.runUntil(store.put(putRequest("a", "1")));
   member.refusal = "away";
   member.breakAll("cut");
-  await world.pass(1_000);
+  await world.advance(1_000);
   member.refusal = null;
-  await world.pass(5_000);
+  await world.advance(5_000);
   await store.close();
   await store.close();
-  await world.play(over);
+  await world.runUntil(done);
   assert.deepEqual(seen, [
     "connecting",
     "connected a:1",
@@ -50,7 +50,7 @@ test("the states of a store, from the present one to the last", async () => {
 });
 
 test("who waits for another state may stop", async () => {
-  const states = new States().from(() => ({ is: "connected", endpoint: "a:1" }));
+  const states = new States().subscribe(() => ({ is: "connected", endpoint: "a:1" }));
   assert.equal((await states.next()).done, false);
   const waiting = states.next();
   await states.return();

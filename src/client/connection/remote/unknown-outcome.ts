@@ -1,7 +1,7 @@
 import type { QuorateError } from "../../../errors.ts";
 import { CallFailure } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
-import { verdictOf } from "./classify-failure.ts";
+import { classifyFailure } from "./classify-failure.ts";
 
 /**
  * What the caller of a write is told when an attempt failed for good: that it had no effect, and why, or that nobody
@@ -9,8 +9,8 @@ import { verdictOf } from "./classify-failure.ts";
  *
  * @param why the reason to give up: the failure itself, or that the call is over
  */
-export function failedWrite(what: string, failure: unknown, why: QuorateError): QuorateError {
+export function writeError(description: string, failure: unknown, reason: QuorateError): QuorateError {
   // What a channel never should reject with says nothing about the request.
-  const open = !(failure instanceof CallFailure) || verdictOf(failure).effectOpen;
-  return open ? storeErrors.outcomeUnknown(what, why) : why;
+  const mayHaveApplied = !(failure instanceof CallFailure) || classifyFailure(failure).mayTakeEffect;
+  return mayHaveApplied ? storeErrors.outcomeUnknown(description, reason) : reason;
 }

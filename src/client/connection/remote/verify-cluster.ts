@@ -19,28 +19,28 @@ import { identify, type MemberReport, type SurveyOptions, survey } from "./probe
 /** How long the first survey waits for the remaining addresses once a majority agrees, ms. */
 const STRAGGLER_MS = 50;
 
-export interface AdmissionOptions {
+export interface ClusterVerifierOptions {
   readonly diallers: readonly Dialler[];
   readonly identity: ClusterIdentity;
   readonly credentials: Credentials;
   readonly clock: Clock;
   readonly limits: RemoteLimits;
   /** The endpoints mix clusters, and the store cannot tell which one is meant. */
-  readonly mixed: (error: QuorateError) => void;
+  readonly onClusterMismatch: (error: QuorateError) => void;
   /** Starts a linearizable read, which tells a lagging member from a restored cluster. */
   readonly checkRevision: () => void;
 }
 
-export class Admission {
-  readonly #options: AdmissionOptions;
+export class ClusterVerifier {
+  readonly #options: ClusterVerifierOptions;
   readonly #closing = new AbortController();
   /** Clusters that had a leader while ours had one too, with the error that says so. */
-  readonly #foreign = new Map<bigint, QuorateError>();
+  readonly #foreignClusters = new Map<bigint, QuorateError>();
   #firstSurvey: Promise<void> | null = null;
   /** The leader according to the first survey. */
   #firstLeader: MemberReport | null = null;
 
-  constructor(options: AdmissionOptions) {
+  constructor(options: ClusterVerifierOptions) {
     this.#options = options;
   }
 
@@ -49,10 +49,11 @@ export class Admission {
     const { identity, credentials, limits } = this.#options;
     const channel = await dialler.dial(limits.dialTimeoutMs, signal);
     try {
-      const ask = (): Promise<MemberReport | null> => identify(dialler, channel, this.#within(signal));
-      const report = this.#needsCheck(dialler) ? await ask() : null;
+      const identifyMember = (): Promise<MemberReport | null> =>
+        identify(dialler, channel, this.#surveyOptions(signal));
+      const report = this.#needsCheck(dialler) ? await identifyMember() : null;
       if (report !== null) {
-        if (identity.id === 0n) this.#firstSurvey ??= this.#surveyFirst(report, ask);
+        if (identity.id === 0n) this.#firstSurvey ??= this.#surveyFirst(report, identifyMember);
         await this.#firstSurvey;
         await this.#admit(report);
       }
@@ -69,7 +70,7 @@ export class Admission {
     const leads = ({ clusterId, leaderInTerm = -1 }: MemberReport): boolean =>
       clusterId === identity.id && leaderInTerm >= term;
     if (this.#firstLeader !== null && leads(this.#firstLeader)) return this.#firstLeader.endpoint;
-    return (await survey(diallers, null, this.#within(this.#closing.signal))).find(leads)?.endpoint ?? null;
+    return (await survey(diallers, null, this.#surveyOptions(this.#closing.signal))).find(leads)?.endpoint ?? null;
   }
 
   close(): void {
@@ -94,18 +95,18 @@ export class Admission {
   }
 
   /** Resolves when the store may start. Addresses that respond later are still compared. */
-  async #surveyFirst(first: MemberReport, askAgain: () => Promise<MemberReport | null>): Promise<void> {
-    const { diallers, clock, limits, mixed } = this.#options;
+  async #surveyFirst(first: MemberReport, identifyAgain: () => Promise<MemberReport | null>): Promise<void> {
+    const { diallers, clock, limits, onClusterMismatch } = this.#options;
     const { promise: enough, resolve } = Promise.withResolvers<void>();
     const timers = [clock.after(limits.dialTimeoutMs / 2, resolve)];
     let agreeing = 1;
     if (first.leaderInTerm !== undefined) this.#firstLeader = first;
-    const complete = survey(diallers, first, this.#within(this.#closing.signal), async (report, addresses) => {
+    const complete = survey(diallers, first, this.#surveyOptions(this.#closing.signal), async (report, addresses) => {
       if (report.leaderInTerm !== undefined) this.#firstLeader = report;
       const isOther =
         report.clusterId !== first.clusterId ||
-        (report.memberId === first.memberId && isDuplicate(first, report, await askAgain()));
-      if (isOther) mixed(clusterMismatch([first, report]));
+        (report.memberId === first.memberId && isDuplicate(first, report, await identifyAgain()));
+      if (isOther) onClusterMismatch(clusterMismatch([first, report]));
       else if (++agreeing > addresses / 2) timers.push(clock.after(STRAGGLER_MS, resolve));
     });
     await Promise.race([complete, enough]);
@@ -115,21 +116,21 @@ export class Admission {
   /** @throws QuorateError CLUSTER_MISMATCH unless the candidate's cluster has replaced ours */
   async #assertReplacement(candidate: MemberReport): Promise<void> {
     const { diallers, identity } = this.#options;
-    const refusal = this.#foreign.get(candidate.clusterId);
+    const refusal = this.#foreignClusters.get(candidate.clusterId);
     if (refusal !== undefined) throw refusal;
-    const reports = await survey(diallers, candidate, this.#within(this.#closing.signal));
+    const reports = await survey(diallers, candidate, this.#surveyOptions(this.#closing.signal));
     const others = reports.filter(({ clusterId }) => clusterId !== candidate.clusterId);
     const working = others.filter(({ hasLeader }) => hasLeader);
     // Members without a leader may be holding an election. Only a minority of them counts as left over.
     if (working.length === 0 && others.length < reports.length / 2) return;
     const error = clusterMismatch(reports);
     if (candidate.hasLeader && working.some(({ clusterId }) => clusterId === identity.id)) {
-      this.#foreign.set(candidate.clusterId, error);
+      this.#foreignClusters.set(candidate.clusterId, error);
     }
     throw error;
   }
 
-  #within(signal: AbortSignal): SurveyOptions {
+  #surveyOptions(signal: AbortSignal): SurveyOptions {
     return { clock: this.#options.clock, timeoutMs: this.#options.limits.dialTimeoutMs, signal };
   }
 }

@@ -32,11 +32,11 @@ interface Entry {
   /** The revision it was asked from; 0: from the member's. */
   readonly startRevision: number;
   /** How many creations had been answered before its own; null: it is not in place. */
-  activeAs: number | null;
+  creationNumber: number | null;
   /** Its consumer is gone, or it is held back: what still comes for it is dropped. */
   dropped: boolean;
   /** Changes of one revision, of which there may be more. */
-  held: WatchEvent[];
+  partialEvents: WatchEvent[];
 }
 
 /** A create request that awaits its response. */
@@ -52,13 +52,13 @@ export interface WatchStreamPorts {
   /** How long it may be silent though asked, ms. */
   readonly silenceMs: number;
   /** The stream is over, and these watches go on elsewhere. Null: the member ended it, or it has long had no watch. */
-  ended(stream: WatchStream, watches: readonly RemoteWatch[], error: CallFailure | null): void;
+  onEnd(stream: WatchStream, watches: readonly RemoteWatch[], error: CallFailure | null): void;
   /** `more`: something other than that a watch is in place. */
-  heard(stream: WatchStream, more: boolean): void;
+  onResponse(stream: WatchStream, provesLiveness: boolean): void;
   /** The member will not go on with this one. */
-  canceled(stream: WatchStream, watch: RemoteWatch, reason: Cancellation): void;
+  onCanceled(stream: WatchStream, watch: RemoteWatch, reason: Cancellation): void;
   /** The watch has taken all that it may. */
-  filled(watch: RemoteWatch): void;
+  onBufferFull(watch: RemoteWatch): void;
   /** The cluster may have lost revisions that the watch has seen. */
   checkRevision(watch: RemoteWatch): void;
 }
@@ -82,25 +82,25 @@ export class WatchStream {
   /** The highest revision in a response header. */
   #revision = 0;
   #nextId = 1;
-  #created = 0;
+  #createResponses = 0;
   /** For each question for progress that may still be answered: how many creations had been answered when it left. */
-  #questions: number[] = [];
-  #believesProgress = false;
-  #heardAt: number;
+  #progressRequests: number[] = [];
+  #trustsProgress = false;
+  #lastResponseAt: number;
   #timer: Scheduled | null = null;
-  #over = false;
+  #isClosed = false;
 
   constructor(connected: Connected, token: string, ports: WatchStreamPorts) {
     this.connected = connected;
     this.token = token;
     this.#ports = ports;
-    this.#heardAt = ports.clock.now();
+    this.#lastResponseAt = ports.clock.now();
     this.#outbound = connected.channel.open(
       watchMethod,
-      { reply: (response) => this.#take(response), ended: (error) => this.#end(error) },
+      { reply: (response) => this.#onResponse(response), ended: (error) => this.#end(error) },
       metadataOf(token, true),
     );
-    this.#listen();
+    this.#checkLiveness();
   }
 
   /** Watches on it. */
@@ -108,17 +108,17 @@ export class WatchStream {
     return this.#byWatch.size;
   }
 
-  get isOver(): boolean {
-    return this.#over;
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   /** The member tells of progress in order with the changes. */
-  believeProgress(): void {
-    this.#believesProgress = true;
+  trustProgress(): void {
+    this.#trustsProgress = true;
   }
 
   add(watch: RemoteWatch): void {
-    this.#create(watch, watch.next);
+    this.#create(watch, watch.nextRevision);
   }
 
   /** The watch wants, or may take, no more from here. */
@@ -128,14 +128,14 @@ export class WatchStream {
   }
 
   close(): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#timer?.cancel();
     this.#outbound.cancel();
   }
 
   #create(watch: RemoteWatch, startRevision: number): void {
-    const entry: Entry = { id: null, watch, startRevision, activeAs: null, dropped: false, held: [] };
+    const entry: Entry = { id: null, watch, startRevision, creationNumber: null, dropped: false, partialEvents: [] };
     this.#byWatch.set(watch, entry);
     this.#unsent.add(entry);
     this.#sendCreations();
@@ -143,7 +143,7 @@ export class WatchStream {
 
   #sendCreations(): void {
     for (const entry of this.#unsent) {
-      if (this.#over || (this.#server !== "member" && this.#creating.length > 0)) return;
+      if (this.#isClosed || (this.#server !== "member" && this.#creating.length > 0)) return;
       this.#unsent.delete(entry);
       this.#sendCreation(entry);
     }
@@ -188,7 +188,7 @@ export class WatchStream {
   #drop(entry: Entry): void {
     if (entry.dropped) return;
     entry.dropped = true;
-    this.#forget(entry);
+    this.#remove(entry);
     if (entry.id !== null) this.#cancel(entry.id);
   }
 
@@ -196,125 +196,126 @@ export class WatchStream {
     this.#outbound.send({ requestUnion: { case: "cancelRequest", value: { watchId: BigInt(id) } } });
   }
 
-  #forget(entry: Entry): void {
+  #remove(entry: Entry): void {
     this.#unsent.delete(entry);
     if (entry.id !== null) this.#entries.delete(entry.id);
     if (this.#byWatch.get(entry.watch) === entry) this.#byWatch.delete(entry.watch);
   }
 
-  #take(response: WatchResponse): void {
-    if (this.#over) return;
-    this.#heardAt = this.#ports.clock.now();
+  #onResponse(response: WatchResponse): void {
+    if (this.#isClosed) return;
+    this.#lastResponseAt = this.#ports.clock.now();
     this.#revision = Math.max(this.#revision, response.header.revision);
-    this.#ports.heard(this, !response.created || this.#creating[0]?.entry === null);
+    this.#ports.onResponse(this, !response.created || this.#creating[0]?.entry === null);
     if (response.created) {
-      this.#answerCreation(response);
+      this.#onCreateResponse(response);
       return this.#sendCreations();
     }
-    if (response.watchId < 0) return this.#progressOfAll(response);
+    if (response.watchId < 0) return this.#onStreamProgress(response);
     const entry = this.#entries.get(response.watchId);
     if (entry === undefined) return;
     if (response.canceled) {
-      this.#forget(entry);
+      this.#remove(entry);
       // The proxy keeps a compacted watch until it is canceled, and attaches new watches of the same range to it.
       if (this.#server === "proxy") this.#cancel(response.watchId);
-      this.#ports.canceled(this, entry.watch, {
+      this.#ports.onCanceled(this, entry.watch, {
         compactRevision: response.compactRevision,
         reason: response.cancelReason,
       });
     } else if (response.events.length > 0) {
-      this.#changes(entry, response);
-    } else if (!response.fragment && entry.activeAs !== null) {
-      entry.watch.mark(response.header.revision);
+      this.#onEvents(entry, response);
+    } else if (!response.fragment && entry.creationNumber !== null) {
+      entry.watch.recordProgress(response.header.revision);
     }
   }
 
-  #answerCreation(response: WatchResponse): void {
+  #onCreateResponse(response: WatchResponse): void {
     const creation = this.#creating.shift();
     if (creation === undefined) return;
     const { entry, chosenId } = creation;
     if (entry === null) {
       if (!response.canceled) this.#cancel(response.watchId);
-      if (this.#reportsProgress()) this.#askProgress();
+      if (this.#reportsProgress()) this.#requestProgress();
       return;
     }
     const { watch } = entry;
-    this.#created++;
+    this.#createResponses++;
     if (response.canceled) {
-      this.#forget(entry);
+      this.#remove(entry);
       const { compactRevision, cancelReason } = response;
       // The proxy gives no reason when it refuses a range.
       const reason = cancelReason || "the key range is empty or not supported";
-      if (!entry.dropped) this.#ports.canceled(this, watch, { compactRevision, reason });
+      if (!entry.dropped) this.#ports.onCanceled(this, watch, { compactRevision, reason });
       return;
     }
     if (this.#server === "unknown") this.#server = response.watchId === chosenId ? "member" : "proxy";
     if (entry.id === null) this.#route(response.watchId, entry);
     if (entry.dropped) return;
-    entry.activeAs = this.#created;
+    entry.creationNumber = this.#createResponses;
     const { revision } = response.header;
-    watch.created(revision);
-    if (watch.next > revision + 1) this.#ports.checkRevision(watch);
+    watch.onCreated(revision);
+    if (watch.nextRevision > revision + 1) this.#ports.checkRevision(watch);
     if (Math.max(entry.startRevision, 1) <= revision + 1) return;
     this.#drop(entry);
     this.#create(watch, revision + 1);
   }
 
-  #changes(entry: Entry, { events, fragment }: WatchResponse): void {
+  #onEvents(entry: Entry, { events, fragment }: WatchResponse): void {
     for (const event of events) {
-      const revision = entry.held[0]?.kv.modRevision ?? event.kv.modRevision;
-      if (revision !== event.kv.modRevision) this.#release(entry);
-      entry.held.push(event);
+      const revision = entry.partialEvents[0]?.kv.modRevision ?? event.kv.modRevision;
+      if (revision !== event.kv.modRevision) this.#flushRevision(entry);
+      entry.partialEvents.push(event);
     }
     // The rest of its last revision may be in the next fragment.
-    if (!fragment) this.#release(entry);
+    if (!fragment) this.#flushRevision(entry);
     // Its consumer has this turn to take it: only what stays is too much.
-    if (entry.watch.isFull) this.#ports.clock.soon(() => this.#holdBack(entry));
+    if (entry.watch.isFull) this.#ports.clock.soon(() => this.#pauseIfFull(entry));
   }
 
-  #holdBack(entry: Entry): void {
-    if (this.#over || entry.dropped || !entry.watch.isFull) return;
+  #pauseIfFull(entry: Entry): void {
+    if (this.#isClosed || entry.dropped || !entry.watch.isFull) return;
     this.#drop(entry);
-    this.#ports.filled(entry.watch);
+    this.#ports.onBufferFull(entry.watch);
   }
 
   /** The watch is given a revision that is complete. */
-  #release(entry: Entry): void {
-    const [first] = entry.held;
+  #flushRevision(entry: Entry): void {
+    const [first] = entry.partialEvents;
     if (first === undefined) return;
-    entry.watch.take(first.kv.modRevision, entry.held);
-    entry.held = [];
+    entry.watch.addEvents(first.kv.modRevision, entry.partialEvents);
+    entry.partialEvents = [];
   }
 
-  #progressOfAll({ header, canceled }: WatchResponse): void {
-    const inPlaceBy = this.#questions.shift();
-    if (canceled || !this.#believesProgress || inPlaceBy === undefined) return;
-    for (const { watch, activeAs, held } of this.#entries.values()) {
-      if (activeAs !== null && activeAs <= inPlaceBy && held.length === 0) watch.mark(header.revision);
+  #onStreamProgress({ header, canceled }: WatchResponse): void {
+    const createdBeforeRequest = this.#progressRequests.shift();
+    if (canceled || !this.#trustsProgress || createdBeforeRequest === undefined) return;
+    for (const { watch, creationNumber, partialEvents } of this.#entries.values()) {
+      if (creationNumber !== null && creationNumber <= createdBeforeRequest && partialEvents.length === 0)
+        watch.recordProgress(header.revision);
     }
   }
 
   /** Asks when it has been quiet for a while, and gives the stream up when that does not help. */
-  #listen(): void {
+  #checkLiveness(): void {
     const { clock, silenceMs } = this.#ports;
     // A creation that the proxy leaves unanswered blocks all later ones, however busy the other watches are.
     const blockedAt = this.#server === "proxy" ? this.#creating[0]?.sentAt : undefined;
-    const quietMs = clock.now() - Math.min(this.#heardAt, blockedAt ?? this.#heardAt);
+    const quietMs = clock.now() - Math.min(this.#lastResponseAt, blockedAt ?? this.#lastResponseAt);
     if (quietMs >= silenceMs) {
       this.#outbound.cancel();
-      return this.#end(this.size === 0 ? null : deaf(this.connected, silenceMs));
+      return this.#end(this.size === 0 ? null : silenceError(this.connected, silenceMs));
     }
     const isQuiet = quietMs >= silenceMs / 2;
-    if (isQuiet) this.#ask();
+    if (isQuiet) this.#probe();
     // A timer that comes a rounding error early asks once more, no worse.
     const untilMs = (isQuiet ? silenceMs : silenceMs / 2) - quietMs;
-    this.#timer = clock.after(Math.max(1, untilMs), () => this.#listen());
+    this.#timer = clock.after(Math.max(1, untilMs), () => this.#checkLiveness());
   }
 
-  #ask(): void {
+  #probe(): void {
     const [watch] = this.#byWatch.keys();
     if (watch === undefined) return;
-    if (this.#reportsProgress()) return this.#askProgress();
+    if (this.#reportsProgress()) return this.#requestProgress();
     if (this.#creating.length === 0) this.#outbound.send(watchProbe(this.#expectCreation(null)));
     // The proxy keeps this stream open while the cluster behind it is replaced.
     if (this.#server === "proxy") this.#ports.checkRevision(watch);
@@ -326,23 +327,23 @@ export class WatchStream {
     );
   }
 
-  #askProgress(): void {
-    this.#questions.push(this.#created);
+  #requestProgress(): void {
+    this.#progressRequests.push(this.#createResponses);
     this.#outbound.send({ requestUnion: { case: "progressRequest", value: {} } });
   }
 
   #end(error: CallFailure | null): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#timer?.cancel();
     const watches = [...this.#byWatch.keys()];
     this.#entries.clear();
     this.#byWatch.clear();
-    this.#ports.ended(this, watches, error);
+    this.#ports.onEnd(this, watches, error);
   }
 }
 
-function deaf({ channel }: Connected, silenceMs: number): CallFailure {
+function silenceError({ channel }: Connected, silenceMs: number): CallFailure {
   const message = `${channel.endpoint} sent nothing on the watch stream for ${silenceMs} ms`;
   return new CallFailure("DEADLINE_EXCEEDED", GrpcStatus.deadlineExceeded, message, { mayHaveArrived: true });
 }

@@ -17,25 +17,25 @@ import { CallFailure } from "../channel.ts";
 import { historyLost } from "../cluster-change.ts";
 import { storeErrors } from "../errors.ts";
 import type { WatchCall, WatchRequest } from "../store.ts";
-import { verdictOf } from "./classify-failure.ts";
+import { classifyFailure } from "./classify-failure.ts";
 import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
 import type { InFlightCalls } from "./in-flight-calls.ts";
 import type { Connected } from "./member.ts";
 import type { Members } from "./members.ts";
 import type { RemoteLimits } from "./options.ts";
-import { tellsProgressInOrder } from "./progress-order.ts";
+import { reportsProgressInOrder } from "./progress-order.ts";
 import { RemoteWatch } from "./remote-watch.ts";
 import { type Cancellation, WatchStream } from "./watch-stream.ts";
 
 /** After so many silent streams behind each other the time that is granted grows no more: 16 times the first. */
-const MOST_DOUBLINGS = 4;
-const WHAT = "watch";
+const MAX_DOUBLINGS = 4;
+const DESCRIPTION = "watch";
 /** Reasons with which etcd's gRPC proxy refuses a watch while it cannot reach the cluster. */
 const PROXY_OUTAGE =
   /code = (Unavailable|DeadlineExceeded|Canceled)|context (deadline|canceled)|timed out|leader changed/;
 /** Another stream would end the same way. */
-const FINAL: ReadonlySet<GrpcStatus> = new Set([
+const FATAL_STATUSES: ReadonlySet<GrpcStatus> = new Set([
   GrpcStatus.invalidArgument,
   GrpcStatus.permissionDenied,
   GrpcStatus.unauthenticated,
@@ -62,11 +62,11 @@ export class Watches {
   readonly #streams = new Map<WatchStream, number>();
   /** On no stream, and wanting one. */
   #waiting = new Set<RemoteWatch>();
-  #placing = false;
+  #isAssigning = false;
   /** The last stream ended, or could not be opened. */
-  #needsPause = false;
+  #needsBackoff = false;
   /** The last streams that ended for being silent, with no other between. */
-  #deafInARow = 0;
+  #consecutiveTimeouts = 0;
 
   constructor(options: WatchesOptions) {
     const { random, limits } = options;
@@ -77,39 +77,39 @@ export class Watches {
   /** @throws QuorateError CLOSED, ABORTED */
   add(request: WatchRequest, { signal, background = false }: WatchCall): RemoteWatch {
     const { freshness, limits, inFlight } = this.#options;
-    inFlight.assertOpen(WHAT);
-    if (signal?.aborted === true) throw storeErrors.aborted(WHAT, signal.reason);
-    check(request);
-    const abort = (): void => this.#stop(watch, storeErrors.aborted(WHAT, signal?.reason));
+    inFlight.assertOpen(DESCRIPTION);
+    if (signal?.aborted === true) throw storeErrors.aborted(DESCRIPTION, signal.reason);
+    checkWatchRequest(request);
+    const abort = (): void => this.#stop(watch, storeErrors.aborted(DESCRIPTION, signal?.reason));
     const watch = new RemoteWatch(request, {
       freshness,
       bufferBytes: limits.watchBufferBytes,
-      drained: () => this.#wait([watch]),
-      stopped: () => this.#stop(watch, storeErrors.aborted(WHAT, "its consumer has stopped")),
-      over: () => {
+      onDrained: () => this.#enqueue([watch]),
+      onStopped: () => this.#stop(watch, storeErrors.aborted(DESCRIPTION, "its consumer has stopped")),
+      onEnd: () => {
         signal?.removeEventListener("abort", abort);
-        letGo();
+        releaseHold();
       },
     });
-    const letGo = background ? (): void => undefined : inFlight.hold();
+    const releaseHold = background ? (): void => undefined : inFlight.hold();
     signal?.addEventListener("abort", abort, { once: true });
     this.#all.add(watch);
-    this.#wait([watch]);
+    this.#enqueue([watch]);
     return watch;
   }
 
   /** Ends all: with an error if there is a reason that nobody asked for. */
   close(reason: Error | null): void {
-    const why = storeErrors.closed(WHAT, reason);
-    for (const watch of this.#removeAll()) watch.end(reason === null ? null : why, why);
+    const error = storeErrors.closed(DESCRIPTION, reason);
+    for (const watch of this.#removeAll()) watch.end(reason === null ? null : error, error);
   }
 
   /** Ends all watches at once, because the history that they follow was replaced. */
   invalidate(reason: QuorateError): void {
-    const why = historyLost(reason);
+    const error = historyLost(reason);
     for (const watch of this.#removeAll()) {
       watch.clear();
-      watch.end(why, why);
+      watch.end(error, error);
     }
   }
 
@@ -122,27 +122,27 @@ export class Watches {
     return all;
   }
 
-  #wait(watches: readonly RemoteWatch[]): void {
-    for (const watch of watches) if (!watch.isOver) this.#waiting.add(watch);
-    if (this.#placing || this.#waiting.size === 0) return;
-    this.#placing = true;
+  #enqueue(watches: readonly RemoteWatch[]): void {
+    for (const watch of watches) if (!watch.hasEnded) this.#waiting.add(watch);
+    if (this.#isAssigning || this.#waiting.size === 0) return;
+    this.#isAssigning = true;
     // After this turn: what is begun together goes out together.
     void Promise.resolve()
-      .then(() => this.#place())
+      .then(() => this.#assignStreams())
       .finally(() => {
-        this.#placing = false;
-        if (!this.#options.inFlight.closed && this.#waiting.size > 0) this.#wait([]);
+        this.#isAssigning = false;
+        if (!this.#options.inFlight.closed && this.#waiting.size > 0) this.#enqueue([]);
       });
   }
 
   /** Gives every watch that waits a stream. */
-  async #place(): Promise<void> {
+  async #assignStreams(): Promise<void> {
     const { inFlight } = this.#options;
     if (inFlight.closed) return;
-    const ctx = inFlight.begin(WHAT, Number.POSITIVE_INFINITY);
+    const ctx = inFlight.begin(DESCRIPTION, Number.POSITIVE_INFINITY);
     try {
       while (this.#waiting.size > 0 && ctx.reason === null) {
-        const stream = this.#withRoom() ?? (await this.#open(ctx));
+        const stream = this.#findStreamWithCapacity() ?? (await this.#open(ctx));
         if (stream !== null) this.#fill(stream);
       }
     } catch (error) {
@@ -152,7 +152,7 @@ export class Watches {
     }
   }
 
-  #withRoom(): WatchStream | null {
+  #findStreamWithCapacity(): WatchStream | null {
     const { credentials, limits, members } = this.#options;
     for (const [stream, moves] of this.#streams) {
       if (moves !== members.moves) continue;
@@ -163,7 +163,7 @@ export class Watches {
 
   #fill(stream: WatchStream): void {
     for (const watch of this.#waiting) {
-      if (stream.isOver || stream.size >= this.#options.limits.watchesPerStream) return;
+      if (stream.isClosed || stream.size >= this.#options.limits.watchesPerStream) return;
       this.#waiting.delete(watch);
       stream.add(watch);
     }
@@ -172,68 +172,68 @@ export class Watches {
   /** Null: it did not work this time. @throws QuorateError if it never will */
   async #open(ctx: OperationContext): Promise<WatchStream | null> {
     const { members, credentials, clock, limits } = this.#options;
-    if (this.#needsPause) await ctx.sleep(this.#backOff.next(), { background: true });
-    this.#needsPause = false;
+    if (this.#needsBackoff) await ctx.sleep(this.#backOff.next(), { background: true });
+    this.#needsBackoff = false;
     try {
-      const connected = await members.reach(ctx);
+      const connected = await members.getConnection(ctx);
       const token = await credentials.tokenFor(connected, ctx, Math.max(MIN_LOGIN_MS, limits.timeoutMs));
       // The connection was lost while the token was on its way.
       if (connected.member.connected !== connected) return null;
       const stream = new WatchStream(connected, token, {
         clock,
-        silenceMs: limits.watchSilenceMs * 2 ** Math.min(this.#deafInARow, MOST_DOUBLINGS),
-        ended: (over, watches, error) => this.#ended(over, watches, error),
-        heard: (_, more) => {
+        silenceMs: limits.watchSilenceMs * 2 ** Math.min(this.#consecutiveTimeouts, MAX_DOUBLINGS),
+        onEnd: (endedStream, watches, error) => this.#onStreamEnd(endedStream, watches, error),
+        onResponse: (_, provesLiveness) => {
           this.#backOff.reset();
-          if (more) this.#deafInARow = 0;
+          if (provesLiveness) this.#consecutiveTimeouts = 0;
         },
-        canceled: (from, watch, reason) => this.#canceled(from, watch, reason),
-        filled: (watch) => {
-          watch.isHeldBack = true;
+        onCanceled: (from, watch, reason) => this.#onCanceled(from, watch, reason),
+        onBufferFull: (watch) => {
+          watch.isPaused = true;
         },
         checkRevision: (watch) => this.#options.checkRevision(watch.request.key),
       });
       this.#streams.set(stream, members.moves);
-      this.#learnOrder(stream, connected, token);
+      this.#detectProgressOrder(stream, connected, token);
       return stream;
     } catch (error) {
       if (!(error instanceof CallFailure)) throw error;
-      this.#needsPause = true;
+      this.#needsBackoff = true;
       return null;
     }
   }
 
-  #learnOrder(stream: WatchStream, { channel }: Connected, token: string): void {
-    tellsProgressInOrder(channel, token, this.#options.limits.timeoutMs).then(
-      (inOrder) => inOrder && stream.believeProgress(),
+  #detectProgressOrder(stream: WatchStream, { channel }: Connected, token: string): void {
+    reportsProgressInOrder(channel, token, this.#options.limits.timeoutMs).then(
+      (inOrder) => inOrder && stream.trustProgress(),
       // It may not be asked, or not now: then its word is not believed.
       () => undefined,
     );
   }
 
-  #ended(stream: WatchStream, watches: readonly RemoteWatch[], error: CallFailure | null): void {
+  #onStreamEnd(stream: WatchStream, watches: readonly RemoteWatch[], error: CallFailure | null): void {
     this.#streams.delete(stream);
     if (watches.length === 0) return;
-    this.#needsPause = true;
+    this.#needsBackoff = true;
     const failure = error ?? CallFailure.answered(GrpcStatus.unavailable, "the member closed the watch stream");
-    const { remedy, doubt } = verdictOf(failure);
-    this.#options.members.doubt(stream.connected, doubt ?? "stopping", failure);
-    if (failure.status === GrpcStatus.deadlineExceeded) this.#deafInARow++;
+    const { remedy, suspectReason } = classifyFailure(failure);
+    this.#options.members.suspect(stream.connected, suspectReason ?? "stopping", failure);
+    if (failure.status === GrpcStatus.deadlineExceeded) this.#consecutiveTimeouts++;
     if (remedy === "token") this.#renewToken(stream, watches, failure);
-    else if (FINAL.has(failure.status) || failure.code === "RESPONSE_TOO_LARGE") this.#fail(watches, failure);
-    else this.#wait(watches);
+    else if (FATAL_STATUSES.has(failure.status) || failure.code === "RESPONSE_TOO_LARGE") this.#fail(watches, failure);
+    else this.#enqueue(watches);
   }
 
-  #canceled(stream: WatchStream, watch: RemoteWatch, { compactRevision, reason }: Cancellation): void {
+  #onCanceled(stream: WatchStream, watch: RemoteWatch, { compactRevision, reason }: Cancellation): void {
     const { credentials, clock, limits } = this.#options;
     // What is still to be told may be there all the same, if a member that lags was asked for earlier changes.
-    if (compactRevision === 0 ? /has been compacted/.test(reason) : compactRevision > watch.next) {
-      this.#fail([watch], storeErrors.compacted(watch.next, compactRevision));
+    if (compactRevision === 0 ? /has been compacted/.test(reason) : compactRevision > watch.nextRevision) {
+      this.#fail([watch], storeErrors.compacted(watch.nextRevision, compactRevision));
     } else if (compactRevision > 0 || reason === "" || /no leader|server stopped/.test(reason)) {
-      this.#needsPause = true;
-      this.#wait([watch]);
+      this.#needsBackoff = true;
+      this.#enqueue([watch]);
     } else if (PROXY_OUTAGE.test(reason)) {
-      clock.after(limits.longestBackOffMs, () => this.#wait([watch]));
+      clock.after(limits.longestBackOffMs, () => this.#enqueue([watch]));
     } else if (/permission denied|auth token|auth store|user name is empty/.test(reason)) {
       // etcd 3.4 says of a token that it does not know any more no more than that.
       const denied = storeErrors.permissionDenied(`watch of ${JSON.stringify(textOf(watch.request.key))}: ${reason}`);
@@ -247,21 +247,21 @@ export class Watches {
 
   #renewToken(stream: WatchStream, watches: readonly RemoteWatch[], failure: QuorateError): void {
     try {
-      this.#options.credentials.refused(stream.token, failure);
-      this.#wait(watches);
+      this.#options.credentials.onTokenRejected(stream.token, failure);
+      this.#enqueue(watches);
     } catch (error) {
       this.#fail(watches, error);
     }
   }
 
   #fail(watches: readonly RemoteWatch[], error: unknown): void {
-    const why =
+    const failure =
       error instanceof QuorateError
         ? error
         : new QuorateError("INTERNAL", GrpcStatus.internal, `watch: ${String(error)}`, { cause: error });
     for (const watch of watches) {
       this.#all.delete(watch);
-      watch.end(why, why);
+      watch.end(failure, failure);
     }
   }
 
@@ -271,16 +271,16 @@ export class Watches {
     this.#fail(waiting, error);
   }
 
-  #stop(watch: RemoteWatch, why: QuorateError): void {
+  #stop(watch: RemoteWatch, reason: QuorateError): void {
     this.#all.delete(watch);
     this.#waiting.delete(watch);
     for (const stream of this.#streams.keys()) stream.drop(watch);
-    watch.end(null, why);
+    watch.end(null, reason);
   }
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-function check({ key, rangeEnd, startRevision }: WatchRequest): void {
+function checkWatchRequest({ key, rangeEnd, startRevision }: WatchRequest): void {
   try {
     bytesOf(key);
     bytesOf(rangeEnd);

@@ -3,23 +3,23 @@ import { nodeDiagnostics } from "../node-diagnostics.ts";
 
 type Name = keyof DiagnosticMessages;
 
-export interface Heard<N extends Name = Name> {
+export interface RecordedMessage<N extends Name = Name> {
   readonly name: N;
   readonly message: DiagnosticMessages[N];
 }
 
 /** Somebody who listens to all channels but some, and writes down what is told. */
-export class Listener {
-  readonly heard: Heard[] = [];
+export class DiagnosticsRecorder {
+  readonly messages: RecordedMessage[] = [];
   readonly diagnostics: Diagnostics;
 
-  constructor(...without: readonly Name[]) {
+  constructor(...excluded: readonly Name[]) {
     const names = Object.keys(nodeDiagnostics) as Name[];
     const entries = names.map((name) => [
       name,
       {
-        hasSubscribers: !without.includes(name),
-        publish: (message: DiagnosticMessages[Name]) => void this.heard.push({ name, message }),
+        hasSubscribers: !excluded.includes(name),
+        publish: (message: DiagnosticMessages[Name]) => void this.messages.push({ name, message }),
       },
     ]);
     this.diagnostics = Object.fromEntries(entries) as Diagnostics;
@@ -27,10 +27,12 @@ export class Listener {
 
   /** What was told on one channel. */
   on<N extends Name>(name: N): DiagnosticMessages[N][] {
-    return this.heard.filter((one): one is Heard<N> => one.name === name).map(({ message }) => message);
+    return this.messages
+      .filter((entry): entry is RecordedMessage<N> => entry.name === name)
+      .map(({ message }) => message);
   }
 
   get names(): Name[] {
-    return this.heard.map(({ name }) => name);
+    return this.messages.map(({ name }) => name);
   }
 }

@@ -17,9 +17,9 @@ export class MemoryFaults {
   /** Milliseconds that a message takes, one way; asked for each. */
   latencyMs: () => number = () => 0.5;
   readonly #clock: Clock;
-  readonly #unknown: UnknownOutcome[] = [];
+  readonly #unknownOutcomes: UnknownOutcome[] = [];
   #refusedUntil = 0;
-  #cut: ((error: QuorateError) => void)[] = [];
+  #cutListeners: ((error: QuorateError) => void)[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -27,7 +27,7 @@ export class MemoryFaults {
 
   /** The outcomes of the next writes, one each. */
   nextWrites(...outcomes: readonly UnknownOutcome[]): void {
-    this.#unknown.push(...outcomes);
+    this.#unknownOutcomes.push(...outcomes);
   }
 
   /** No member can be reached for so long: writes are refused, all else waits. */
@@ -37,9 +37,9 @@ export class MemoryFaults {
 
   /** Ends all watches with an error. */
   cutWatches(error: QuorateError = unavailable()): void {
-    const cut = this.#cut;
-    this.#cut = [];
-    for (const end of cut) end(error);
+    const listeners = this.#cutListeners;
+    this.#cutListeners = [];
+    for (const end of listeners) end(error);
   }
 
   // For the store
@@ -50,13 +50,13 @@ export class MemoryFaults {
   }
 
   takeUnknown(): UnknownOutcome | null {
-    return this.#unknown.shift() ?? null;
+    return this.#unknownOutcomes.shift() ?? null;
   }
 
   onCut(end: (error: QuorateError) => void): () => void {
-    this.#cut.push(end);
+    this.#cutListeners.push(end);
     return () => {
-      this.#cut = this.#cut.filter((other) => other !== end);
+      this.#cutListeners = this.#cutListeners.filter((other) => other !== end);
     };
   }
 }
@@ -65,11 +65,11 @@ export function unavailable(): QuorateError {
   return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, "no member can be reached: ordered by the test");
 }
 
-export function outcomeUnknown(why: string): QuorateError {
+export function outcomeUnknown(reason: string): QuorateError {
   return new QuorateError(
     "OUTCOME_UNKNOWN",
     GrpcStatus.unavailable,
-    `the write may or may not have taken effect (${why}): read to find out before it is repeated`,
+    `the write may or may not have taken effect (${reason}): read to find out before it is repeated`,
     { retryable: false },
   );
 }

@@ -9,12 +9,12 @@ import { Lessor } from "../../../server/state-machine/lessor.ts";
 import { WatchHub } from "../../../server/state-machine/watch-hub.ts";
 import type { LeaseId, ResponseHeader } from "../../../shared/wire/kv.ts";
 
-export type Done = Exclude<CommandResult, { type: "error" }>;
+export type SuccessfulResult = Exclude<CommandResult, { type: "error" }>;
 
 /** Changes that lagging watches are told of at once. */
-const CATCH_UP_SLICE = 1_000;
+const CATCH_UP_BATCH_SIZE = 1_000;
 /** Leases ended at once. */
-const MOST_EXPIRIES = 1_000;
+const MAX_EXPIRIES = 1_000;
 
 export class MemoryServer {
   /** The true time: leases end by it, and messages take their time by it. */
@@ -35,7 +35,7 @@ export class MemoryServer {
   }
 
   /** @throws QuorateError what a member answers; nothing was changed then */
-  execute(command: Command): Done {
+  execute(command: Command): SuccessfulResult {
     if (command.type === "compact") this.hub.publish();
     const result = this.keyspace.apply(encodeCommand(command));
     if (result.type === "error") throw result.error;
@@ -43,14 +43,14 @@ export class MemoryServer {
     if (command.type === "leaseRevoke") this.#lessor.revoked(command.id);
     if (command.type === "compact") this.hub.compacted();
     this.hub.publish();
-    this.#planExpiry();
+    this.#scheduleExpiry();
     return result;
   }
 
   /** Seconds that the lease lives from now on; 0: there is no such lease. */
   renew(id: LeaseId): number {
     const ttl = this.#lessor.renew(id, this.clock.now()) ?? 0;
-    this.#planExpiry();
+    this.#scheduleExpiry();
     return ttl;
   }
 
@@ -61,7 +61,7 @@ export class MemoryServer {
 
   /** Tells watches that began in the past what they missed. */
   catchUp(): void {
-    while (this.hub.catchUp(CATCH_UP_SLICE));
+    while (this.hub.catchUp(CATCH_UP_BATCH_SIZE));
   }
 
   /** A fault: ends a lease before its time, as an operator does who revokes it. */
@@ -74,14 +74,14 @@ export class MemoryServer {
     this.execute({ type: "compact", revision });
   }
 
-  #planExpiry(): void {
+  #scheduleExpiry(): void {
     this.#expiry?.cancel();
     const next = this.#lessor.nextDeadline;
     this.#expiry = next === null ? null : this.clock.after(next - this.clock.now(), () => this.#expireDue());
   }
 
   #expireDue(): void {
-    for (const id of this.#lessor.expired(this.clock.now(), MOST_EXPIRIES)) this.expire(id);
-    this.#planExpiry();
+    for (const id of this.#lessor.expired(this.clock.now(), MAX_EXPIRIES)) this.expire(id);
+    this.#scheduleExpiry();
   }
 }

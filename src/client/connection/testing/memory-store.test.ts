@@ -10,19 +10,19 @@ const PUT: PutRequest = { key: "a", value: "1", lease: 0n, prevKv: false, ignore
 const WATCH: WatchRequest = { key: "a", rangeEnd: "", startRevision: 0, prevKv: false, without: [], progress: false };
 
 /** Values told by a watch, for as long as it lasts. */
-function follow(watch: Watch): { readonly told: string[]; readonly end: Promise<unknown> } {
-  const told: string[] = [];
+function follow(watch: Watch): { readonly values: string[]; readonly end: Promise<unknown> } {
+  const values: string[] = [];
   const end = (async () => {
-    for await (const batch of watch) for (const { kv } of batch.events) told.push(`${kv.value}@${batch.revision}`);
+    for await (const batch of watch) for (const { kv } of batch.events) values.push(`${kv.value}@${batch.revision}`);
   })().catch((error: unknown) => error);
-  return { told, end };
+  return { values, end };
 }
 
 test("clients share one keyspace", async () => {
   const world = new MemoryWorld();
   const [one, two] = [world.client(), world.client()];
-  const put = await world.play(one.store.put(PUT));
-  const read = await world.play(two.store.range(RANGE));
+  const put = await world.runUntil(one.store.put(PUT));
+  const read = await world.runUntil(two.store.range(RANGE));
   assert.equal(read.kvs[0]?.value, "1");
   assert.equal(read.kvs[0]?.modRevision, put.header.revision);
 });
@@ -31,8 +31,8 @@ test("a write with an unknown outcome was made, was not made, or is made later",
   const world = new MemoryWorld();
   const { store } = world.client();
   const code = (value: string): Promise<unknown> =>
-    world.play(store.put({ ...PUT, value }).catch((error: { code: string }) => error.code));
-  const value = async (): Promise<string | undefined> => (await world.play(store.range(RANGE))).kvs[0]?.value;
+    world.runUntil(store.put({ ...PUT, value }).catch((error: { code: string }) => error.code));
+  const value = async (): Promise<string | undefined> => (await world.runUntil(store.range(RANGE))).kvs[0]?.value;
   store.faults.nextWrites("lost", "applied", { lateMs: 1_000 });
   assert.equal(await code("lost"), "OUTCOME_UNKNOWN");
   assert.equal(await value(), undefined);
@@ -40,7 +40,7 @@ test("a write with an unknown outcome was made, was not made, or is made later",
   assert.equal(await value(), "applied");
   assert.equal(await code("late"), "OUTCOME_UNKNOWN");
   assert.equal(await value(), "applied");
-  await world.pass(1_000);
+  await world.advance(1_000);
   assert.equal(await value(), "late");
 });
 
@@ -48,98 +48,98 @@ test("while no member can be reached, writes are refused without effect and read
   const world = new MemoryWorld();
   const { store } = world.client();
   store.faults.refuse(3_000);
-  await assert.rejects(world.play(store.put(PUT)), { code: "UNAVAILABLE" });
-  const read = await world.play(store.range(RANGE));
+  await assert.rejects(world.runUntil(store.put(PUT)), { code: "UNAVAILABLE" });
+  const read = await world.runUntil(store.range(RANGE));
   assert.equal(read.count, 0);
   assert.ok(store.clock.now() >= 3_000);
   store.faults.refuse(30_000);
-  await assert.rejects(world.play(store.range(RANGE)), { code: "TIMEOUT" });
+  await assert.rejects(world.runUntil(store.range(RANGE)), { code: "TIMEOUT" });
 });
 
 test("a write that is given up after it has left has an unknown outcome", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
-  const given = new AbortController();
-  const put = store.put(PUT, { signal: given.signal });
-  given.abort();
-  await assert.rejects(world.play(put), { code: "OUTCOME_UNKNOWN" });
-  await assert.rejects(world.play(store.put(PUT, { signal: given.signal })), { code: "ABORTED" });
+  const controller = new AbortController();
+  const put = store.put(PUT, { signal: controller.signal });
+  controller.abort();
+  await assert.rejects(world.runUntil(put), { code: "OUTCOME_UNKNOWN" });
+  await assert.rejects(world.runUntil(store.put(PUT, { signal: controller.signal })), { code: "ABORTED" });
 });
 
 test("a lease ends on time, with its keys, unless it is renewed", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
-  const { id, ttlSeconds } = await world.play(store.grantLease(5));
+  const { id, ttlSeconds } = await world.runUntil(store.grantLease(5));
   assert.equal(ttlSeconds, 5);
-  await world.play(store.put({ ...PUT, lease: id }));
-  await world.pass(4_000);
-  assert.equal((await world.play(store.keepLeaseAlive(id))).ttlSeconds, 5);
-  await world.pass(4_000);
-  assert.deepEqual((await world.play(store.leaseState(id, true))).keys, ["a"]);
-  await world.pass(2_000);
-  assert.equal((await world.play(store.range(RANGE))).count, 0);
-  assert.equal((await world.play(store.keepLeaseAlive(id))).ttlSeconds, 0);
-  assert.equal((await world.play(store.leaseState(id, false))).ttlSeconds, -1);
+  await world.runUntil(store.put({ ...PUT, lease: id }));
+  await world.advance(4_000);
+  assert.equal((await world.runUntil(store.keepLeaseAlive(id))).ttlSeconds, 5);
+  await world.advance(4_000);
+  assert.deepEqual((await world.runUntil(store.leaseState(id, true))).keys, ["a"]);
+  await world.advance(2_000);
+  assert.equal((await world.runUntil(store.range(RANGE))).count, 0);
+  assert.equal((await world.runUntil(store.keepLeaseAlive(id))).ttlSeconds, 0);
+  assert.equal((await world.runUntil(store.leaseState(id, false))).ttlSeconds, -1);
 });
 
 test("a long lease costs nothing while nobody does anything", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
-  const { id } = await world.play(store.grantLease(700));
+  const { id } = await world.runUntil(store.grantLease(700));
   const before = world.timeline.events;
-  await world.pass(689_900);
+  await world.advance(689_900);
   assert.equal(world.timeline.events, before);
-  assert.equal((await world.play(store.leaseState(id, false))).ttlSeconds, 10);
-  await world.pass(11_000);
-  assert.equal((await world.play(store.leaseState(id, false))).ttlSeconds, -1);
+  assert.equal((await world.runUntil(store.leaseState(id, false))).ttlSeconds, 10);
+  await world.advance(11_000);
+  assert.equal((await world.runUntil(store.leaseState(id, false))).ttlSeconds, -1);
 });
 
 test("a watch tells each change once and in order, from the past on", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
-  const first = await world.play(store.put(PUT));
+  const first = await world.runUntil(store.put(PUT));
   const all = follow(store.watch({ ...WATCH, startRevision: first.header.revision }));
   const fresh = store.watch(WATCH);
   const later = follow(fresh);
-  assert.equal(await world.play(fresh.ready), first.header.revision + 1);
-  for (const value of ["2", "3"]) await world.play(store.put({ ...PUT, value }));
-  await world.pass(10);
-  assert.deepEqual(all.told, ["1@2", "2@3", "3@4"]);
-  assert.deepEqual(later.told, ["2@3", "3@4"]);
+  assert.equal(await world.runUntil(fresh.ready), first.header.revision + 1);
+  for (const value of ["2", "3"]) await world.runUntil(store.put({ ...PUT, value }));
+  await world.advance(10);
+  assert.deepEqual(all.values, ["1@2", "2@3", "3@4"]);
+  assert.deepEqual(later.values, ["2@3", "3@4"]);
   await store.close();
-  assert.equal(await world.play(all.end), undefined);
+  assert.equal(await world.runUntil(all.end), undefined);
 });
 
 test("a watch that is cut or whose past is compacted ends with an error", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
-  for (const value of ["1", "2", "3"]) await world.play(store.put({ ...PUT, value }));
+  for (const value of ["1", "2", "3"]) await world.runUntil(store.put({ ...PUT, value }));
   const cut = follow(store.watch(WATCH));
-  await world.pass(10);
+  await world.advance(10);
   store.faults.cutWatches();
-  assert.equal(((await world.play(cut.end)) as { code: string }).code, "UNAVAILABLE");
+  assert.equal(((await world.runUntil(cut.end)) as { code: string }).code, "UNAVAILABLE");
   world.server.compact();
   const old = follow(store.watch({ ...WATCH, startRevision: 2 }));
-  assert.equal(((await world.play(old.end)) as { code: string }).code, "COMPACTED");
+  assert.equal(((await world.runUntil(old.end)) as { code: string }).code, "COMPACTED");
 });
 
 test("a paused process hears of its answers when it goes on, a dead one never", async () => {
   const world = new MemoryWorld();
   const [one, two] = [world.client(), world.client()];
-  let answered = 0;
+  let responses = 0;
   const count = (): void => {
-    answered++;
+    responses++;
   };
   one.store.put(PUT).then(count, count);
   two.store.put({ ...PUT, key: "b" }).then(count, count);
   one.process.pause();
   two.process.kill();
-  await world.pass(1_000);
+  await world.advance(1_000);
   assert.equal(world.server.keyspace.keyCount, 2);
-  assert.equal(answered, 0);
+  assert.equal(responses, 0);
   one.process.resume();
-  await world.pass(1);
-  assert.equal(answered, 1);
+  await world.advance(1);
+  assert.equal(responses, 1);
 });
 
 test("a transaction that only reads is a read", async () => {
@@ -158,7 +158,7 @@ test("a transaction that only reads is a read", async () => {
     lease: 0n,
   };
   const request = { compare: [compare], success: [{ type: "range" as const, request: RANGE }], failure: [] };
-  assert.equal((await world.play(store.txn(request))).succeeded, true);
+  assert.equal((await world.runUntil(store.txn(request))).succeeded, true);
 });
 
 test("a request that a member refuses is refused, with the same code", async () => {
@@ -166,8 +166,13 @@ test("a request that a member refuses is refused, with the same code", async () 
   const { store } = world.client();
   const put = { type: "put" as const, request: PUT };
   const twice = store.txn({ compare: [], success: [put, put], failure: [] });
-  await assert.rejects(world.play(twice), { code: "DUPLICATE_KEY" });
-  const many = Array.from({ length: 129 }, (_, at) => ({ type: "put" as const, request: { ...PUT, key: `${at}` } }));
-  await assert.rejects(world.play(store.txn({ compare: [], success: many, failure: [] })), { code: "TOO_MANY_OPS" });
-  await assert.rejects(world.play(store.put({ ...PUT, key: "" })), { code: "KEY_NOT_PROVIDED" });
+  await assert.rejects(world.runUntil(twice), { code: "DUPLICATE_KEY" });
+  const many = Array.from({ length: 129 }, (_, index) => ({
+    type: "put" as const,
+    request: { ...PUT, key: `${index}` },
+  }));
+  await assert.rejects(world.runUntil(store.txn({ compare: [], success: many, failure: [] })), {
+    code: "TOO_MANY_OPS",
+  });
+  await assert.rejects(world.runUntil(store.put({ ...PUT, key: "" })), { code: "KEY_NOT_PROVIDED" });
 });

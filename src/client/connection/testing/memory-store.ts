@@ -64,7 +64,7 @@ export class MemoryStore implements Store {
   readonly faults: MemoryFaults;
   readonly #server: MemoryServer;
   readonly #timeoutMs: number;
-  readonly #ends = new Set<(error: QuorateError) => void>();
+  readonly #closeListeners = new Set<(error: QuorateError) => void>();
   readonly #watches = new Set<MemoryWatch>();
   #closed = false;
   readonly #closing = Promise.withResolvers<void>();
@@ -87,8 +87,8 @@ export class MemoryStore implements Store {
   put(request: PutRequest, options: CallOptions = {}): Promise<Reply<PutResult>> {
     return this.#write(options, () => {
       checkPutRequest(request);
-      const done = this.#server.execute({ type: "put", request });
-      return this.#reply((done as { result: PutResult }).result);
+      const applied = this.#server.execute({ type: "put", request });
+      return this.#reply((applied as { result: PutResult }).result);
     });
   }
 
@@ -98,8 +98,8 @@ export class MemoryStore implements Store {
   ): Promise<Reply<DeleteRangeResult>> {
     return this.#write(options, () => {
       checkDeleteRangeRequest(request);
-      const done = this.#server.execute({ type: "deleteRange", request });
-      return this.#reply((done as { result: DeleteRangeResult }).result);
+      const applied = this.#server.execute({ type: "deleteRange", request });
+      return this.#reply((applied as { result: DeleteRangeResult }).result);
     });
   }
 
@@ -112,8 +112,8 @@ export class MemoryStore implements Store {
     }
     return this.#write(options, () => {
       checkTxnRequest(request, DEFAULT_MAX_TXN_OPS);
-      const done = this.#server.execute({ type: "txn", request });
-      return this.#reply((done as { result: TxnResult }).result);
+      const applied = this.#server.execute({ type: "txn", request });
+      return this.#reply((applied as { result: TxnResult }).result);
     });
   }
 
@@ -128,9 +128,9 @@ export class MemoryStore implements Store {
     const sentAt = this.clock.now();
     return this.#write(options, () => {
       // Positive, as etcd's own.
-      const wanted = id === 0n ? (this.random.uint64() >> 1n) | 1n : id;
-      const done = this.#server.execute({ type: "leaseGrant", id: wanted, ttl: ttlSeconds });
-      return { id: wanted, ttlSeconds: (done as { ttl: number }).ttl, sentAt };
+      const leaseId = id === 0n ? (this.random.uint64() >> 1n) | 1n : id;
+      const applied = this.#server.execute({ type: "leaseGrant", id: leaseId, ttl: ttlSeconds });
+      return { id: leaseId, ttlSeconds: (applied as { ttl: number }).ttl, sentAt };
     });
   }
 
@@ -164,35 +164,35 @@ export class MemoryStore implements Store {
     const watch = new MemoryWatch(() => {
       cancel();
       this.#watches.delete(watch);
-      forget();
+      removeCutListener();
       signal?.removeEventListener("abort", stop);
     });
     const stop = (): void => watch.end(null);
-    const forget = this.faults.onCut((error) => watch.end(error));
+    const removeCutListener = this.faults.onCut((error) => watch.end(error));
     if (this.#closed) watch.end(closed());
     else if (signal?.aborted === true) watch.end(null);
-    if (watch.over) return watch;
+    if (watch.hasEnded) return watch;
     this.#watches.add(watch);
     signal?.addEventListener("abort", stop, { once: true });
-    const deliver = this.#inOrder();
-    const place = (): void => {
-      if (watch.over) return;
+    const deliver = this.#orderedDelivery();
+    const register = (): void => {
+      if (watch.hasEnded) return;
       if (this.faults.refusedForMs > 0) {
-        server.clock.after(this.faults.refusedForMs, place);
+        server.clock.after(this.faults.refusedForMs, register);
         return;
       }
       const { startRevision } = request;
-      const begin = startRevision > 0 ? startRevision : server.keyspace.revision + 1;
+      const firstRevision = startRevision > 0 ? startRevision : server.keyspace.revision + 1;
       const compacted = new QuorateError(
         "COMPACTED",
         GrpcStatus.outOfRange,
-        `changes from revision ${begin} on are compacted: read anew, and watch from there`,
+        `changes from revision ${firstRevision} on are compacted: read anew, and watch from there`,
       );
       try {
         const watcher = server.hub.watch(
           {
             ...request,
-            startRevision: begin,
+            startRevision: firstRevision,
             noPut: request.without.includes("put"),
             noDelete: request.without.includes("delete"),
           },
@@ -209,11 +209,12 @@ export class MemoryStore implements Store {
         deliver(() => watch.end(error as QuorateError));
         return;
       }
-      deliver(() => watch.placed(begin));
-      if (request.progress && begin > server.keyspace.revision) deliver(() => watch.push([], begin - 1));
+      deliver(() => watch.onCreated(firstRevision));
+      if (request.progress && firstRevision > server.keyspace.revision)
+        deliver(() => watch.push([], firstRevision - 1));
       server.catchUp();
     };
-    server.clock.after(this.faults.latencyMs(), place);
+    server.clock.after(this.faults.latencyMs(), register);
     return watch;
   }
 
@@ -232,7 +233,7 @@ export class MemoryStore implements Store {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    for (const end of this.#ends) end(closed());
+    for (const end of this.#closeListeners) end(closed());
     for (const watch of this.#watches) watch.end(null);
     this.#closing.resolve();
   }
@@ -247,15 +248,15 @@ export class MemoryStore implements Store {
 
   /** Repeated as long as its time lasts. */
   #read<T>(options: CallOptions, run: () => T, onSent: () => void = () => undefined): Promise<T> {
-    return this.#call(options, (finish) => {
+    return this.#call(options, (call) => {
       const attempt = (): void => {
-        if (finish.over) return;
+        if (call.isSettled) return;
         if (this.faults.refusedForMs > 0) {
           this.clock.after(this.faults.refusedForMs, attempt);
           return;
         }
         onSent();
-        this.#travel(run, finish);
+        this.#roundTrip(run, call);
       };
       attempt();
       return timedOut;
@@ -264,17 +265,17 @@ export class MemoryStore implements Store {
 
   /** Leaves once. */
   #write<T>(options: CallOptions, run: () => T): Promise<T> {
-    return this.#call(options, (finish) => {
+    return this.#call(options, (call) => {
       if (this.faults.refusedForMs > 0) {
-        this.clock.after(this.faults.latencyMs(), () => finish.fail(unavailable()));
+        this.clock.after(this.faults.latencyMs(), () => call.reject(unavailable()));
         return null;
       }
       const unknown = this.faults.takeUnknown();
       if (unknown === null) {
-        this.#travel(run, finish);
+        this.#roundTrip(run, call);
       } else {
-        const answer = (): void => finish.fail(outcomeUnknown("ordered by the test"));
-        const effect = (): void => {
+        const respond = (): void => call.reject(outcomeUnknown("ordered by the test"));
+        const apply = (): void => {
           try {
             run();
           } catch {
@@ -282,73 +283,78 @@ export class MemoryStore implements Store {
           }
         };
         const { clock } = this.#server;
-        if (unknown === "applied") clock.after(this.faults.latencyMs(), effect);
-        else if (unknown !== "lost") clock.after(this.faults.latencyMs() + unknown.lateMs, effect);
-        clock.after(2 * this.faults.latencyMs(), () => this.clock.soon(answer));
+        if (unknown === "applied") clock.after(this.faults.latencyMs(), apply);
+        else if (unknown !== "lost") clock.after(this.faults.latencyMs() + unknown.lateMs, apply);
+        clock.after(2 * this.faults.latencyMs(), () => this.clock.soon(respond));
       }
       return outcomeUnknown;
     });
   }
 
   /** There, done, and back. */
-  #travel<T>(run: () => T, finish: Finish<T>): void {
+  #roundTrip<T>(run: () => T, call: PendingCall<T>): void {
     const { clock } = this.#server;
-    const reply = (answer: () => void): void => {
-      clock.after(this.faults.latencyMs(), () => this.clock.soon(answer));
+    const reply = (respond: () => void): void => {
+      clock.after(this.faults.latencyMs(), () => this.clock.soon(respond));
     };
     clock.after(this.faults.latencyMs(), () => {
       try {
         const result = run();
-        reply(() => finish.done(result));
+        reply(() => call.resolve(result));
       } catch (error) {
-        reply(() => finish.fail(error));
+        reply(() => call.reject(error));
       }
     });
   }
 
   /** @param start sets it going; gives what to say when its time is over or it is given up; null: its own error */
-  #call<T>(options: CallOptions, start: (finish: Finish<T>) => ((why: string) => QuorateError) | null): Promise<T> {
+  #call<T>(
+    options: CallOptions,
+    start: (call: PendingCall<T>) => ((reason: string) => QuorateError) | null,
+  ): Promise<T> {
     const { signal, timeoutMs = this.#timeoutMs } = options;
     return new Promise((resolve, reject) => {
       if (this.#closed) return reject(closed());
       if (signal?.aborted === true) return reject(aborted(signal));
       if (!(timeoutMs > 0)) return reject(storeErrors.invalidArgument(`timeoutMs is ${timeoutMs}: give more than 0`));
       const end = (): void => {
-        finish.over = true;
+        call.isSettled = true;
         timer.cancel();
-        this.#ends.delete(onClose);
+        this.#closeListeners.delete(onClose);
         signal?.removeEventListener("abort", onAbort);
       };
-      const finish: Finish<T> = {
-        over: false,
-        done: (result) => {
-          if (finish.over) return;
+      const call: PendingCall<T> = {
+        isSettled: false,
+        resolve: (result) => {
+          if (call.isSettled) return;
           end();
           resolve(result);
         },
-        fail: (error) => {
-          if (finish.over) return;
+        reject: (error) => {
+          if (call.isSettled) return;
           end();
           reject(error);
         },
       };
-      let given: ((why: string) => QuorateError) | null = null;
+      let makeError: ((reason: string) => QuorateError) | null = null;
       const onAbort = (): void => {
-        finish.fail(given === outcomeUnknown || signal === undefined ? outcomeUnknown("given up") : aborted(signal));
+        call.reject(
+          makeError === outcomeUnknown || signal === undefined ? outcomeUnknown("given up") : aborted(signal),
+        );
       };
       const onClose = (error: QuorateError): void =>
-        finish.fail(given === outcomeUnknown ? outcomeUnknown("the store was closed") : error);
+        call.reject(makeError === outcomeUnknown ? outcomeUnknown("the store was closed") : error);
       const timer = this.clock.after(timeoutMs, () =>
-        finish.fail((given ?? timedOut)(`no answer within ${timeoutMs} ms`)),
+        call.reject((makeError ?? timedOut)(`no answer within ${timeoutMs} ms`)),
       );
       signal?.addEventListener("abort", onAbort, { once: true });
-      this.#ends.add(onClose);
-      given = start(finish);
+      this.#closeListeners.add(onClose);
+      makeError = start(call);
     });
   }
 
   /** A way to the client on which nothing overtakes. */
-  #inOrder(): (run: () => void) => void {
+  #orderedDelivery(): (run: () => void) => void {
     const { clock } = this.#server;
     let last = 0;
     return (run) => {
@@ -358,10 +364,10 @@ export class MemoryStore implements Store {
   }
 }
 
-interface Finish<T> {
-  over: boolean;
-  done(result: T): void;
-  fail(error: unknown): void;
+interface PendingCall<T> {
+  isSettled: boolean;
+  resolve(result: T): void;
+  reject(error: unknown): void;
 }
 
 function closed(): QuorateError {
@@ -374,8 +380,8 @@ function aborted(signal: AbortSignal): QuorateError {
   });
 }
 
-function timedOut(why: string): QuorateError {
-  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${why}: the read had no effect, ask again`, {
+function timedOut(reason: string): QuorateError {
+  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${reason}: the read had no effect, ask again`, {
     retryable: true,
   });
 }

@@ -9,7 +9,7 @@ export class MemoryWatch implements Watch {
   readonly #ready = Promise.withResolvers<number>();
   readonly #onEnd: () => void;
   readonly #batches: WatchBatch[] = [];
-  #over: { readonly error: QuorateError | null } | null = null;
+  #end: { readonly error: QuorateError | null } | null = null;
   #wake: (() => void) | null = null;
 
   /** @param onEnd called once when it is over, for whatever reason */
@@ -20,31 +20,31 @@ export class MemoryWatch implements Watch {
     this.#onEnd = onEnd;
   }
 
-  get over(): boolean {
-    return this.#over !== null;
+  get hasEnded(): boolean {
+    return this.#end !== null;
   }
 
-  placed(revision: number): void {
+  onCreated(revision: number): void {
     this.#ready.resolve(revision);
   }
 
   /** Takes events of one or more whole revisions. */
   push(events: readonly WatchEvent[], revision: number): void {
-    if (this.#over !== null) return;
+    if (this.#end !== null) return;
     let begin = 0;
-    for (let at = 1; at <= events.length; at++) {
+    for (let index = 1; index <= events.length; index++) {
       const modRevision = events[begin]?.kv.modRevision ?? 0;
-      if (events[at]?.kv.modRevision === modRevision) continue;
-      this.#batches.push({ revision: modRevision, events: events.slice(begin, at) });
-      begin = at;
+      if (events[index]?.kv.modRevision === modRevision) continue;
+      this.#batches.push({ revision: modRevision, events: events.slice(begin, index) });
+      begin = index;
     }
     if (events.length === 0) this.#batches.push({ revision, events: [] });
     this.#wake?.();
   }
 
   end(error: QuorateError | null): void {
-    if (this.#over !== null) return;
-    this.#over = { error };
+    if (this.#end !== null) return;
+    this.#end = { error };
     this.#ready.reject(error ?? storeErrors.closed("watch"));
     this.#onEnd();
     this.#wake?.();
@@ -56,13 +56,13 @@ export class MemoryWatch implements Watch {
         const batch = this.#batches.shift();
         if (batch !== undefined) {
           yield batch;
-        } else if (this.#over === null) {
+        } else if (this.#end === null) {
           const { promise, resolve } = Promise.withResolvers<void>();
           this.#wake = resolve;
           await promise;
           this.#wake = null;
         } else {
-          if (this.#over.error !== null) throw this.#over.error;
+          if (this.#end.error !== null) throw this.#end.error;
           return;
         }
       }

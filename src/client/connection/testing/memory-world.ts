@@ -22,7 +22,7 @@ export interface MemoryClient {
 }
 
 /** A promise that a test waits for must settle within this virtual time, ms. */
-const PATIENCE_MS = 600_000;
+const MAX_RUN_MS = 600_000;
 
 export class MemoryWorld {
   readonly timeline: Timeline = new Timeline(settle);
@@ -44,19 +44,19 @@ export class MemoryWorld {
   }
 
   /** Lets time pass. */
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     await this.timeline.run(ms);
   }
 
   /** Lets time pass until the promise settles. */
-  async play<T>(promise: Promise<T>): Promise<T> {
+  async runUntil<T>(promise: Promise<T>): Promise<T> {
     let settled = false;
-    const note = (): void => {
+    const onSettled = (): void => {
       settled = true;
     };
-    promise.then(note, note);
-    const ended = await this.timeline.run(PATIENCE_MS, () => settled);
-    assert(ended, `nothing came of it within ${PATIENCE_MS} virtual milliseconds`);
+    promise.then(onSettled, onSettled);
+    const ended = await this.timeline.run(MAX_RUN_MS, () => settled);
+    assert(ended, `nothing came of it within ${MAX_RUN_MS} virtual milliseconds`);
     return promise;
   }
 }

@@ -15,7 +15,7 @@ export interface Holding {
   /** Permits, or 1. */
   readonly weight: number;
   /** Whether it shares with others that do: a reader. */
-  readonly shares: boolean;
+  readonly shared: boolean;
 }
 
 interface Held extends Holding {
@@ -27,7 +27,7 @@ export class Violation extends Error {
   override readonly name = "Violation";
 }
 
-export class Referee {
+export class ExclusionChecker {
   readonly name: string;
   readonly #limit: number;
   readonly #ordered: boolean;
@@ -46,24 +46,24 @@ export class Referee {
   }
 
   /** Somebody was let in just now. */
-  granted(holding: Holding): void {
-    const { client, hold, weight, shares } = holding;
+  recordGrant(holding: Holding): void {
+    const { client, hold, weight, shared } = holding;
     if (!hold.held) return;
     this.grants += 1;
-    const fence = `${client}, let in with the fence ${hold.fence}`;
+    const description = `${client}, let in with the fence ${hold.fence}`;
     if (this.#ordered && hold.fence <= this.#highest) {
-      throw new Violation(`${this.name}: ${fence}, came after ${this.#highest}: not in the order of the line`);
+      throw new Violation(`${this.name}: ${description}, came after ${this.#highest}: not in the order of the line`);
     }
     if (hold.fence > this.#highest) this.#highest = hold.fence;
     // A dead process does nothing more, whatever its last thought was.
     this.#held = this.#held.filter(({ process, hold: other }) => process.alive && isHeld(other));
     let taken = weight;
     for (const other of this.#held) {
-      if (shares && other.shares) continue;
+      if (shared && other.shared) continue;
       taken += other.weight;
       if (taken <= this.#limit) continue;
-      const told = other.process.paused || other.signal.aborted ? "" : ", and its signal is not aborted";
-      throw new Violation(`${this.name}: ${fence}, beside ${other.client} with ${other.hold.fence}${told}`);
+      const signalNote = other.process.paused || other.signal.aborted ? "" : ", and its signal is not aborted";
+      throw new Violation(`${this.name}: ${description}, beside ${other.client} with ${other.hold.fence}${signalNote}`);
     }
     this.#held.push({ ...holding, signal: hold.signal });
   }

@@ -20,19 +20,19 @@ import { Mutex } from "../mutex.ts";
 import { RankedElection } from "../ranked-election.ts";
 import { ReadWriteLock } from "../read-write-lock.ts";
 import { Semaphore } from "../semaphore.ts";
-import { FencedResource, Referee, Violation } from "./exclusion-checker.ts";
+import { ExclusionChecker, FencedResource, Violation } from "./exclusion-checker.ts";
 import { type Participant, Participants } from "./participants.ts";
 
 const CLIENTS = 4;
 const FAULTS_MS = 40_000;
 /** Within which everybody must get on when the faults have stopped. */
-const CALM_MS = 90_000;
+const RECOVERY_MS = 90_000;
 const TTL_MS = 3_000;
 const PERMITS = 3;
 /** Each add has a digit of its own, so that the sum tells which were made, and how often. */
 const BASE = 4n;
 /** What a call may be rejected with while there are faults. */
-const EXPECTED = new Set(
+const EXPECTED_CODES = new Set(
   `TIMEOUT ABORTED SESSION_LOST UNAVAILABLE RELEASED FENCED OUTCOME_UNKNOWN HANDED_OVER`.split(" "),
 );
 
@@ -46,9 +46,9 @@ export interface SwarmResult {
 }
 
 /** What one add became. */
-type Fate = "under way" | "acknowledged" | "unknown";
+type AddOutcome = "under way" | "acknowledged" | "unknown";
 
-interface Life extends Participant {
+interface SwarmClient extends Participant {
   readonly name: string;
   readonly writers: SharedSession;
   readonly random: SeededRandom;
@@ -57,20 +57,20 @@ interface Life extends Participant {
 class Swarm {
   readonly world: Participants;
   readonly random: SeededRandom;
-  readonly mutex = new Referee("mutex");
-  readonly readWrite = new Referee("read-write lock", { ordered: false });
-  readonly semaphore = new Referee("semaphore", { limit: PERMITS, ordered: false });
-  readonly office = new Referee("ranked election");
-  readonly member = new Referee("group");
+  readonly mutex = new ExclusionChecker("mutex");
+  readonly readWrite = new ExclusionChecker("read-write lock", { ordered: false });
+  readonly semaphore = new ExclusionChecker("semaphore", { limit: PERMITS, ordered: false });
+  readonly election = new ExclusionChecker("ranked election");
+  readonly group = new ExclusionChecker("group");
   readonly resource = new FencedResource("resource");
-  readonly fates: Fate[] = [];
+  readonly addOutcomes: AddOutcome[] = [];
   /** How often each client got on with each recipe since the faults stopped. */
   readonly progress = new Map<string, number>();
   violation: Error | null = null;
   stopping = false;
-  calm = false;
-  lives: Life[] = [];
-  #born = 0;
+  faultsStopped = false;
+  clients: SwarmClient[] = [];
+  #clientsStarted = 0;
 
   constructor(seed: number) {
     this.world = new Participants(seed);
@@ -78,51 +78,53 @@ class Swarm {
   }
 
   /** A program starts, and does everything at once. */
-  begin(): void {
+  startClient(): void {
     const participant = this.world.join(TTL_MS);
-    const life: Life = {
+    const client: SwarmClient = {
       ...participant,
-      name: `client ${++this.#born}`,
+      name: `client ${++this.#clientsStarted}`,
       writers: new SharedSession(participant.store, { ttlMs: 60_000 }),
       random: streamFrom(this.random),
     };
-    life.store.faults.latencyMs = () => this.#latency(life.random);
-    this.lives.push(life);
-    this.#loop(life, "mutex", () => this.#useMutex(life));
-    this.#loop(life, "read", () => this.#useReadWrite(life, "read"));
-    this.#loop(life, "write", () => this.#useReadWrite(life, "write"));
-    this.#loop(life, "semaphore", () => this.#useSemaphore(life));
-    this.#loop(life, "election", () => this.#useElection(life));
-    this.#loop(life, "group", () => this.#useGroup(life));
-    this.#loop(life, "counter", () => this.#add(life, new Counter(life.writers, "c")));
-    const combined = new HighRateCounter(life.writers, "c");
-    this.#loop(life, "high-rate counter", () => this.#add(life, combined));
+    client.store.faults.latencyMs = () => this.#latency(client.random);
+    this.clients.push(client);
+    this.#loop(client, "mutex", () => this.#useMutex(client));
+    this.#loop(client, "read", () => this.#useReadWrite(client, "read"));
+    this.#loop(client, "write", () => this.#useReadWrite(client, "write"));
+    this.#loop(client, "semaphore", () => this.#useSemaphore(client));
+    this.#loop(client, "election", () => this.#useElection(client));
+    this.#loop(client, "group", () => this.#useGroup(client));
+    this.#loop(client, "counter", () => this.#add(client, new Counter(client.writers, "c")));
+    const highRateCounter = new HighRateCounter(client.writers, "c");
+    this.#loop(client, "high-rate counter", () => this.#add(client, highRateCounter));
   }
 
   /** Whether everybody who lives has got on with everything since the faults stopped. */
-  allGotOn(): boolean {
-    return this.lives.every(({ name }) => RECIPES.every((recipe) => (this.progress.get(`${name} ${recipe}`) ?? 0) > 0));
+  allMadeProgress(): boolean {
+    return this.clients.every(({ name }) =>
+      RECIPES.every((recipe) => (this.progress.get(`${name} ${recipe}`) ?? 0) > 0),
+    );
   }
 
-  sleep(life: Life, ms: number): Promise<void> {
-    return new Promise((resolve) => life.store.clock.after(ms, resolve));
+  sleep(client: SwarmClient, ms: number): Promise<void> {
+    return new Promise((resolve) => client.store.clock.after(ms, resolve));
   }
 
   #latency(random: SeededRandom): number {
-    if (!this.calm && random.chance(0.01)) return random.between(100, 2_000);
+    if (!this.faultsStopped && random.chance(0.01)) return random.between(100, 2_000);
     return random.between(0.1, 5);
   }
 
-  #loop(life: Life, recipe: string, use: () => Promise<void>): void {
+  #loop(client: SwarmClient, recipe: string, use: () => Promise<void>): void {
     const run = async (): Promise<void> => {
       while (!this.stopping) {
-        await this.sleep(life, life.random.between(1, 300));
+        await this.sleep(client, client.random.between(1, 300));
         try {
           await use();
-          if (this.calm)
-            this.progress.set(`${life.name} ${recipe}`, 1 + (this.progress.get(`${life.name} ${recipe}`) ?? 0));
+          if (this.faultsStopped)
+            this.progress.set(`${client.name} ${recipe}`, 1 + (this.progress.get(`${client.name} ${recipe}`) ?? 0));
         } catch (error) {
-          if (!(error instanceof QuorateError) || !EXPECTED.has(error.code)) throw error;
+          if (!(error instanceof QuorateError) || !EXPECTED_CODES.has(error.code)) throw error;
         }
       }
     };
@@ -132,99 +134,120 @@ class Swarm {
   }
 
   /** Some wait for as long as it takes, some give up. */
-  #patience(life: Life): { readonly timeoutMs?: number } {
-    if (this.calm || life.random.chance(0.6)) return {};
-    return { timeoutMs: life.random.between(1, 5_000) };
+  #randomTimeout(client: SwarmClient): { readonly timeoutMs?: number } {
+    if (this.faultsStopped || client.random.chance(0.6)) return {};
+    return { timeoutMs: client.random.between(1, 5_000) };
   }
 
-  async #useMutex(life: Life): Promise<void> {
-    const mutex = new Mutex(life.source, "m");
-    const lock = life.random.chance(0.1) ? await mutex.tryAcquire() : await mutex.acquire(this.#patience(life));
+  async #useMutex(client: SwarmClient): Promise<void> {
+    const mutex = new Mutex(client.source, "m");
+    const lock = client.random.chance(0.1)
+      ? await mutex.tryAcquire()
+      : await mutex.acquire(this.#randomTimeout(client));
     if (lock === null) return;
-    this.mutex.granted({ client: life.name, process: life.process, hold: lock, weight: 1, shares: false });
+    this.mutex.recordGrant({ client: client.name, process: client.process, hold: lock, weight: 1, shared: false });
     try {
-      for (let left = life.random.below(4); left > 0; left--) {
-        await this.sleep(life, life.random.between(1, 200));
+      for (let left = client.random.below(4); left > 0; left--) {
+        await this.sleep(client, client.random.between(1, 200));
         if (lock.held) this.resource.write(lock);
-        if (life.random.chance(0.5)) await new Guard(life.store, [lock], plain).put("guarded", `${lock.fence}`);
+        if (client.random.chance(0.5)) await new Guard(client.store, [lock], plain).put("guarded", `${lock.fence}`);
       }
     } finally {
-      await this.#release(life, lock);
+      await this.#release(client, lock);
     }
   }
 
-  async #useReadWrite(life: Life, side: "read" | "write"): Promise<void> {
-    const lock = await new ReadWriteLock(life.source, "r")[side].acquire(this.#patience(life));
-    this.readWrite.granted({
-      client: life.name,
-      process: life.process,
+  async #useReadWrite(client: SwarmClient, side: "read" | "write"): Promise<void> {
+    const lock = await new ReadWriteLock(client.source, "r")[side].acquire(this.#randomTimeout(client));
+    this.readWrite.recordGrant({
+      client: client.name,
+      process: client.process,
       hold: lock,
       weight: 1,
-      shares: side === "read",
+      shared: side === "read",
     });
-    await this.sleep(life, life.random.between(1, 100));
-    await this.#release(life, lock);
+    await this.sleep(client, client.random.between(1, 100));
+    await this.#release(client, lock);
   }
 
-  async #useSemaphore(life: Life): Promise<void> {
-    const permits = 1 + life.random.below(PERMITS);
-    const semaphore = new Semaphore(life.source, "s", { permits: PERMITS });
-    const permit = await semaphore.acquire({ permits, ...this.#patience(life) });
-    this.semaphore.granted({ client: life.name, process: life.process, hold: permit, weight: permits, shares: false });
-    await this.sleep(life, life.random.between(1, 100));
-    await this.#release(life, permit);
+  async #useSemaphore(client: SwarmClient): Promise<void> {
+    const permits = 1 + client.random.below(PERMITS);
+    const semaphore = new Semaphore(client.source, "s", { permits: PERMITS });
+    const permit = await semaphore.acquire({ permits, ...this.#randomTimeout(client) });
+    this.semaphore.recordGrant({
+      client: client.name,
+      process: client.process,
+      hold: permit,
+      weight: permits,
+      shared: false,
+    });
+    await this.sleep(client, client.random.between(1, 100));
+    await this.#release(client, permit);
   }
 
-  async #useElection(life: Life): Promise<void> {
-    const election = new RankedElection(life.source, "e", { handOverMs: 50 });
-    const number = life.random.below(5);
-    const office = await election.campaign({ number }, this.#patience(life));
-    this.office.granted({ client: life.name, process: life.process, hold: office, weight: 1, shares: false });
-    await this.sleep(life, life.random.between(1, 300));
-    await this.#release(life, office);
+  async #useElection(client: SwarmClient): Promise<void> {
+    const election = new RankedElection(client.source, "e", { handOverMs: 50 });
+    const number = client.random.below(5);
+    const leadership = await election.campaign({ number }, this.#randomTimeout(client));
+    this.election.recordGrant({
+      client: client.name,
+      process: client.process,
+      hold: leadership,
+      weight: 1,
+      shared: false,
+    });
+    await this.sleep(client, client.random.between(1, 300));
+    await this.#release(client, leadership);
   }
 
   /** All want to be the same member, and say the same of themselves. */
-  async #useGroup(life: Life): Promise<void> {
-    const member = await new Group(life.source, "g").join("a", "", this.#patience(life)).catch((error: unknown) => {
-      if (hasCode(error, "TAKEN")) return null;
-      throw error;
-    });
+  async #useGroup(client: SwarmClient): Promise<void> {
+    const member = await new Group(client.source, "g")
+      .join("a", "", this.#randomTimeout(client))
+      .catch((error: unknown) => {
+        if (hasCode(error, "TAKEN")) return null;
+        throw error;
+      });
     if (member === null) return;
-    this.member.granted({ client: life.name, process: life.process, hold: member, weight: 1, shares: false });
-    await this.sleep(life, life.random.between(1, 100));
-    await this.#release(life, member);
+    this.group.recordGrant({ client: client.name, process: client.process, hold: member, weight: 1, shared: false });
+    await this.sleep(client, client.random.between(1, 100));
+    await this.#release(client, member);
   }
 
   async #add(
-    life: Life,
+    client: SwarmClient,
     counter: { add(delta: bigint, options?: { timeoutMs?: number }): Promise<bigint> },
   ): Promise<void> {
-    const at = this.fates.length;
-    this.fates.push("under way");
+    const index = this.addOutcomes.length;
+    this.addOutcomes.push("under way");
     try {
-      await counter.add(BASE ** BigInt(at), life.random.chance(0.1) && !this.calm ? { timeoutMs: 3 } : {});
-      this.fates[at] = "acknowledged";
+      await counter.add(
+        BASE ** BigInt(index),
+        client.random.chance(0.1) && !this.faultsStopped ? { timeoutMs: 3 } : {},
+      );
+      this.addOutcomes[index] = "acknowledged";
     } catch (error) {
-      this.fates[at] = "unknown";
+      this.addOutcomes[index] = "unknown";
       throw error;
     }
   }
 
-  async #release(life: Life, hold: Hold): Promise<void> {
-    await (life.random.chance(0.2) && !this.calm ? hold.release({ timeoutMs: 5 }) : hold[Symbol.asyncDispose]());
+  async #release(client: SwarmClient, hold: Hold): Promise<void> {
+    await (client.random.chance(0.2) && !this.faultsStopped
+      ? hold.release({ timeoutMs: 5 })
+      : hold[Symbol.asyncDispose]());
   }
 
   /** One fault, somewhere. */
-  fault(): void {
-    const life = this.lives[this.random.below(this.lives.length)];
-    assert(life !== undefined, "there is always a client");
-    const { faults } = life.store;
+  injectFault(): void {
+    const client = this.clients[this.random.below(this.clients.length)];
+    assert(client !== undefined, "there is always a client");
+    const { faults } = client.store;
     const { random } = this;
     switch (random.below(7)) {
       case 0: {
-        life.process.pause();
-        this.world.timeline.at(this.world.timeline.now + random.between(10, 3 * TTL_MS), () => life.process.resume());
+        client.process.pause();
+        this.world.timeline.at(this.world.timeline.now + random.between(10, 3 * TTL_MS), () => client.process.resume());
         break;
       }
       case 1:
@@ -245,9 +268,9 @@ class Swarm {
         break;
       default:
         if (!random.chance(0.3)) break;
-        life.process.kill();
-        this.lives = this.lives.filter((other) => other !== life);
-        this.begin();
+        client.process.kill();
+        this.clients = this.clients.filter((other) => other !== client);
+        this.startClient();
     }
   }
 }
@@ -284,31 +307,33 @@ export async function runSwarm(seed: number): Promise<SwarmResult> {
     if (swarm.violation !== null)
       throw new Error(`seed ${seed}: ${swarm.violation.message}`, { cause: swarm.violation });
   };
-  for (let n = 0; n < CLIENTS; n++) swarm.begin();
+  for (let n = 0; n < CLIENTS; n++) swarm.startClient();
   while (timeline.now < FAULTS_MS) {
     await timeline.run(random.between(10, 1_000), () => swarm.violation !== null);
     check();
-    swarm.fault();
+    swarm.injectFault();
   }
-  swarm.calm = true;
-  const gotOn = await timeline.run(CALM_MS, () => swarm.violation !== null || swarm.allGotOn());
+  swarm.faultsStopped = true;
+  const madeProgress = await timeline.run(RECOVERY_MS, () => swarm.violation !== null || swarm.allMadeProgress());
   check();
-  assert(gotOn, `seed ${seed}: somebody waits for ever: ${[...swarm.progress].join(", ")}`);
+  assert(madeProgress, `seed ${seed}: somebody waits for ever: ${[...swarm.progress].join(", ")}`);
   swarm.stopping = true;
   // Those who hold let go; the leases of the dead end.
   await timeline.run(30_000);
   check();
   const left = ["lock/", "rw/", "semaphore/s//line/", "election/", "group/"].flatMap((prefix) => world.keys(prefix));
   assert(left.length === 0, `seed ${seed}: left behind: ${left.join(", ")}`);
-  const sum = await world.play(new Counter(world.join().source, "c").get());
-  checkSum(seed, sum, swarm.fates);
-  const { mutex, readWrite, semaphore, office, member, fates } = swarm;
+  const sum = await world.runUntil(new Counter(world.join().source, "c").get());
+  checkSum(seed, sum, swarm.addOutcomes);
+  const { mutex, readWrite, semaphore, election, group, addOutcomes } = swarm;
   return {
     seed,
-    grants: Object.fromEntries([mutex, readWrite, semaphore, office, member].map(({ name, grants }) => [name, grants])),
+    grants: Object.fromEntries(
+      [mutex, readWrite, semaphore, election, group].map(({ name, grants }) => [name, grants]),
+    ),
     adds: {
-      acknowledged: fates.filter((fate) => fate === "acknowledged").length,
-      unknown: fates.filter((fate) => fate !== "acknowledged").length,
+      acknowledged: addOutcomes.filter((outcome) => outcome === "acknowledged").length,
+      unknown: addOutcomes.filter((outcome) => outcome !== "acknowledged").length,
     },
     events: timeline.events,
     revision: world.server.keyspace.revision,
@@ -316,14 +341,14 @@ export async function runSwarm(seed: number): Promise<SwarmResult> {
 }
 
 /** Each acknowledged add once, each other at most once. */
-function checkSum(seed: number, sum: bigint, fates: readonly Fate[]): void {
+function checkSum(seed: number, sum: bigint, addOutcomes: readonly AddOutcome[]): void {
   let rest = sum;
-  for (const [at, fate] of fates.entries()) {
+  for (const [index, outcome] of addOutcomes.entries()) {
     const times = rest % BASE;
     rest /= BASE;
     assert(
-      times === 1n || (times === 0n && fate !== "acknowledged"),
-      `seed ${seed}: add ${at}, which is ${fate}, was made ${times} times`,
+      times === 1n || (times === 0n && outcome !== "acknowledged"),
+      `seed ${seed}: add ${index}, which is ${outcome}, was made ${times} times`,
     );
   }
   assert(rest === 0n, `seed ${seed}: the counter has ${rest} more than was added`);

@@ -11,7 +11,7 @@
 /** What a handler may have. Each part of undici gives what it has, and asks for what it needs. */
 export type Handler = Readonly<Record<string, unknown>>;
 
-type Told = (...args: readonly unknown[]) => unknown;
+type Callback = (...args: readonly unknown[]) => unknown;
 
 /** What a handler of the newer form is given to steer its request. */
 interface Controller {
@@ -24,15 +24,15 @@ interface Controller {
 }
 
 /** Names of what is told before an answer has come, at most once for all attempts. */
-const STARTS = new Set(["onConnect", "onRequestStart"]);
+const START_CALLBACKS = new Set(["onConnect", "onRequestStart"]);
 /** With these an answer has come: from here on there is no other attempt. */
-const ANSWERS = new Set(["onHeaders", "onUpgrade", "onResponseStart", "onRequestUpgrade"]);
-const ERRORS = new Set(["onError", "onResponseError"]);
+const RESPONSE_CALLBACKS = new Set(["onHeaders", "onUpgrade", "onResponseStart", "onRequestUpgrade"]);
+const ERROR_CALLBACKS = new Set(["onError", "onResponseError"]);
 /** All that undici tells handlers. */
-const NAMES = [
-  ...STARTS,
-  ...ANSWERS,
-  ...ERRORS,
+const ALL_CALLBACKS = [
+  ...START_CALLBACKS,
+  ...RESPONSE_CALLBACKS,
+  ...ERROR_CALLBACKS,
   "onResponseStarted",
   "onBodySent",
   "onRequestSent",
@@ -44,7 +44,7 @@ const NAMES = [
 
 export class DispatchRelay {
   readonly #handler: Handler;
-  readonly #over = new AbortController();
+  readonly #abortController = new AbortController();
   #isStarted = false;
   /** The attempt whose events are told; older ones have nothing to say any more. */
   #attempt = 0;
@@ -58,7 +58,7 @@ export class DispatchRelay {
 
   /** Aborted when the one who asks has given up. */
   get signal(): AbortSignal {
-    return this.#over.signal;
+    return this.#abortController.signal;
   }
 
   /** What the one who asks has given up with. */
@@ -72,31 +72,31 @@ export class DispatchRelay {
    * @param signal ends the attempt
    */
   attempt(send: (handler: Handler) => void, signal: AbortSignal): Promise<void> {
-    const number = ++this.#attempt;
+    const attemptNumber = ++this.#attempt;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    let isAnswered = false;
-    const giveUp = (): void => {
-      if (number === this.#attempt) this.#attempt++;
+    let hasResponse = false;
+    const onAbort = (): void => {
+      if (attemptNumber === this.#attempt) this.#attempt++;
       this.#controller?.abort(signal.reason);
       reject(signal.reason);
     };
-    const tell = (name: string, told: Told, args: readonly unknown[]): unknown => {
-      if (STARTS.has(name)) return this.#starts(name, told, args, number);
-      if (number !== this.#attempt) return undefined;
-      if (ERRORS.has(name) && !isAnswered) return reject(args.at(-1));
-      if (ANSWERS.has(name)) {
-        isAnswered = true;
-        signal.removeEventListener("abort", giveUp);
+    const forward = (name: string, callback: Callback, args: readonly unknown[]): unknown => {
+      if (START_CALLBACKS.has(name)) return this.#onStart(name, callback, args, attemptNumber);
+      if (attemptNumber !== this.#attempt) return undefined;
+      if (ERROR_CALLBACKS.has(name) && !hasResponse) return reject(args.at(-1));
+      if (RESPONSE_CALLBACKS.has(name)) {
+        hasResponse = true;
+        signal.removeEventListener("abort", onAbort);
         resolve();
       }
-      return told(...this.#facing(args));
+      return callback(...this.#withProxyController(args));
     };
-    const relayed: Record<string, Told> = {};
-    for (const name of NAMES) {
-      const told = this.#told(name);
-      if (told !== null) relayed[name] = (...args) => tell(name, told, args);
+    const relayed: Record<string, Callback> = {};
+    for (const name of ALL_CALLBACKS) {
+      const callback = this.#getCallback(name);
+      if (callback !== null) relayed[name] = (...args) => forward(name, callback, args);
     }
-    signal.addEventListener("abort", giveUp, { once: true });
+    signal.addEventListener("abort", onAbort, { once: true });
     send(relayed);
     return promise;
   }
@@ -104,44 +104,45 @@ export class DispatchRelay {
   /** No attempt has succeeded. */
   fail(error: unknown): void {
     this.#attempt++;
-    this.#told("onResponseError")?.(this.#face, error);
-    if (this.#told("onRequestStart") === null) this.#told("onError")?.(error);
+    this.#getCallback("onResponseError")?.(this.#proxyController, error);
+    if (this.#getCallback("onRequestStart") === null) this.#getCallback("onError")?.(error);
   }
 
-  #told(name: string): Told | null {
-    const told = this.#handler[name];
-    return typeof told === "function" ? (told as Told).bind(this.#handler) : null;
+  #getCallback(name: string): Callback | null {
+    const callback = this.#handler[name];
+    return typeof callback === "function" ? (callback as Callback).bind(this.#handler) : null;
   }
 
-  #starts(name: string, told: Told, args: readonly unknown[], number: number): void {
-    const [first, ...more] = args;
+  #onStart(name: string, callback: Callback, args: readonly unknown[], attemptNumber: number): void {
+    const [first, ...rest] = args;
     const controller: Controller =
       name === "onConnect" ? { abort: first as Controller["abort"] } : (first as Controller);
     // The one who asked has given up before there was anything to be aborted.
-    if (number !== this.#attempt || this.#over.signal.aborted) return controller.abort(this.#abortReason);
+    if (attemptNumber !== this.#attempt || this.#abortController.signal.aborted)
+      return controller.abort(this.#abortReason);
     this.#controller = controller;
     if (this.#isStarted) return;
     this.#isStarted = true;
-    told(name === "onConnect" ? (reason: unknown) => this.#abort(reason) : this.#face, ...more);
+    callback(name === "onConnect" ? (reason: unknown) => this.#abort(reason) : this.#proxyController, ...rest);
   }
 
   #abort(reason: unknown): void {
     this.#abortReason = reason;
-    this.#over.abort(reason);
+    this.#abortController.abort(reason);
     this.#controller?.abort(reason);
   }
 
   /** Handlers see one controller, whichever attempt it steers. */
-  #facing(args: readonly unknown[]): readonly unknown[] {
-    return args[0] === this.#controller ? [this.#face, ...args.slice(1)] : args;
+  #withProxyController(args: readonly unknown[]): readonly unknown[] {
+    return args[0] === this.#controller ? [this.#proxyController, ...args.slice(1)] : args;
   }
 
-  readonly #face: Controller & { readonly aborted: boolean; readonly reason: unknown } = ((relay) => ({
+  readonly #proxyController: Controller & { readonly aborted: boolean; readonly reason: unknown } = ((relay) => ({
     get paused() {
       return relay.#controller?.paused ?? false;
     },
     get aborted() {
-      return relay.#over.signal.aborted;
+      return relay.#abortController.signal.aborted;
     },
     get reason() {
       return relay.#abortReason ?? null;

@@ -62,7 +62,10 @@ type Listener = (
 
 /** The option of a channel by which a program chooses itself how calls are spread. */
 const SERVICE_CONFIG = "grpc.service_config";
-const IN_TURN = { ok: true, value: { loadBalancingConfig: [{ round_robin: {} }], methodConfig: [] } } as const;
+const ROUND_ROBIN_CONFIG = {
+  ok: true,
+  value: { loadBalancingConfig: [{ round_robin: {} }], methodConfig: [] },
+} as const;
 
 /**
  * Registers a grpc-js name resolver backed by service discovery. Call it once per process, before creating a channel.
@@ -90,7 +93,7 @@ export function registerQuorateResolver(
   class ServiceResolver {
     readonly #service: string;
     readonly #listener: Listener;
-    readonly #config: typeof IN_TURN | null;
+    readonly #config: typeof ROUND_ROBIN_CONFIG | null;
     /** Null: it does not watch. */
     #watching: AbortController | null = null;
 
@@ -100,7 +103,7 @@ export function registerQuorateResolver(
       }
       this.#service = serviceOf(target);
       this.#listener = listener;
-      this.#config = channel[SERVICE_CONFIG] === undefined ? IN_TURN : null;
+      this.#config = channel[SERVICE_CONFIG] === undefined ? ROUND_ROBIN_CONFIG : null;
     }
 
     static getDefaultAuthority(target: Target): string {
@@ -112,11 +115,11 @@ export function registerQuorateResolver(
       if (this.#watching !== null) return;
       const watching = new AbortController();
       this.#watching = watching;
-      this.#follow(watching.signal).catch((error: unknown) => {
+      this.#watchInstances(watching.signal).catch((error: unknown) => {
         if (watching.signal.aborted) return;
         // It is asked again, later and later.
         this.#watching = null;
-        this.#refuse(isError(error) ? error.message : String(error));
+        this.#reportUnavailable(isError(error) ? error.message : String(error));
       });
     }
 
@@ -125,19 +128,19 @@ export function registerQuorateResolver(
       this.#watching = null;
     }
 
-    async #follow(signal: AbortSignal): Promise<void> {
+    async #watchInstances(signal: AbortSignal): Promise<void> {
       const service = this.#service;
       for await (const { instances } of services.watch(service, filter, { signal })) {
         if (signal.aborted) return;
         const endpoints = instances.map(({ address, port }) => ({ addresses: [{ host: address, port }] }));
         this.#listener({ ok: true, value: endpoints }, {}, this.#config, "");
         // None at all would let calls wait, also those that did not ask to.
-        if (endpoints.length === 0) this.#refuse(`no instance of service ${JSON.stringify(service)} is up`);
+        if (endpoints.length === 0) this.#reportUnavailable(`no instance of service ${JSON.stringify(service)} is up`);
       }
       if (!signal.aborted) throw new Error("the store is closed");
     }
 
-    #refuse(details: string): void {
+    #reportUnavailable(details: string): void {
       const error = { code: grpc.status.UNAVAILABLE, details, metadata: new grpc.Metadata() };
       this.#listener({ ok: false, error }, {}, this.#config, "");
     }

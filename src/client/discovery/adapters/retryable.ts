@@ -8,18 +8,18 @@ const IDEMPOTENCY_KEY = "idempotency-key";
  * Whether a request may be made twice by what it says of itself: its method, or an `Idempotency-Key`.
  * @param headers in any of the forms that undici takes: an object, pairs, or names and values in turn
  */
-export function isRepeatable(method: string, headers: unknown): boolean {
-  return IDEMPOTENT.has(method.toUpperCase()) || namesOf(headers).some((name) => name === IDEMPOTENCY_KEY);
+export function isIdempotent(method: string, headers: unknown): boolean {
+  return IDEMPOTENT.has(method.toUpperCase()) || headerNames(headers).some((name) => name === IDEMPOTENCY_KEY);
 }
 
-function namesOf(headers: unknown): string[] {
+function headerNames(headers: unknown): string[] {
   if (typeof headers !== "object" || headers === null) return [];
   if (!(Symbol.iterator in headers)) return Object.keys(headers).map((name) => name.toLowerCase());
   const entries = [...(headers as Iterable<unknown>)];
-  const names = entries.every(Array.isArray) ? entries.map(([name]) => name as unknown) : entries.filter(isEven);
+  const names = entries.every(Array.isArray) ? entries.map(([name]) => name as unknown) : entries.filter(hasEvenIndex);
   return names.map((name) => String(name).toLowerCase());
 }
 
-function isEven(_entry: unknown, at: number): boolean {
-  return at % 2 === 0;
+function hasEvenIndex(_entry: unknown, index: number): boolean {
+  return index % 2 === 0;
 }

@@ -14,7 +14,7 @@ import type { ServiceDiscovery } from "../registry/discovery.ts";
 import { registry } from "../registry/option-rules.ts";
 import { Callers } from "./callers.ts";
 import { DispatchRelay } from "./dispatch-relay.ts";
-import { isRepeatable } from "./retryable.ts";
+import { isIdempotent } from "./retryable.ts";
 
 /** Options for `serviceDispatcher` and `serviceInterceptor`: which hosts are services, and how to balance requests. */
 export interface ServiceDispatchOptions extends CallerOptions {
@@ -98,8 +98,8 @@ export function serviceInterceptor(
     dispatch: Dispatch<Options, Handler>,
   ): Promise<void> {
     const { method, headers, body } = request;
-    const isWhole = body === undefined || body === null || typeof body === "string" || body instanceof Uint8Array;
-    const idempotent = isWhole && isRepeatable(method, headers);
+    const isReplayable = body === undefined || body === null || typeof body === "string" || body instanceof Uint8Array;
+    const idempotent = isReplayable && isIdempotent(method, headers);
     try {
       await callers.of(service).call(
         ({ address, port }, { signal }) => {
@@ -136,29 +136,29 @@ export function serviceDispatcher(services: ServiceDiscovery, options: ServiceDi
   registry(services, "serviceDispatcher", "services");
   options = checkOptions("serviceDispatcher", options, DISPATCH);
   const interceptor = serviceInterceptor(services, options);
-  const own = ownDispatcher();
+  const globalDispatcher = getGlobalDispatcher();
   // undici 6 and 7 leave `dispatcher` among the request's options, and the undici 8 in Node 26 rejects it there.
   const dispatch = interceptor(
     ({ dispatcher: _, ...request }: DispatchOptions & { dispatcher?: unknown }, handler: object) =>
-      own.dispatch(request, handler),
+      globalDispatcher.dispatch(request, handler),
   );
   const close = (): Promise<void> => interceptor.close();
   // Has all that Node's dispatcher has; what this one closes is its own.
-  const made = Object.create(own) as FetchDispatcher;
-  return Object.assign(made, { dispatch, close, destroy: close, [Symbol.asyncDispose]: close });
+  const derived = Object.create(globalDispatcher) as FetchDispatcher;
+  return Object.assign(derived, { dispatch, close, destroy: close, [Symbol.asyncDispose]: close });
 }
 
 /** Where undici keeps the dispatcher of a process, in the copy that Node has in it too. */
-const OWN = Symbol.for("undici.globalDispatcher.1");
+const GLOBAL_DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 
-interface OwnDispatcher {
+interface GlobalDispatcher {
   dispatch(request: DispatchOptions, handler: object): boolean;
 }
 
-function ownDispatcher(): OwnDispatcher {
+function getGlobalDispatcher(): GlobalDispatcher {
   // Node loads undici when the first of its names is used.
   void globalThis.Response;
-  const found = (globalThis as { readonly [OWN]?: OwnDispatcher })[OWN];
+  const found = (globalThis as { readonly [GLOBAL_DISPATCHER]?: GlobalDispatcher })[GLOBAL_DISPATCHER];
   if (found === undefined)
     throw invalidArgument("this process has no global undici dispatcher: use serviceInterceptor with your own Agent");
   return found;

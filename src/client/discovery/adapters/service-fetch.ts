@@ -13,7 +13,7 @@ import { CALLER, type CallerOptions } from "../registry/caller.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
 import { registry } from "../registry/option-rules.ts";
 import { Callers } from "./callers.ts";
-import { isRepeatable } from "./retryable.ts";
+import { isIdempotent } from "./retryable.ts";
 
 /** A `fetch` function that treats host names as service names. Close it after use. */
 export interface ServiceFetch extends AsyncDisposable {
@@ -31,10 +31,10 @@ export interface ServiceFetchOptions extends CallerOptions {
 const FETCH: Spec<ServiceFetchOptions> = { ...CALLER, fetch: is.callback };
 
 /** From a proxy or an instance that cannot answer; another may. */
-const ELSEWHERE = new Set([502, 503, 504]);
+const RETRYABLE_STATUSES = new Set([502, 503, 504]);
 
 /** An answer that says that another instance should be asked. */
-class Refusal extends Error {
+class RetryableStatusError extends Error {
   readonly response: Response;
 
   constructor(response: Response) {
@@ -59,7 +59,7 @@ class Refusal extends Error {
 export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOptions = {}): ServiceFetch {
   registry(services, "serviceFetch", "services");
   options = checkOptions("serviceFetch", options, FETCH);
-  const { fetch: make = fetch, ...callerOptions } = options;
+  const { fetch: send = fetch, ...callerOptions } = options;
   const callers = new Callers(services, callerOptions);
 
   async function call(input: string | URL | Request, init: RequestInit = {}): Promise<Response> {
@@ -73,31 +73,33 @@ export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOp
     const body = init.body !== undefined ? init.body : request?.body ? await request.arrayBuffer() : null;
     // Texts, bytes, forms and parameters are whole.
     const isStream = body !== null && typeof body === "object" && Symbol.asyncIterator in body;
-    const idempotent = !isStream && isRepeatable(method, headers);
-    const plain = { ...(request === null ? {} : { redirect: request.redirect }), ...init, method, headers, body };
+    const idempotent = !isStream && isIdempotent(method, headers);
+    const requestInit = { ...(request === null ? {} : { redirect: request.redirect }), ...init, method, headers, body };
 
-    let last: Response | null = null;
+    let lastResponse: Response | null = null;
     const attempt = async (
       { address, port }: { readonly address: string; readonly port: number },
-      { signal: over }: { readonly signal: AbortSignal },
+      { signal: attemptSignal }: { readonly signal: AbortSignal },
     ): Promise<Response> => {
-      await last?.body?.cancel();
-      last = null;
+      await lastResponse?.body?.cancel();
+      lastResponse = null;
       const target = new URL(url);
       target.hostname = address.includes(":") ? `[${address}]` : address;
       target.port = String(port);
       // Nothing aborts `over` once the call is over: for the body, which comes later, only the program's signal counts.
-      const signals = signal === null ? over : AbortSignal.any([over, signal]);
-      const response = await make(target, { ...plain, signal: signals });
-      if (!ELSEWHERE.has(response.status)) return response;
-      last = response;
-      throw new Refusal(response);
+      const signals = signal === null ? attemptSignal : AbortSignal.any([attemptSignal, signal]);
+      const response = await send(target, { ...requestInit, signal: signals });
+      if (!RETRYABLE_STATUSES.has(response.status)) return response;
+      lastResponse = response;
+      throw new RetryableStatusError(response);
     };
     try {
-      const times = isStream ? { attempts: 1 } : {};
-      return await callers.of(service).call(attempt, { idempotent, ...times, ...(signal === null ? {} : { signal }) });
+      const attemptLimit = isStream ? { attempts: 1 } : {};
+      return await callers
+        .of(service)
+        .call(attempt, { idempotent, ...attemptLimit, ...(signal === null ? {} : { signal }) });
     } catch (error) {
-      if (error instanceof Refusal) return error.response;
+      if (error instanceof RetryableStatusError) return error.response;
       // As `fetch` has it: the reason that the program gave.
       if (signal?.aborted === true) throw signal.reason;
       throw error;

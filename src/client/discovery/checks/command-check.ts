@@ -5,10 +5,10 @@ import { type HealthCheck, TIMING } from "../registry/health.ts";
 import type { CheckTiming } from "./check-timing.ts";
 
 /** Kept of what a command says, characters. */
-const MOST_SAID = 200;
+const MAX_STDERR_CHARS = 200;
 
 /** There are process groups, which can be ended as a whole. */
-const HAS_GROUPS = process.platform !== "win32";
+const HAS_PROCESS_GROUPS = process.platform !== "win32";
 
 /**
  * Creates a health check that passes if the command exits with code 0. Its stderr is reported as the failure reason. On
@@ -17,32 +17,32 @@ const HAS_GROUPS = process.platform !== "win32";
 export function commandCheck(command: readonly [string, ...string[]], timing: CheckTiming = {}): HealthCheck {
   command = is.listOf(is.textOrNumber, 1)(command, "commandCheck", "command");
   timing = checkOptions("commandCheck", timing, TIMING);
-  const [file, ...words] = command;
+  const [file, ...args] = command;
   return {
     name: command.join(" "),
     probe: ({ signal }) =>
       new Promise<void>((resolve, reject) => {
-        const child = spawn(file, words, {
+        const child = spawn(file, args, {
           stdio: ["ignore", "ignore", "pipe"],
           signal,
           killSignal: "SIGKILL",
-          detached: HAS_GROUPS,
+          detached: HAS_PROCESS_GROUPS,
         });
-        const endGroup = (): void => {
-          if (child.pid !== undefined && HAS_GROUPS) killGroup(child.pid);
+        const onAbort = (): void => {
+          if (child.pid !== undefined && HAS_PROCESS_GROUPS) killGroup(child.pid);
         };
-        signal.addEventListener("abort", endGroup, { once: true });
-        let said = "";
+        signal.addEventListener("abort", onAbort, { once: true });
+        let stderr = "";
         child.stderr.setEncoding("utf8").on("data", (text: string) => {
-          said = (said + text).slice(0, MOST_SAID);
+          stderr = (stderr + text).slice(0, MAX_STDERR_CHARS);
         });
         child.once("error", reject);
         child.once("close", (code, killedBy) => {
           // Its number may be another's from now on.
-          signal.removeEventListener("abort", endGroup);
+          signal.removeEventListener("abort", onAbort);
           if (code === 0) return resolve();
-          const end = code === null ? `killed by ${killedBy}` : `exit code ${code}`;
-          reject(new Error(said.trim() === "" ? end : `${end}: ${said.trim()}`));
+          const exitStatus = code === null ? `killed by ${killedBy}` : `exit code ${code}`;
+          reject(new Error(stderr.trim() === "" ? exitStatus : `${exitStatus}: ${stderr.trim()}`));
         });
       }),
     ...timing,

@@ -23,7 +23,7 @@ export interface GrpcCheckOptions extends CheckTiming {
 const GRPC_CHECK: Spec<GrpcCheckOptions> = { ...TIMING, service: is.text, tls: is.boolean };
 
 /** Longer than any check may take: the check's own time ends it. */
-const LONGEST_MS = 600_000;
+const MAX_TIMEOUT_MS = 600_000;
 
 const check: Method<string, ServingStatus> = {
   path: "/grpc.health.v1.Health/Check",
@@ -46,9 +46,9 @@ export function grpcCheck(target: string, options: GrpcCheckOptions = {}): Healt
   return {
     name: `grpc health of ${target}${service === "" ? "" : ` ${service}`}`,
     async probe({ signal }) {
-      const channel = await dialler.dial(LONGEST_MS, signal);
+      const channel = await dialler.dial(MAX_TIMEOUT_MS, signal);
       try {
-        const status = await channel.call(check, service, { timeoutMs: LONGEST_MS, signal });
+        const status = await channel.call(check, service, { timeoutMs: MAX_TIMEOUT_MS, signal });
         if (status !== ServingStatus.SERVING) throw new Error(nameOf(status) ?? `status ${status}`);
       } finally {
         channel.close();

@@ -1,14 +1,14 @@
 /** A packet of DNS for a packet: reads the question, has it answered, and makes the answer fit. */
 import dnsPacket, { type Packet, type Resource } from "dns-packet";
 import { HEADER_BYTES, type Query, readQuery } from "./query.ts";
-import { type Answer, answer, type ZoneContent, type ZoneOptions } from "./zone.ts";
+import { type Answer, resolveQuestion, type ZoneContent, type ZoneOptions } from "./zone.ts";
 
 /** What every client takes over UDP (RFC 1035). */
 const UDP_BYTES = 512;
 /** More than this is not sent over UDP whatever a client takes: it would be split on the way (DNS flag day 2020). */
-const MOST_UDP_BYTES = 1_232;
+const MAX_UDP_BYTES = 1_232;
 /** Of a length of two bytes. */
-const MOST_TCP_BYTES = 65_535;
+const MAX_TCP_BYTES = 65_535;
 const OPCODE_MASK = 0x7800;
 
 export type Channel = "udp" | "tcp";
@@ -22,7 +22,7 @@ export function reply(
   channel: Channel,
   content: ZoneContent | null,
   options: ZoneOptions,
-  draw: (below: number) => number,
+  randomInt: (below: number) => number,
 ): Buffer | null {
   // Answers are never answered, or two servers could talk for ever.
   if (bytes.length < HEADER_BYTES || ((bytes[2] ?? 0) & 0x80) !== 0) return null;
@@ -31,7 +31,9 @@ export function reply(
   const copied = bytes.readUInt16BE(2) & (OPCODE_MASK | dnsPacket.RECURSION_DESIRED);
   const refused = (copied & OPCODE_MASK) === 0 ? refusalOf(query) : "NOTIMP";
   const found =
-    refused === null && question !== null && content !== null ? answer(question, content, options, draw) : null;
+    refused === null && question !== null && content !== null
+      ? resolveQuestion(question, content, options, randomInt)
+      : null;
   const rcode = RCODES[found?.rcode ?? refused ?? "SERVFAIL"];
   const isAuthoritative = found !== null && found.rcode !== "REFUSED";
   const head: Packet = {
@@ -41,11 +43,11 @@ export function reply(
     questions: question === null ? [] : [question],
   };
   const edns = opt === null ? [] : [responseOpt(opt, rcode)];
-  const udpBytes = Math.min(Math.max(opt?.udpPayloadSize ?? UDP_BYTES, UDP_BYTES), MOST_UDP_BYTES);
+  const udpBytes = Math.min(Math.max(opt?.udpPayloadSize ?? UDP_BYTES, UDP_BYTES), MAX_UDP_BYTES);
   const response =
     found === null
       ? dnsPacket.encode({ ...head, additionals: edns })
-      : fitted(head, found, edns, channel === "udp" ? udpBytes : MOST_TCP_BYTES);
+      : encodeToFit(head, found, edns, channel === "udp" ? udpBytes : MAX_TCP_BYTES);
   // Resolvers match the question byte for byte, and not every name or class survives decoding.
   response.set(query.questionBytes, HEADER_BYTES);
   return response;
@@ -69,29 +71,29 @@ function responseOpt({ flags = 0 }: Resource, rcode: number): Resource {
   return {
     name: ".",
     type: "OPT",
-    udpPayloadSize: MOST_UDP_BYTES,
+    udpPayloadSize: MAX_UDP_BYTES,
     extendedRcode: rcode >> 4,
     flags: flags & dnsPacket.DNSSEC_OK,
   };
 }
 
 /** Addresses that are told along go first, which is no loss; then answers, and the client is told to ask over TCP. */
-function fitted(head: Packet, found: Answer, edns: readonly Resource[], most: number): Buffer {
+function encodeToFit(head: Packet, found: Answer, edns: readonly Resource[], maxBytes: number): Buffer {
   const { answers, authorities, additionals } = found;
-  const whole = dnsPacket.encode({ ...head, answers, authorities, additionals: [...additionals, ...edns] });
-  if (whole.length <= most) return whole;
-  const bare = dnsPacket.encode({ ...head, answers, authorities, additionals: edns });
-  if (bare.length <= most) return bare;
+  const full = dnsPacket.encode({ ...head, answers, authorities, additionals: [...additionals, ...edns] });
+  if (full.length <= maxBytes) return full;
+  const withoutAdditionals = dnsPacket.encode({ ...head, answers, authorities, additionals: edns });
+  if (withoutAdditionals.length <= maxBytes) return withoutAdditionals;
   const flags = (head.flags ?? 0) | dnsPacket.TRUNCATED_RESPONSE;
   // As many as fit: the number is found by halving.
-  let [least, tooMany] = [0, answers.length];
-  while (tooMany - least > 1) {
-    const middle = (least + tooMany) >> 1;
-    const tried = dnsPacket.encode({ ...head, flags, answers: answers.slice(0, middle), additionals: edns });
-    if (tried.length <= most) least = middle;
+  let [fitting, tooMany] = [0, answers.length];
+  while (tooMany - fitting > 1) {
+    const middle = (fitting + tooMany) >> 1;
+    const candidate = dnsPacket.encode({ ...head, flags, answers: answers.slice(0, middle), additionals: edns });
+    if (candidate.length <= maxBytes) fitting = middle;
     else tooMany = middle;
   }
-  return dnsPacket.encode({ ...head, flags, answers: answers.slice(0, least), additionals: edns });
+  return dnsPacket.encode({ ...head, flags, answers: answers.slice(0, fitting), additionals: edns });
 }
 
 const RCODES = {

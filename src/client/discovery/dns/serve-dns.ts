@@ -35,12 +35,12 @@ export interface DnsServer extends AsyncDisposable {
 /** A TCP connection that says nothing is closed after this time, ms (RFC 7766 asks for seconds). */
 const IDLE_MS = 10_000;
 /** Open TCP connections at most. */
-const MOST_CONNECTIONS = 256;
+const MAX_CONNECTIONS = 256;
 /** Names have at most 253 characters, and SRV targets put 38 in front of the domain. */
 const MAX_DOMAIN_LENGTH = 215;
 /** A port that the system chose for TCP may be taken for UDP. */
 const BIND_ATTEMPTS = 10;
-const LONGEST_TTL_SECONDS = 2 ** 31 - 1;
+const MAX_TTL_SECONDS = 2 ** 31 - 1;
 
 const OPTIONS: Spec<DnsOptions> = {
   host: is.text,
@@ -48,7 +48,7 @@ const OPTIONS: Spec<DnsOptions> = {
   port: (value, call, name) =>
     (typeof value === "string" ? is.matching(/^\d{1,5}$/, "a port number") : is.integer(0, 65_535))(value, call, name),
   domain: is.matching(/^\w[\w-]*(\.\w[\w-]*)*\.?$/, 'a DNS name, such as "quorate" or "svc.example.com"'),
-  ttlSeconds: is.integer(0, LONGEST_TTL_SECONDS),
+  ttlSeconds: is.integer(0, MAX_TTL_SECONDS),
   zone: is.text,
 };
 
@@ -72,16 +72,16 @@ export async function serveDns(services: ServiceDiscovery, options: DnsOptions =
   const bound = (udp[0] as UdpSocket).address();
   const isReachable = bound.address !== "0.0.0.0" && bound.address !== "::" && isUsableAddress(bound.address);
   const zone = isReachable ? { ...configured, serverAddress: bound.address } : configured;
-  const over = new AbortController();
+  const abortController = new AbortController();
   let view: ServicesView | null = null;
-  const following = (async () => {
+  const watching = (async () => {
     try {
-      for await (const next of services.watchAll({ signal: over.signal })) view = next;
+      for await (const next of services.watchAll({ signal: abortController.signal })) view = next;
     } finally {
       view = null;
     }
   })().catch(() => undefined);
-  const answer = (bytes: Buffer, channel: Channel): Buffer | null => {
+  const respond = (bytes: Buffer, channel: Channel): Buffer | null => {
     try {
       return reply(bytes, channel, view, zone, randomInt);
     } catch {
@@ -89,14 +89,14 @@ export async function serveDns(services: ServiceDiscovery, options: DnsOptions =
     }
   };
   const connections = new Set<Socket>();
-  tcp.off("connection", turnAway);
-  tcp.on("connection", (socket) => serveConnection(socket, connections, (bytes) => answer(bytes, "tcp")));
-  for (const socket of udp) serveDatagrams(socket, (bytes) => answer(bytes, "udp"));
+  tcp.off("connection", rejectConnection);
+  tcp.on("connection", (socket) => serveConnection(socket, connections, (bytes) => respond(bytes, "tcp")));
+  for (const socket of udp) serveDatagrams(socket, (bytes) => respond(bytes, "udp"));
 
   async function close(): Promise<void> {
-    over.abort();
+    abortController.abort();
     for (const connection of connections) connection.destroy();
-    await Promise.all([following, tcp[Symbol.asyncDispose](), ...udp.map((socket) => socket[Symbol.asyncDispose]())]);
+    await Promise.all([watching, tcp[Symbol.asyncDispose](), ...udp.map((socket) => socket[Symbol.asyncDispose]())]);
   }
 
   let closing: Promise<void> | null = null;
@@ -108,9 +108,9 @@ export async function serveDns(services: ServiceDiscovery, options: DnsOptions =
 async function bind(host: string, port: number): Promise<{ readonly tcp: Server; readonly udp: UdpSocket[] }> {
   let ipv4Only = false;
   for (let attempt = 1; ; attempt++) {
-    const tcp = createServer(turnAway);
+    const tcp = createServer(rejectConnection);
     const udp: UdpSocket[] = [];
-    tcp.maxConnections = MOST_CONNECTIONS;
+    tcp.maxConnections = MAX_CONNECTIONS;
     try {
       await bindTcp(tcp, { host, port, ipv4Only });
       const bound = tcp.address() as AddressInfo;
@@ -136,15 +136,15 @@ async function bind(host: string, port: number): Promise<{ readonly tcp: Server;
 }
 
 /** For connections that arrive before both sockets are bound. */
-function turnAway(socket: Socket): void {
+function rejectConnection(socket: Socket): void {
   socket.destroy();
 }
 
 /** A response that cannot be sent is dropped: DNS clients retry. */
-function serveDatagrams(socket: UdpSocket, answer: (bytes: Buffer) => Buffer | null): void {
+function serveDatagrams(socket: UdpSocket, respond: (bytes: Buffer) => Buffer | null): void {
   socket.on("error", () => undefined);
   socket.on("message", (bytes, from) => {
-    const response = answer(bytes);
+    const response = respond(bytes);
     try {
       if (response !== null) socket.send(response, from.port, from.address);
     } catch {
@@ -164,25 +164,25 @@ function zoneOf({ domain = "quorate", ttlSeconds = 1, zone }: DnsOptions): ZoneO
 }
 
 /** Each message has its length in two bytes before it (RFC 1035, section 4.2.2). */
-function serveConnection(socket: Socket, connections: Set<Socket>, answer: (bytes: Buffer) => Buffer | null): void {
+function serveConnection(socket: Socket, connections: Set<Socket>, respond: (bytes: Buffer) => Buffer | null): void {
   connections.add(socket);
-  let waiting: Buffer = Buffer.alloc(0);
+  let buffered: Buffer = Buffer.alloc(0);
   socket.setTimeout(IDLE_MS, () => socket.destroy());
   socket.on("error", () => socket.destroy());
   socket.on("close", () => connections.delete(socket));
   const serve = (): void => {
-    while (waiting.length >= 2 && waiting.length >= 2 + waiting.readUInt16BE(0)) {
-      const end = 2 + waiting.readUInt16BE(0);
-      const answered = answer(waiting.subarray(2, end));
-      waiting = waiting.subarray(end);
-      if (answered === null) {
+    while (buffered.length >= 2 && buffered.length >= 2 + buffered.readUInt16BE(0)) {
+      const end = 2 + buffered.readUInt16BE(0);
+      const response = respond(buffered.subarray(2, end));
+      buffered = buffered.subarray(end);
+      if (response === null) {
         socket.destroy();
         return;
       }
       const length = Buffer.alloc(2);
-      length.writeUInt16BE(answered.length);
+      length.writeUInt16BE(response.length);
       // Who does not read its answers is asked for no more questions: a question of 40 bytes may have an answer of 64 KiB.
-      if (!socket.write(Buffer.concat([length, answered]))) {
+      if (!socket.write(Buffer.concat([length, response]))) {
         socket.pause();
         return;
       }
@@ -190,7 +190,7 @@ function serveConnection(socket: Socket, connections: Set<Socket>, answer: (byte
     socket.resume();
   };
   socket.on("data", (chunk) => {
-    waiting = Buffer.concat([waiting, chunk]);
+    buffered = Buffer.concat([buffered, chunk]);
     serve();
   });
   socket.on("drain", serve);

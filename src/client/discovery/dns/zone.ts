@@ -42,19 +42,19 @@ export interface ZoneContent {
 }
 
 /** Of SRV: the own zone, the others. */
-const [NEAR, FAR] = [0, 1];
+const [LOCAL_PRIORITY, REMOTE_PRIORITY] = [0, 1];
 /** Steps in which weights up to 1,000 are told; SRV has room up to 65,535. */
-const WEIGHT_STEPS = 60;
+const WEIGHT_SCALE = 60;
 
 /**
  * @param draw a number from 0 up to, and without, the one given: who comes first is left to chance, because most clients
  *   take the first
  */
-export function answer(
+export function resolveQuestion(
   question: Question,
   content: ZoneContent,
   options: ZoneOptions,
-  draw: (below: number) => number,
+  randomInt: (below: number) => number,
 ): Answer {
   const { domain } = options;
   const name = question.name.toLowerCase().replace(/\.$/, "");
@@ -63,8 +63,8 @@ export function answer(
   const found = find(labels, content, options);
   const soa = soaOf(content, options);
   if (found === null) return { ...NONE, rcode: "NXDOMAIN", authorities: [soa] };
-  const records = recordsOf(found, question, options, draw);
-  if (found.is === "apex") {
+  const records = recordsOf(found, question, options, randomInt);
+  if (found.type === "apex") {
     if (wants(question, "SOA")) records.answers.push(soa);
     if (wants(question, "NS")) records.answers.push(record(question.name, "NS", `ns.${domain}`, options));
   }
@@ -75,38 +75,38 @@ export function answer(
 const NONE = { answers: [], authorities: [], additionals: [] } as const;
 const REFUSED: Answer = { rcode: "REFUSED", ...NONE };
 
-type Found =
-  | { readonly is: "apex" }
+type ZoneNode =
+  | { readonly type: "apex" }
   /** A part of the zone that has names below it, and no records. */
-  | { readonly is: "folder" }
-  | { readonly is: "address"; readonly address: string }
-  | { readonly is: "service"; readonly instances: readonly Instance[]; readonly isSrvOnly: boolean };
+  | { readonly type: "folder" }
+  | { readonly type: "address"; readonly address: string }
+  | { readonly type: "service"; readonly instances: readonly Instance[]; readonly isSrvOnly: boolean };
 
-function find(labels: readonly string[], { services }: ZoneContent, { serverAddress }: ZoneOptions): Found | null {
+function find(labels: readonly string[], { services }: ZoneContent, { serverAddress }: ZoneOptions): ZoneNode | null {
   const branch = labels.at(-1);
   // A service's name may have dots in it.
   const name = labels.slice(0, -1).join(".");
-  if (branch === undefined) return { is: "apex" };
+  if (branch === undefined) return { type: "apex" };
   if (name === "") {
-    if (branch === "ns" && serverAddress !== undefined) return { is: "address", address: serverAddress };
-    return ["service", "addr", "_tcp", "ns"].includes(branch) ? { is: "folder" } : null;
+    if (branch === "ns" && serverAddress !== undefined) return { type: "address", address: serverAddress };
+    return ["service", "addr", "_tcp", "ns"].includes(branch) ? { type: "folder" } : null;
   }
   if (branch === "addr") {
-    const address = addressIn(name);
-    return address === null ? null : { is: "address", address };
+    const address = decodeAddressLabel(name);
+    return address === null ? null : { type: "address", address };
   }
   if (branch !== "service" && branch !== "_tcp") return null;
   const isSrvOnly = branch === "_tcp";
   const prefix = isSrvOnly ? "_" : "";
-  const instances = name.startsWith(prefix) ? named(services, name.slice(prefix.length)) : undefined;
-  if (instances !== undefined) return { is: "service", instances, isSrvOnly };
+  const instances = name.startsWith(prefix) ? findService(services, name.slice(prefix.length)) : undefined;
+  if (instances !== undefined) return { type: "service", instances, isSrvOnly };
   // NXDOMAIN would deny every name below this one, too (RFC 8020).
-  for (const service of services.keys()) if (service.toLowerCase().endsWith(`.${name}`)) return { is: "folder" };
+  for (const service of services.keys()) if (service.toLowerCase().endsWith(`.${name}`)) return { type: "folder" };
   return null;
 }
 
 /** DNS does not know capital letters. */
-function named(services: ZoneContent["services"], name: string): readonly Instance[] | undefined {
+function findService(services: ZoneContent["services"], name: string): readonly Instance[] | undefined {
   const exact = services.get(name);
   if (exact !== undefined) return exact;
   for (const [service, instances] of services) if (service.toLowerCase() === name) return instances;
@@ -118,15 +118,20 @@ interface Records {
   readonly additionals: Resource[];
 }
 
-function recordsOf(found: Found, question: Question, options: ZoneOptions, draw: (below: number) => number): Records {
+function recordsOf(
+  found: ZoneNode,
+  question: Question,
+  options: ZoneOptions,
+  randomInt: (below: number) => number,
+): Records {
   const answers: Resource[] = [];
   const additionals: Resource[] = [];
   const { name } = question;
-  if (found.is === "address") answers.push(...addressRecord(name, found.address, question, options));
-  if (found.is !== "service") return { answers, additionals };
+  if (found.type === "address") answers.push(...addressRecord(name, found.address, question, options));
+  if (found.type !== "service") return { answers, additionals };
   const up = shuffled(
     found.instances.filter(({ state, address }) => state === "up" && isUsableAddress(address)),
-    draw,
+    randomInt,
   );
   if (!found.isSrvOnly) {
     const seen = new Set<string>();
@@ -136,14 +141,15 @@ function recordsOf(found: Found, question: Question, options: ZoneOptions, draw:
     }
   }
   if (!wants(question, "SRV")) return { answers, additionals };
-  const told = new Set<string>();
+  const seenTargets = new Set<string>();
   for (const { address, port, weight, zone } of up) {
     const target = targetOf(address, options);
-    const priority = options.zone === undefined || zone === options.zone ? NEAR : FAR;
-    const data = { priority, weight: Math.max(1, Math.round(weight * WEIGHT_STEPS)), port, target };
+    const priority = options.zone === undefined || zone === options.zone ? LOCAL_PRIORITY : REMOTE_PRIORITY;
+    const data = { priority, weight: Math.max(1, Math.round(weight * WEIGHT_SCALE)), port, target };
     answers.push(record(name, "SRV", data, options));
-    if (!told.has(target)) additionals.push(...addressRecord(target, address, { name: target, type: "ANY" }, options));
-    told.add(target);
+    if (!seenTargets.has(target))
+      additionals.push(...addressRecord(target, address, { name: target, type: "ANY" }, options));
+    seenTargets.add(target);
   }
   return { answers, additionals };
 }
@@ -186,7 +192,7 @@ function targetOf(address: string, { domain }: ZoneOptions): string {
 }
 
 /** Null: no label of an address. */
-function addressIn(label: string): string | null {
+function decodeAddressLabel(label: string): string | null {
   if (/^[0-9a-f]{8}$/.test(label)) return (label.match(/../g) ?? []).map((byte) => Number.parseInt(byte, 16)).join(".");
   return /^[0-9a-f]{32}$/.test(label) ? (label.match(/..../g) ?? []).join(":") : null;
 }
@@ -202,11 +208,11 @@ function groupsOf(address: string): string[] {
   return [...left, ...Array.from({ length: gap }, () => "0"), ...right].map((group) => group.padStart(4, "0"));
 }
 
-function shuffled<T>(items: readonly T[], draw: (below: number) => number): T[] {
-  const mixed = [...items];
-  for (let i = mixed.length - 1; i > 0; i--) {
-    const j = draw(i + 1);
-    [mixed[i], mixed[j]] = [mixed[j] as T, mixed[i] as T];
+function shuffled<T>(items: readonly T[], randomInt: (below: number) => number): T[] {
+  const result = [...items];
+  for (let i = result.length - 1; i > 0; i--) {
+    const j = randomInt(i + 1);
+    [result[i], result[j]] = [result[j] as T, result[i] as T];
   }
-  return mixed;
+  return result;
 }

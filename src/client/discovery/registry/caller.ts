@@ -21,8 +21,8 @@ import type { Balancer, PickResult } from "../../placement/balance/policy.ts";
 import type { PlacementKey } from "../../placement/placement.ts";
 import { closed, noInstance } from "./errors.ts";
 import type { Instance, InstanceFilter } from "./instance.ts";
-import { certainlyNotArrived } from "./not-delivered.ts";
-import { Bell } from "./notifier.ts";
+import { wasNotDelivered } from "./not-delivered.ts";
+import { Notifier } from "./notifier.ts";
 import { callerFilter } from "./option-rules.ts";
 
 /** Load balancing and retry options for a `Caller`. */
@@ -79,9 +79,9 @@ export class Caller implements AsyncDisposable {
   readonly #store: Pick<Store, "clock" | "random">;
   readonly #options: CallerOptions;
   readonly #balancer: Balancer<Instance>;
-  readonly #bell = new Bell();
-  readonly #over = new AbortController();
-  readonly #following: Promise<void>;
+  readonly #notifier = new Notifier();
+  readonly #abortController = new AbortController();
+  readonly #watching: Promise<void>;
   #instances: readonly Instance[] | null = null;
   /** Why nothing more is heard of the service; null: it is. */
   #error: unknown = null;
@@ -100,7 +100,7 @@ export class Caller implements AsyncDisposable {
     this.#store = store;
     this.#options = options;
     this.#balancer = balancer({ outliers: {}, seed: store.random.uint32(), ...pick(options, BALANCER) });
-    this.#following = this.#follow(watch(this.#over.signal));
+    this.#watching = this.#watchInstances(watch(this.#abortController.signal));
   }
 
   /** The instances currently known to be up. */
@@ -150,14 +150,14 @@ export class Caller implements AsyncDisposable {
         return result;
       } catch (error) {
         // A caller who has gone away says nothing about the instance.
-        const isGivenUp = ctx.isDone && hasCode(error, "ABORTED");
-        picked.ended({ now: clock.now(), ok: isGivenUp || !isFailure(error) });
-        const isSafe = options.idempotent === true || certainlyNotArrived(error);
+        const isAborted = ctx.isDone && hasCode(error, "ABORTED");
+        picked.ended({ now: clock.now(), ok: isAborted || !isFailure(error) });
+        const isSafe = options.idempotent === true || wasNotDelivered(error);
         if (ctx.isDone || number >= attempts || !isSafe) throw error;
       }
       // All have been tried: begin again, a little later.
       tried.add(id);
-      if (this.instances.every((one) => tried.has(one.id))) {
+      if (this.instances.every((instance) => tried.has(instance.id))) {
         tried.clear();
         await ctx.sleep(backoff.next());
       }
@@ -167,9 +167,9 @@ export class Caller implements AsyncDisposable {
   /** Stops watching the service. Calls in flight continue. */
   async close(): Promise<void> {
     this.#error ??= closed(`the caller of service ${JSON.stringify(this.service)}`);
-    this.#over.abort();
-    this.#bell.ring();
-    await this.#following;
+    this.#abortController.abort();
+    this.#notifier.notifyAll();
+    await this.#watching;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -189,14 +189,15 @@ export class Caller implements AsyncDisposable {
     for (;;) {
       if (this.#error !== null) throw this.#error;
       ctx.throwIfDone();
-      const ask = { now: this.#store.clock.now(), isExcluded: ({ id }: Instance) => tried.has(id) };
+      const request = { now: this.#store.clock.now(), isExcluded: ({ id }: Instance) => tried.has(id) };
       const keyed = key === undefined ? {} : { key };
       // The only ones left may be those that were tried: better than none.
-      const picked = this.#balancer.pick({ ...ask, ...keyed }) ?? this.#balancer.pick({ now: ask.now, ...keyed });
+      const picked =
+        this.#balancer.pick({ ...request, ...keyed }) ?? this.#balancer.pick({ now: request.now, ...keyed });
       if (picked !== null) return picked;
       try {
         if (this.#instances !== null) ctx.beforeBlocking();
-        await ctx.raceKeepingAlive(this.#bell.next);
+        await ctx.raceKeepingAlive(this.#notifier.next);
       } catch (error) {
         if (!hasCode(error, "TIMEOUT")) throw error;
         throw noInstance(
@@ -207,17 +208,17 @@ export class Caller implements AsyncDisposable {
     }
   }
 
-  async #follow(views: AsyncIterable<{ readonly instances: readonly Instance[] }>): Promise<void> {
+  async #watchInstances(views: AsyncIterable<{ readonly instances: readonly Instance[] }>): Promise<void> {
     try {
       for await (const { instances } of views) {
         this.#instances = instances;
         this.#balancer.update(instances, this.#store.clock.now());
-        this.#bell.ring();
+        this.#notifier.notifyAll();
       }
       this.#error ??= closed("the store");
     } catch (error) {
       this.#error ??= error;
     }
-    this.#bell.ring();
+    this.#notifier.notifyAll();
   }
 }

@@ -3,7 +3,7 @@ import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions, Store, WatchCall } from "../../connection/store.ts";
 import { CALLER, Caller, type CallerOptions } from "./caller.ts";
-import { type Instance, type InstanceFilter, isWanted } from "./instance.ts";
+import { type Instance, type InstanceFilter, matchesFilter } from "./instance.ts";
 import type { RegisterOptions, Registration } from "./registration.ts";
 
 /** The instances of one service at a revision, sorted by ID. */
@@ -51,8 +51,8 @@ export function callerOf(
   return new Caller(service, environment, watch, options);
 }
 
-export function wanted(instances: readonly Instance[] = [], filter: InstanceFilter): readonly Instance[] {
-  return instances.filter((instance) => isWanted(instance, filter));
+export function filterInstances(instances: readonly Instance[] = [], filter: InstanceFilter): readonly Instance[] {
+  return instances.filter((instance) => matchesFilter(instance, filter));
 }
 
 /** Returns a function that reports whether its argument differs from that of the previous call. */

@@ -10,28 +10,28 @@
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
 
-export function taken(what: string, lease: LeaseId): QuorateError {
+export function taken(description: string, lease: LeaseId): QuorateError {
   return new QuorateError(
     "TAKEN",
     GrpcStatus.alreadyExists,
-    `${what} is already registered by session ${lease.toString(16)}: use another id, or wait until it is released`,
+    `${description} is already registered by session ${lease.toString(16)}: use another id, or wait until it is released`,
     { retryable: true },
   );
 }
 
 /** @param why what is known of the service's instances */
-export function noInstance(service: string, why: string): QuorateError {
+export function noInstance(service: string, reason: string): QuorateError {
   return new QuorateError(
     "NO_INSTANCE",
     GrpcStatus.unavailable,
-    `service ${JSON.stringify(service)}: ${why}: register an instance, or check the state of the registered ones`,
+    `service ${JSON.stringify(service)}: ${reason}: register an instance, or check the state of the registered ones`,
   );
 }
 
-export function released(what: string): QuorateError {
-  return new QuorateError("RELEASED", GrpcStatus.cancelled, `${what} was released: register it again`);
+export function released(description: string): QuorateError {
+  return new QuorateError("RELEASED", GrpcStatus.cancelled, `${description} was released: register it again`);
 }
 
-export function closed(what: string): QuorateError {
-  return new QuorateError("CLOSED", GrpcStatus.cancelled, `${what} is closed: create a new one`);
+export function closed(description: string): QuorateError {
+  return new QuorateError("CLOSED", GrpcStatus.cancelled, `${description} is closed: create a new one`);
 }

@@ -40,41 +40,41 @@ export const healthCheck: Rule = implementation<HealthCheck>({
   ...TIMING,
 });
 
-export interface Verdict {
+export interface HealthStatus {
   readonly ok: boolean;
   /** Which check fails, and why; "" if none does. */
   readonly reason: string;
 }
 
-interface Standing {
+interface CheckState {
   readonly check: HealthCheck;
   ok: boolean;
   reason: string;
   /** In a row, of what it is not yet. */
-  contrary: number;
+  streak: number;
   timer: Scheduled | null;
 }
 
 export class Health implements Disposable {
   readonly #clock: Clock;
-  readonly #standings: readonly Standing[];
-  readonly #changed: () => void;
-  readonly #over = new AbortController();
+  readonly #states: readonly CheckState[];
+  readonly #onChange: () => void;
+  readonly #abortController = new AbortController();
 
   /**
    * @param changed called when the verdict is another one
    */
-  constructor(clock: Clock, checks: readonly HealthCheck[], changed: () => void) {
+  constructor(clock: Clock, checks: readonly HealthCheck[], onChange: () => void) {
     this.#clock = clock;
-    this.#changed = changed;
-    this.#standings = checks.map((check) => {
-      return { check, ok: false, reason: "not checked yet", contrary: 0, timer: null };
+    this.#onChange = onChange;
+    this.#states = checks.map((check) => {
+      return { check, ok: false, reason: "not checked yet", streak: 0, timer: null };
     });
-    for (const standing of this.#standings) void this.#probe(standing);
+    for (const state of this.#states) void this.#probe(state);
   }
 
-  get verdict(): Verdict {
-    const failing = this.#standings.find(({ ok }) => !ok);
+  get status(): HealthStatus {
+    const failing = this.#states.find(({ ok }) => !ok);
     return {
       ok: failing === undefined,
       reason: failing === undefined ? "" : `${failing.check.name}: ${failing.reason}`,
@@ -82,42 +82,42 @@ export class Health implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#over.abort();
-    for (const { timer } of this.#standings) timer?.cancel();
+    this.#abortController.abort();
+    for (const { timer } of this.#states) timer?.cancel();
   }
 
-  async #probe(standing: Standing): Promise<void> {
-    const { check } = standing;
+  async #probe(state: CheckState): Promise<void> {
+    const { check } = state;
     const { everyMs = 5_000, timeoutMs = 2_000, rise = 1, fall = 2 } = check;
-    const reason = await this.#ask(check, timeoutMs);
-    if (this.#over.signal.aborted) return;
-    const before = this.verdict;
+    const reason = await this.#runProbe(check, timeoutMs);
+    if (this.#abortController.signal.aborted) return;
+    const before = this.status;
     const ok = reason === "";
-    if (!ok && !standing.ok) standing.reason = reason;
-    if (ok === standing.ok) {
-      standing.contrary = 0;
+    if (!ok && !state.ok) state.reason = reason;
+    if (ok === state.ok) {
+      state.streak = 0;
     } else {
-      standing.contrary++;
-      if (standing.contrary >= (ok ? rise : fall)) Object.assign(standing, { ok, reason, contrary: 0 });
+      state.streak++;
+      if (state.streak >= (ok ? rise : fall)) Object.assign(state, { ok, reason, streak: 0 });
     }
-    const { verdict } = this;
-    if (verdict.ok !== before.ok || verdict.reason !== before.reason) this.#changed();
-    standing.timer = this.#clock.after(everyMs, () => void this.#probe(standing));
+    const { status } = this;
+    if (status.ok !== before.ok || status.reason !== before.reason) this.#onChange();
+    state.timer = this.#clock.after(everyMs, () => void this.#probe(state));
   }
 
   /** Why it failed; "": it passed. */
-  async #ask(check: HealthCheck, timeoutMs: number): Promise<string> {
-    using ctx = new OperationContext(this.#clock, { signal: this.#over.signal, timeoutMs });
-    const given = new AbortController();
+  async #runProbe(check: HealthCheck, timeoutMs: number): Promise<string> {
+    using ctx = new OperationContext(this.#clock, { signal: this.#abortController.signal, timeoutMs });
+    const probeController = new AbortController();
     try {
-      await ctx.race(Promise.resolve(check.probe({ signal: given.signal })));
+      await ctx.race(Promise.resolve(check.probe({ signal: probeController.signal })));
       return "";
     } catch (error) {
       if (ctx.isDone) return `no response within ${timeoutMs} ms`;
       return messageOf(error);
     } finally {
       // What the probe still has open is not needed any more.
-      given.abort();
+      probeController.abort();
     }
   }
 }

@@ -5,57 +5,58 @@ import { decodeRecord, type Instance, type InstanceRecord } from "./instance.ts"
 import { parseServiceKey } from "./keys.ts";
 
 /** What somebody else has ordered of an instance. */
-export type Order =
+export type StateOverride =
   /** Ends with the registration that had this fence when it was given. */
   | { readonly state: "draining"; readonly reason: string; readonly fence: string }
   /** Until it is taken back. */
   | { readonly state: "maintenance"; readonly reason: string };
 
 /** All instances of the services whose keys these are, by service, in the order of their ids. Foreign keys are passed over. */
-export function rosterOf(kvs: Iterable<KeyValue>): ReadonlyMap<string, readonly Instance[]> {
+export function instancesByService(kvs: Iterable<KeyValue>): ReadonlyMap<string, readonly Instance[]> {
   const found: Instance[] = [];
-  const orders = new Map<string, Order>();
+  const overrides = new Map<string, StateOverride>();
   for (const kv of kvs) {
     const key = parseServiceKey(kv.key);
     if (key === null) continue;
     const { service, id, kind } = key;
     if (kind === "order") {
-      const order = decodeOrder(textOf(kv.value));
-      if (order !== null) orders.set(JSON.stringify([service, id]), order);
+      const override = decodeOverride(textOf(kv.value));
+      if (override !== null) overrides.set(JSON.stringify([service, id]), override);
       continue;
     }
     const record = decodeRecord(textOf(kv.value));
     if (record === null) continue;
     found.push({ service, id, ...record, lease: kv.lease, fence: BigInt(kv.createRevision) });
   }
-  const roster = new Map<string, Instance[]>();
+  const byService = new Map<string, Instance[]>();
   for (const instance of found.sort(byId)) {
     const { service, id } = instance;
-    const order = orders.get(JSON.stringify([service, id]));
-    const instances = roster.get(service) ?? [];
-    instances.push(order === undefined ? instance : { ...instance, ...stateBy(instance, order) });
-    roster.set(service, instances);
+    const override = overrides.get(JSON.stringify([service, id]));
+    const instances = byService.get(service) ?? [];
+    instances.push(override === undefined ? instance : { ...instance, ...effectiveState(instance, override) });
+    byService.set(service, instances);
   }
-  return roster;
+  return byService;
 }
 
 /** An order changes only what serves: who is in maintenance by itself does not drain. */
-function stateBy(instance: Instance, order: Order): Pick<InstanceRecord, "state" | "reason"> {
-  const { state, reason } = order;
-  const isPast = order.state === "draining" && order.fence !== String(instance.fence);
-  return isPast || instance.state === "maintenance" ? instance : { state, reason };
+function effectiveState(instance: Instance, override: StateOverride): Pick<InstanceRecord, "state" | "reason"> {
+  const { state, reason } = override;
+  const isStale = override.state === "draining" && override.fence !== String(instance.fence);
+  return isStale || instance.state === "maintenance" ? instance : { state, reason };
 }
 
-export function encodeOrder(order: Order): string {
-  return JSON.stringify(order);
+export function encodeOverride(override: StateOverride): string {
+  return JSON.stringify(override);
 }
 
 /** Null: it was not written by this library. */
-export function decodeOrder(text: string): Order | null {
+export function decodeOverride(text: string): StateOverride | null {
   try {
-    const order = JSON.parse(text) as Order;
-    const isOne = order.state === "maintenance" || (order.state === "draining" && typeof order.fence === "string");
-    return isOne && typeof order.reason === "string" ? order : null;
+    const override = JSON.parse(text) as StateOverride;
+    const isValid =
+      override.state === "maintenance" || (override.state === "draining" && typeof override.fence === "string");
+    return isValid && typeof override.reason === "string" ? override : null;
   } catch {
     return null;
   }

@@ -66,25 +66,25 @@ export type InstanceRecord = Required<Omit<InstanceDescription, "service" | "id"
   Pick<Instance, "state" | "reason">;
 
 /** @throws QuorateError `INVALID_ARGUMENT` naming what cannot be used */
-export function checkDescription(id: string, { service, address, port, ...more }: InstanceDescription): void {
-  const { weight, zone, tags = [], metadata = {} } = more;
-  const what = `instance ${JSON.stringify(id)} of service ${JSON.stringify(service)}`;
+export function checkDescription(id: string, { service, address, port, ...rest }: InstanceDescription): void {
+  const { weight, zone, tags = [], metadata = {} } = rest;
+  const label = `instance ${JSON.stringify(id)} of service ${JSON.stringify(service)}`;
   if (typeof address !== "string" || !/^[^\s/]+$/.test(address)) {
-    throw invalidArgument(`the address of ${what} is ${JSON.stringify(address)}: use an IP address or a host name`);
+    throw invalidArgument(`the address of ${label} is ${JSON.stringify(address)}: use an IP address or a host name`);
   }
   if (!Number.isInteger(port) || port < 1 || port > 65_535) {
-    throw invalidArgument(`the port of ${what} is ${String(port)}: use an integer from 1 to 65535`);
+    throw invalidArgument(`the port of ${label} is ${String(port)}: use an integer from 1 to 65535`);
   }
   checkNodes([{ id, ...(weight === undefined ? {} : { weight }) }]);
   if (zone !== undefined && (typeof zone !== "string" || zone === "")) {
-    throw invalidArgument(`the zone of ${what} is ${JSON.stringify(zone)}: use a non-empty string, or omit it`);
+    throw invalidArgument(`the zone of ${label} is ${JSON.stringify(zone)}: use a non-empty string, or omit it`);
   }
   if (!Array.isArray(tags) || tags.some((tag) => typeof tag !== "string" || tag === "")) {
-    throw invalidArgument(`the tags of ${what} are ${JSON.stringify(tags)}: use an array of non-empty strings`);
+    throw invalidArgument(`the tags of ${label} are ${JSON.stringify(tags)}: use an array of non-empty strings`);
   }
   for (const [name, value] of Object.entries(metadata)) {
     if (typeof value !== "string") {
-      throw invalidArgument(`metadata ${JSON.stringify(name)} of ${what} is ${JSON.stringify(value)}: use a string`);
+      throw invalidArgument(`metadata ${JSON.stringify(name)} of ${label} is ${JSON.stringify(value)}: use a string`);
     }
   }
 }
@@ -134,7 +134,7 @@ export function decodeRecord(text: string): InstanceRecord | null {
 
 const STATES: readonly InstanceState[] = ["up", "down", "draining", "maintenance"];
 
-export function isWanted(instance: Instance, { tags = [], zone, states = ["up"] }: InstanceFilter): boolean {
+export function matchesFilter(instance: Instance, { tags = [], zone, states = ["up"] }: InstanceFilter): boolean {
   if (zone !== undefined && instance.zone !== zone) return false;
   if (states !== "all" && !states.includes(instance.state)) return false;
   return tags.every((tag) => instance.tags.includes(tag));

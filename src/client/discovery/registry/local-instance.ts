@@ -3,7 +3,7 @@ import type { Clock } from "../../../environment.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { Health, type HealthCheck } from "./health.ts";
 import { checkDescription, type InstanceDescription, type InstanceRecord } from "./instance.ts";
-import { Bell } from "./notifier.ts";
+import { Notifier } from "./notifier.ts";
 
 /** Keeps a backend's copy of a `LocalInstance` current, and removes it when the instance's signal is aborted. */
 export interface Publisher {
@@ -21,16 +21,16 @@ export class LocalInstance {
   readonly service: string;
   readonly id: string;
   /** Names the instance in error messages. */
-  readonly what: string;
+  readonly label: string;
   readonly clock: Clock;
   /** Notified when the instance changes, is stored or ends. */
-  readonly changes: Bell = new Bell();
+  readonly changes: Notifier = new Notifier();
   description: InstanceDescription;
   /** The state that the program requested. A failing health check overrides only `up`. */
   mode: Pick<InstanceRecord, "state" | "reason"> = { state: "up", reason: "" };
   lastError: Error | null = null;
   readonly #health: Health;
-  readonly #over = new AbortController();
+  readonly #abortController = new AbortController();
   #version = 1;
 
   constructor(
@@ -42,14 +42,14 @@ export class LocalInstance {
     checkDescription(id, description);
     this.service = service;
     this.id = id;
-    this.what = `instance ${JSON.stringify(id)} of service ${JSON.stringify(service)}`;
+    this.label = `instance ${JSON.stringify(id)} of service ${JSON.stringify(service)}`;
     this.clock = clock;
     this.description = description;
     this.#health = new Health(clock, checks, () => this.markChanged());
   }
 
   get signal(): AbortSignal {
-    return this.#over.signal;
+    return this.#abortController.signal;
   }
 
   /** Increases with each change of `record`. */
@@ -59,7 +59,7 @@ export class LocalInstance {
 
   get record(): InstanceRecord {
     const { address, port, weight = 1, zone, tags = [], metadata = {} } = this.description;
-    const { ok, reason } = this.#health.verdict;
+    const { ok, reason } = this.#health.status;
     const state = this.mode.state === "up" && !ok ? { state: "down" as const, reason } : this.mode;
     return { address, port, weight, tags, metadata, ...state, ...(zone === undefined ? {} : { zone }) };
   }
@@ -67,14 +67,14 @@ export class LocalInstance {
   /** Returns the new version. */
   markChanged(): number {
     this.#version++;
-    this.changes.ring();
+    this.changes.notifyAll();
     return this.#version;
   }
 
   finish(reason: unknown): void {
-    if (this.#over.signal.aborted) return;
+    if (this.#abortController.signal.aborted) return;
     this.#health[Symbol.dispose]();
-    this.#over.abort(reason);
-    this.changes.ring();
+    this.#abortController.abort(reason);
+    this.changes.notifyAll();
   }
 }

@@ -15,16 +15,16 @@ interface SystemError {
  * Whether an error says that a call certainly did not reach the instance: its connection never came up. Then it can be
  * made elsewhere, whatever it does. An error that does not say so may mean anything.
  */
-export function certainlyNotArrived(error: unknown): boolean {
-  let at = error;
+export function wasNotDelivered(error: unknown): boolean {
+  let current = error;
   // Libraries wrap errors in errors; a circle of them would say nothing either.
-  for (let depth = 0; depth < 8 && typeof at === "object" && at !== null; depth++) {
-    const { code, syscall, cause, errors } = at as SystemError;
+  for (let depth = 0; depth < 8 && typeof current === "object" && current !== null; depth++) {
+    const { code, syscall, cause, errors } = current as SystemError;
     // Several addresses of one host were tried: all must have failed so.
-    if (Array.isArray(errors) && errors.length > 0) return errors.every(certainlyNotArrived);
+    if (Array.isArray(errors) && errors.length > 0) return errors.every(wasNotDelivered);
     if (syscall === "connect" || syscall === "getaddrinfo" || code === CONNECT_TIMEOUT) return true;
     if (typeof code === "string" && NOT_CONNECTED.has(code)) return true;
-    at = cause;
+    current = cause;
   }
   return false;
 }

@@ -1,8 +1,8 @@
 /** Tells all who wait that something has changed; who comes later waits for the next time. */
-export class Bell {
+export class Notifier {
   #next = Promise.withResolvers<void>();
 
-  ring(): void {
+  notifyAll(): void {
     const { resolve } = this.#next;
     this.#next = Promise.withResolvers();
     resolve();

@@ -94,7 +94,7 @@ export class Registration implements AsyncDisposable {
     checkDescription(this.id, description);
     this.#publisher.validate?.(description);
     this.#local.description = description;
-    return this.#changed(options);
+    return this.#publishChange(options);
   }
 
   /**
@@ -105,7 +105,7 @@ export class Registration implements AsyncDisposable {
     reason = is.remark(reason, "registration.drain", "reason");
     options = checkOptions("registration.drain", options, is.CALL);
     this.#local.mode = { state: "draining", reason };
-    return await this.#changed(options);
+    return await this.#publishChange(options);
   }
 
   /** Puts the instance into maintenance. Resolves when the change is stored. */
@@ -113,20 +113,20 @@ export class Registration implements AsyncDisposable {
     reason = is.remark(reason, "registration.maintenance", "reason");
     options = checkOptions("registration.maintenance", options, is.CALL);
     this.#local.mode = { state: "maintenance", reason };
-    return await this.#changed(options);
+    return await this.#publishChange(options);
   }
 
   /** Undoes `drain` and `maintenance`, so that health checks determine the state again. */
   async resume(options?: CallOptions): Promise<void> {
     options = checkOptions("registration.resume", options, is.CALL);
     this.#local.mode = { state: "up", reason: "" };
-    return await this.#changed(options);
+    return await this.#publishChange(options);
   }
 
   /** Deregisters the instance. If this call rejects, deregistration continues in the background. */
   async release(options?: CallOptions): Promise<void> {
     options = checkOptions("registration.release", options, is.CALL);
-    this.#local.finish(released(this.#local.what));
+    this.#local.finish(released(this.#local.label));
     using ctx = new OperationContext(this.#local.clock, options);
     await ctx.raceKeepingAlive(this.#publisher.stopped);
   }
@@ -140,7 +140,7 @@ export class Registration implements AsyncDisposable {
     }
   }
 
-  async #changed(options?: CallOptions): Promise<void> {
+  async #publishChange(options?: CallOptions): Promise<void> {
     const version = this.#local.markChanged();
     using ctx = new OperationContext(this.#local.clock, options);
     while (!(this.registered && this.#publisher.storedVersion >= version)) {

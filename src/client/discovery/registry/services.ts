@@ -22,7 +22,7 @@ import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions, Store, WatchCall } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
-import { follow } from "../../kv/list-and-watch.ts";
+import { listAndWatch } from "../../kv/list-and-watch.ts";
 import {
   comparison,
   deleteOp,
@@ -38,15 +38,15 @@ import type { Caller, CallerOptions } from "./caller.ts";
 import {
   callerOf,
   changeDetector,
+  filterInstances,
   type ServiceDiscovery,
   type ServicesView,
   type ServiceView,
   WATCH,
-  wanted,
 } from "./discovery.ts";
 import { noInstance } from "./errors.ts";
 import type { Instance, InstanceFilter } from "./instance.ts";
-import { decodeOrder, encodeOrder, rosterOf } from "./instance-snapshot.ts";
+import { decodeOverride, encodeOverride, instancesByService } from "./instance-snapshot.ts";
 import { ALL_SERVICES, serviceKey, servicePrefix } from "./keys.ts";
 import { FILTER } from "./option-rules.ts";
 import { REGISTER, type RegisterOptions, Registration } from "./registration.ts";
@@ -93,13 +93,13 @@ export class Services implements ServiceDiscovery {
     options = checkOptions("services.instances", options, is.READ);
     filter = checkOptions("services.instances", filter, FILTER);
     const kvs = await this.#read(servicePrefix(service), options);
-    return wanted(rosterOf(kvs).get(service), filter);
+    return filterInstances(instancesByService(kvs).get(service), filter);
   }
 
   /** Returns all services with all their instances, in any state. */
   async list(options?: ReadOptions): Promise<ReadonlyMap<string, readonly Instance[]>> {
     options = checkOptions("services.list", options, is.READ);
-    return rosterOf(await this.#read(ALL_SERVICES, options));
+    return instancesByService(await this.#read(ALL_SERVICES, options));
   }
 
   /** Yields a service's instances now and after every change, until `signal` is aborted. */
@@ -111,8 +111,8 @@ export class Services implements ServiceDiscovery {
     options = checkOptions("services.watch", options, WATCH);
     filter = checkOptions("services.watch", filter, FILTER);
     const hasChanged = changeDetector();
-    for await (const { revision, kvs } of follow(this.store, prefixRange(servicePrefix(service)), options)) {
-      const instances = wanted(rosterOf(kvs.values()).get(service), filter);
+    for await (const { revision, kvs } of listAndWatch(this.store, prefixRange(servicePrefix(service)), options)) {
+      const instances = filterInstances(instancesByService(kvs.values()).get(service), filter);
       if (hasChanged(instances)) yield { service, revision, instances };
     }
   }
@@ -120,8 +120,8 @@ export class Services implements ServiceDiscovery {
   /** Yields all services now and after every change, until `signal` is aborted. */
   async *watchAll(options: WatchCall = {}): AsyncGenerator<ServicesView, void, undefined> {
     options = checkOptions("services.watchAll", options, WATCH);
-    for await (const { revision, kvs } of follow(this.store, prefixRange(ALL_SERVICES), options)) {
-      yield { revision, services: rosterOf(kvs.values()) };
+    for await (const { revision, kvs } of listAndWatch(this.store, prefixRange(ALL_SERVICES), options)) {
+      yield { revision, services: instancesByService(kvs.values()) };
     }
   }
 
@@ -138,24 +138,24 @@ export class Services implements ServiceDiscovery {
     reason = is.remark(reason, "services.drain", "reason");
     options = checkOptions("services.drain", options, is.CALL);
     const key = serviceKey({ service, kind: "instance", id });
-    const orderKey = serviceKey({ service, kind: "order", id });
+    const overrideKey = serviceKey({ service, kind: "order", id });
     using ctx = new OperationContext(this.store.clock, options);
     for (;;) {
-      const reads = { compare: [], success: [getOp(key), getOp(orderKey)], failure: [] };
+      const reads = { compare: [], success: [getOp(key), getOp(overrideKey)], failure: [] };
       const { responses } = await ctx.race(this.store.txn(reads, ctx.callOptions()));
-      const there = rangeAt(responses, 0).kvs[0];
-      if (there === undefined) throw noInstance(service, `it has no instance ${JSON.stringify(id)}`);
-      const before = rangeAt(responses, 1).kvs[0];
+      const instanceKv = rangeAt(responses, 0).kvs[0];
+      if (instanceKv === undefined) throw noInstance(service, `it has no instance ${JSON.stringify(id)}`);
+      const overrideKv = rangeAt(responses, 1).kvs[0];
       // Maintenance says more, and lasts longer.
-      if (before !== undefined && decodeOrder(textOf(before.value))?.state === "maintenance") return;
-      const order = encodeOrder({ state: "draining", reason, fence: String(there.createRevision) });
+      if (overrideKv !== undefined && decodeOverride(textOf(overrideKv.value))?.state === "maintenance") return;
+      const override = encodeOverride({ state: "draining", reason, fence: String(instanceKv.createRevision) });
       const request = {
         compare: [
-          isCreatedAt(key, there.createRevision),
-          comparison(key, { lease: there.lease }),
-          comparison(orderKey, { modRevision: before?.modRevision ?? 0 }),
+          isCreatedAt(key, instanceKv.createRevision),
+          comparison(key, { lease: instanceKv.lease }),
+          comparison(overrideKey, { modRevision: overrideKv?.modRevision ?? 0 }),
         ],
-        success: [putOp(orderKey, byteStringOfText(order), there.lease)],
+        success: [putOp(overrideKey, byteStringOfText(override), instanceKv.lease)],
         failure: [],
       };
       // Else somebody was faster: look again.
@@ -167,9 +167,9 @@ export class Services implements ServiceDiscovery {
   async maintenance(service: string, id: string, reason: string, options?: CallOptions): Promise<void> {
     reason = is.remark(reason, "services.maintenance", "reason");
     options = checkOptions("services.maintenance", options, is.CALL);
-    const order = byteStringOfText(encodeOrder({ state: "maintenance", reason }));
+    const override = byteStringOfText(encodeOverride({ state: "maintenance", reason }));
     await this.store.txn(
-      { compare: [], success: [putOp(serviceKey({ service, kind: "order", id }), order)], failure: [] },
+      { compare: [], success: [putOp(serviceKey({ service, kind: "order", id }), override)], failure: [] },
       options,
     );
   }

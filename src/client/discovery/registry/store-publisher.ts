@@ -15,11 +15,11 @@ import { encodeRecord } from "./instance.ts";
 import { serviceKey } from "./keys.ts";
 import type { LocalInstance, Publisher } from "./local-instance.ts";
 
-interface Place {
+interface PublishedKey {
   readonly session: RegistrySession;
   readonly fence: number;
   /** Number of the state that is written there. */
-  written: number;
+  writtenVersion: number;
 }
 
 export class StorePublisher implements Publisher {
@@ -27,7 +27,7 @@ export class StorePublisher implements Publisher {
   readonly #sessions: RegistrySessions;
   readonly #local: LocalInstance;
   readonly #key: ByteString;
-  #place: Place | null = null;
+  #published: PublishedKey | null = null;
 
   constructor(sessions: RegistrySessions, local: LocalInstance) {
     this.#sessions = sessions;
@@ -36,7 +36,7 @@ export class StorePublisher implements Publisher {
   }
 
   get storedVersion(): number {
-    return this.#place?.session.check() === true ? this.#place.written : 0;
+    return this.#published?.session.check() === true ? this.#published.writtenVersion : 0;
   }
 
   async start(options?: CallOptions): Promise<void> {
@@ -46,7 +46,7 @@ export class StorePublisher implements Publisher {
     for (;;) {
       const session = await this.#sessions.current(ctx.callOptions());
       try {
-        this.stopped = this.#stay(await this.#enter(session, ctx));
+        this.stopped = this.#maintain(await this.#createKey(session, ctx));
         return;
       } catch (error) {
         ctx.throwIfDone();
@@ -57,86 +57,86 @@ export class StorePublisher implements Publisher {
   }
 
   /** Creates the key, unless another session owns it. */
-  async #enter(session: RegistrySession, outerCtx: OperationContext): Promise<Place> {
+  async #createKey(session: RegistrySession, outerCtx: OperationContext): Promise<PublishedKey> {
     const { clock } = this.#sessions.store;
     using ctx = new OperationContext(clock, { signal: outerCtx.signal }, session);
-    const before = this.#place?.session.id;
+    const previousLease = this.#published?.session.id;
     let found: KeyValue | undefined;
     for (;;) {
-      const number = this.#local.version;
+      const version = this.#local.version;
       // Its own key, of a session that this side has given up and the store not yet, is taken over.
-      const own = found !== undefined && found.lease === before;
-      const free = own ? isCreatedAt(this.#key, found?.createRevision ?? 0) : isAbsent(this.#key);
-      const lease = own ? [comparison(this.#key, { lease: before ?? 0n })] : [];
-      const mark = { key: this.#key, value: byteStringOfText(encodeRecord(this.#local.record, number)) };
-      const request = { compare: [free, ...lease], success: [], failure: [getOp(this.#key)] };
+      const isOwn = found !== undefined && found.lease === previousLease;
+      const keyCompare = isOwn ? isCreatedAt(this.#key, found?.createRevision ?? 0) : isAbsent(this.#key);
+      const lease = isOwn ? [comparison(this.#key, { lease: previousLease ?? 0n })] : [];
+      const mark = { key: this.#key, value: byteStringOfText(encodeRecord(this.#local.record, version)) };
+      const request = { compare: [keyCompare, ...lease], success: [], failure: [getOp(this.#key)] };
       const settled = await session.writes.take(request, mark, ctx);
       if (settled.applied) {
-        return { session, fence: own ? (found?.createRevision ?? 0) : settled.revision, written: number };
+        return { session, fence: isOwn ? (found?.createRevision ?? 0) : settled.revision, writtenVersion: version };
       }
-      const there = rangeAt(settled.responses, 0).kvs[0];
-      if (there !== undefined && there.lease !== before) throw taken(this.#local.what, there.lease);
-      found = there;
+      const existing = rangeAt(settled.responses, 0).kvs[0];
+      if (existing !== undefined && existing.lease !== previousLease) throw taken(this.#local.label, existing.lease);
+      found = existing;
     }
   }
 
   /** Keeps the key current until the registration ends. */
-  async #stay(first: Place): Promise<void> {
-    for (let place: Place | null = first; place !== null; place = await this.#again()) {
-      this.#place = place;
-      this.#local.changes.ring();
-      await this.#write(place);
+  async #maintain(first: PublishedKey): Promise<void> {
+    for (let published: PublishedKey | null = first; published !== null; published = await this.#reregister()) {
+      this.#published = published;
+      this.#local.changes.notifyAll();
+      await this.#writeChanges(published);
       if (this.#local.signal.aborted) {
-        await place.session.writes.discard(this.#key, place.fence);
+        await published.session.writes.discard(this.#key, published.fence);
         return;
       }
     }
   }
 
   /** Writes each change until the session has ended, the key is gone, or it is over. */
-  async #write(place: Place): Promise<void> {
-    const { session, fence } = place;
+  async #writeChanges(published: PublishedKey): Promise<void> {
+    const { session, fence } = published;
     let reason: QuorateError | null = null;
-    const forget = session.onEnd((why) => {
-      reason = why;
-      this.#local.changes.ring();
+    const unsubscribe = session.onEnd((endReason) => {
+      reason = endReason;
+      this.#local.changes.notifyAll();
     });
     try {
       while (reason === null && !this.#local.signal.aborted) {
-        const number = this.#local.version;
-        if (number === place.written) {
+        const version = this.#local.version;
+        if (version === published.writtenVersion) {
           await this.#local.changes.next;
           continue;
         }
-        const mark = { key: this.#key, value: byteStringOfText(encodeRecord(this.#local.record, number)) };
+        const mark = { key: this.#key, value: byteStringOfText(encodeRecord(this.#local.record, version)) };
         const request = { compare: [isCreatedAt(this.#key, fence)], success: [], failure: [] };
         const settled = await session.writes.transact(request, mark);
         // Somebody deleted the key of an instance that is there: it comes back.
         if (!settled.applied) return;
-        place.written = number;
+        published.writtenVersion = version;
         this.#local.lastError = null;
-        this.#local.changes.ring();
+        this.#local.changes.notifyAll();
       }
     } catch (error) {
-      this.#failed(error);
+      this.#handleError(error);
     } finally {
-      forget();
+      unsubscribe();
     }
     if (reason !== null && !this.#sessions.replaces) this.#local.finish(reason);
   }
 
   /** Retries until the instance is registered again. Returns null if the registration ends first. */
-  async #again(): Promise<Place | null> {
+  async #reregister(): Promise<PublishedKey | null> {
     const { clock, random } = this.#sessions.store;
     using ctx = new OperationContext(clock, { signal: this.#local.signal });
     const backoff = new Backoff(random);
     while (!this.#local.signal.aborted) {
       try {
-        const place = await this.#enter(await this.#sessions.current(ctx.callOptions()), ctx);
+        const published = await this.#createKey(await this.#sessions.current(ctx.callOptions()), ctx);
         this.#local.lastError = null;
-        return place;
+        return published;
       } catch (error) {
-        this.#failed(error);
+        this.#handleError(error);
       }
       await ctx.sleep(backoff.next()).catch(() => undefined);
     }
@@ -144,10 +144,10 @@ export class StorePublisher implements Publisher {
   }
 
   /** A permanent error ends the registration. */
-  #failed(error: unknown): void {
+  #handleError(error: unknown): void {
     if (this.#local.signal.aborted) return;
     this.#local.lastError = isError(error) ? error : new Error(String(error));
-    const passes = isRetryable(error) || hasCode(error, "OUTCOME_UNKNOWN", "NO_SPACE");
-    if (!passes || !this.#sessions.replaces) this.#local.finish(error);
+    const isTransient = isRetryable(error) || hasCode(error, "OUTCOME_UNKNOWN", "NO_SPACE");
+    if (!isTransient || !this.#sessions.replaces) this.#local.finish(error);
   }
 }

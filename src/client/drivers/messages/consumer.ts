@@ -76,7 +76,7 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
   protected push(message: Message): boolean {
     if (this.closing) return false;
     this.#held.set(message, true);
-    message.whenOver(() => {
+    message.onEnd(() => {
       this.#held.delete(message);
       if (!this.closing) this.onCapacity?.();
       return this.#releaseIfIdle();

@@ -28,7 +28,7 @@ export class InFlightMap<Key, Value> {
     if (!this.#map.delete(key)) return false;
     if (++this.#deletions >= MIN_DELETIONS + this.#map.size) {
       const renewed = new Map<Key, Value>();
-      this.#map.forEach((value, kept) => void renewed.set(kept, value));
+      this.#map.forEach((value, entryKey) => void renewed.set(entryKey, value));
       this.#map = renewed;
       this.#deletions = 0;
     }

@@ -30,7 +30,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
   abstract get headers(): Readonly<Record<string, string>>;
 
   /** Names the message in errors. */
-  protected abstract get what(): string;
+  protected abstract get description(): string;
 
   /** Tells the broker. After an error the message stays held, unless `endsDelivery` is true of that error. */
   protected abstract settle(how: Settlement): Promise<void> | void;
@@ -64,7 +64,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
   }
 
   /** Registers the consumer's callback for the end of the hold. A successful settlement waits for its result. */
-  whenOver(callback: () => Promise<void> | undefined): void {
+  onEnd(callback: () => Promise<void> | undefined): void {
     this.#onOver = callback;
   }
 
@@ -89,7 +89,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
   }
 
   #error(): QuorateError {
-    return this.#reason ?? fenced(this.what);
+    return this.#reason ?? fenced(this.description);
   }
 
   #finish(reason?: QuorateError): Promise<void> | undefined {

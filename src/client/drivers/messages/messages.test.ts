@@ -12,7 +12,7 @@ class Message extends BrokerMessage<string> {
   log: string[] = [];
   error: Error | null = null;
   readonly headers = {};
-  protected readonly what = "the message";
+  protected readonly description = "the message";
 
   protected settle({ type }: Settlement): void {
     if (this.error !== null) throw this.error;

@@ -75,8 +75,8 @@ class DirectoryStorage implements FileStorage {
     const target = join(this.name, checkObjectName(name));
     const folder = dirname(target);
     // Another machine that lists a growing file caches its size, and would read too little just after the commit.
-    const isRenamed = replace === true || this.#isVolume;
-    const path = isRenamed ? `${target}.${randomUUID()}.tmp` : target;
+    const usesTempFile = replace === true || this.#isVolume;
+    const path = usesTempFile ? `${target}.${randomUUID()}.tmp` : target;
     signal?.throwIfAborted();
     await this.#run(() => this.#createFolder(folder));
     // O_EXCL does not follow a symbolic link.
@@ -84,9 +84,9 @@ class DirectoryStorage implements FileStorage {
     try {
       await this.#fill(file, chunks, signal);
       // Never retried: after a failed fsync, a second one can succeed although the data is lost.
-      await Promise.all([file.sync(), isRenamed ? null : syncDirectory(folder)]).catch(this.#fail);
+      await Promise.all([file.sync(), usesTempFile ? null : syncDirectory(folder)]).catch(this.#fail);
       await file.close().catch(this.#fail);
-      if (!isRenamed) return;
+      if (!usesTempFile) return;
       await this.#run(() => rename(path, target));
       await syncDirectory(folder).catch(this.#fail);
       await this.#run(() => this.#checkMount());

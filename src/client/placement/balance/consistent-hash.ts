@@ -10,28 +10,30 @@ import type { Policy, Slot } from "./policy.ts";
  */
 export function consistentHash<T extends PlacementNode>(): Policy<T> {
   const keyless = leastLoaded<T>();
-  let placed: Placement = ring([]);
+  let cachedRing: Placement = ring([]);
   let signature = "";
 
   /** The ring of all that are open: with weights as described, so that warming up moves no keys back and forth. */
-  function ringOf(open: readonly Slot<T>[]): Placement {
-    const wanted = JSON.stringify(open.map(({ instance: { id, weight } }) => [id, weight]));
-    if (wanted !== signature) {
-      signature = wanted;
-      placed = ring(open.map(({ instance: { id, weight } }) => (weight === undefined ? { id } : { id, weight })));
+  function ringOf(available: readonly Slot<T>[]): Placement {
+    const newSignature = JSON.stringify(available.map(({ instance: { id, weight } }) => [id, weight]));
+    if (newSignature !== signature) {
+      signature = newSignature;
+      cachedRing = ring(
+        available.map(({ instance: { id, weight } }) => (weight === undefined ? { id } : { id, weight })),
+      );
     }
-    return placed;
+    return cachedRing;
   }
 
   return {
-    choose(open, ask) {
-      if (ask.key === undefined) return keyless.choose(open, ask);
-      const slots = new Map(open.map((slot) => [slot.instance.id, slot]));
-      const node = locateBounded(ringOf(open), ask.key, ({ id }) => slots.get(id)?.calls ?? 0);
-      return (node === null ? undefined : slots.get(node.id)) ?? keyless.choose(open, ask);
+    choose(available, request) {
+      if (request.key === undefined) return keyless.choose(available, request);
+      const slots = new Map(available.map((slot) => [slot.instance.id, slot]));
+      const node = locateBounded(ringOf(available), request.key, ({ id }) => slots.get(id)?.calls ?? 0);
+      return (node === null ? undefined : slots.get(node.id)) ?? keyless.choose(available, request);
     },
-    gone(slot) {
-      keyless.gone?.(slot);
+    onRemoved(slot) {
+      keyless.onRemoved?.(slot);
     },
   };
 }

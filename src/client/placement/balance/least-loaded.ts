@@ -6,9 +6,9 @@ export function leastLoaded<T extends PlacementNode>(): Policy<T> {
   const chosenAt = new Map<Slot<T>, number>();
   let count = 0;
   return {
-    choose(open) {
-      let best = open[0] as Slot<T>;
-      for (const slot of open) {
+    choose(available) {
+      let best = available[0] as Slot<T>;
+      for (const slot of available) {
         const difference = (slot.calls + 1) / slot.weight - (best.calls + 1) / best.weight;
         const isOlder = (chosenAt.get(slot) ?? 0) < (chosenAt.get(best) ?? 0);
         if (difference < 0 || (difference === 0 && isOlder)) best = slot;
@@ -16,7 +16,7 @@ export function leastLoaded<T extends PlacementNode>(): Policy<T> {
       chosenAt.set(best, ++count);
       return best;
     },
-    gone(slot) {
+    onRemoved(slot) {
       chosenAt.delete(slot);
     },
   };

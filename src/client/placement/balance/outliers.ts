@@ -1,6 +1,6 @@
 import { ignoringFalsy, nested, olderNameOf, type Rule } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { refuse } from "../placement.ts";
+import { throwInvalidArgument } from "../placement.ts";
 
 /** Options for outlier detection, which temporarily ejects failing instances. */
 export interface OutlierOptions {
@@ -32,56 +32,56 @@ export const outlierOptions: Rule = ignoringFalsy((value, call, name) => {
   const options = OUTLIERS(value, call, name);
   const { baseMs = BASE_MS, maxMs = MAX_MS } = options as OutlierOptions;
   const given = (value as OutlierOptions).mostMs === undefined ? "maxMs" : "mostMs";
-  if (maxMs < baseMs) refuse(`outliers.${given} is ${maxMs}: it must be at least baseMs (${baseMs})`);
+  if (maxMs < baseMs) throwInvalidArgument(`outliers.${given} is ${maxMs}: it must be at least baseMs (${baseMs})`);
   return options;
 });
 
-interface Record {
+interface OutlierState {
   failures: number;
   /** Times it was barred and has not made good for since. */
-  times: number;
-  barredUntil: number;
+  ejections: number;
+  ejectedUntil: number;
 }
 
 /** Instances that fail where others do not: they get no calls for a while. */
 export class Outliers<Slot> {
   readonly #options: Required<Omit<OutlierOptions, "mostMs">>;
-  readonly #records = new Map<Slot, Record>();
+  readonly #records = new Map<Slot, OutlierState>();
 
   constructor({ failures = 5, baseMs = BASE_MS, maxMs = MAX_MS, mostPart = 0.5 }: OutlierOptions) {
     this.#options = { failures, baseMs, maxMs, mostPart };
   }
 
-  isBarred(slot: Slot, now: number): boolean {
-    return (this.#records.get(slot)?.barredUntil ?? Number.NEGATIVE_INFINITY) > now;
+  isEjected(slot: Slot, now: number): boolean {
+    return (this.#records.get(slot)?.ejectedUntil ?? Number.NEGATIVE_INFINITY) > now;
   }
 
   /** @param total instances there are */
-  ended(slot: Slot, ok: boolean, now: number, total: number): void {
-    const record = this.#records.get(slot) ?? { failures: 0, times: 0, barredUntil: Number.NEGATIVE_INFINITY };
+  recordOutcome(slot: Slot, ok: boolean, now: number, total: number): void {
+    const record = this.#records.get(slot) ?? { failures: 0, ejections: 0, ejectedUntil: Number.NEGATIVE_INFINITY };
     this.#records.set(slot, record);
     // Calls that were under way when it was barred say nothing new.
-    if (record.barredUntil > now) return;
+    if (record.ejectedUntil > now) return;
     if (ok) {
       record.failures = 0;
-      record.times = Math.max(0, record.times - 1);
+      record.ejections = Math.max(0, record.ejections - 1);
       return;
     }
     record.failures++;
     const { failures, baseMs, maxMs, mostPart } = this.#options;
-    if (record.failures < failures || this.#barred(now) + 1 > Math.floor(mostPart * total)) return;
+    if (record.failures < failures || this.#countEjected(now) + 1 > Math.floor(mostPart * total)) return;
     record.failures = 0;
-    record.times++;
-    record.barredUntil = now + Math.min(maxMs, baseMs * record.times);
+    record.ejections++;
+    record.ejectedUntil = now + Math.min(maxMs, baseMs * record.ejections);
   }
 
-  gone(slot: Slot): void {
+  remove(slot: Slot): void {
     this.#records.delete(slot);
   }
 
-  #barred(now: number): number {
+  #countEjected(now: number): number {
     let count = 0;
-    for (const { barredUntil } of this.#records.values()) if (barredUntil > now) count++;
+    for (const { ejectedUntil } of this.#records.values()) if (ejectedUntil > now) count++;
     return count;
   }
 }

@@ -9,12 +9,12 @@ import type { PlacementNode } from "../placement.ts";
 import type { Policy, Slot } from "./policy.ts";
 
 /** After this time without calls, a latency counts a third of what it was. */
-const FORGET_MS = 10_000;
+const DECAY_MS = 10_000;
 /** The latency of who has calls under way and has answered none yet: nobody knows what it is worth. */
-const UNKNOWN_MS = 60_000;
+const UNKNOWN_LATENCY_MS = 60_000;
 
 /** A call that failed counts as one that took so long, if it was not longer: who fails at once is not quick. */
-const FAILED_MS = 1_000;
+const FAILURE_PENALTY_MS = 1_000;
 
 interface Latency {
   readonly averageMs: number;
@@ -24,44 +24,44 @@ interface Latency {
 /** @param options.seed unsigned 32-bit */
 export function peakEwma<T extends PlacementNode>({ seed }: { readonly seed: number }): Policy<T> {
   const latencies = new Map<Slot<T>, Latency>();
-  const draw = chance(seed);
+  const randomInt = createRandomInt(seed);
 
   function averageOf(slot: Slot<T>, now: number): number | null {
     const known = latencies.get(slot);
-    return known === undefined ? null : known.averageMs * Math.exp(-Math.max(0, now - known.at) / FORGET_MS);
+    return known === undefined ? null : known.averageMs * Math.exp(-Math.max(0, now - known.at) / DECAY_MS);
   }
 
   function cost(slot: Slot<T>, now: number): number {
-    const average = averageOf(slot, now) ?? (slot.calls === 0 ? 0 : UNKNOWN_MS);
+    const average = averageOf(slot, now) ?? (slot.calls === 0 ? 0 : UNKNOWN_LATENCY_MS);
     return (average * (slot.calls + 1)) / slot.weight;
   }
 
   return {
-    choose(open, { now }) {
-      const first = draw(open.length);
-      const one = open[first] as Slot<T>;
-      if (open.length === 1) return one;
-      const other = open[(first + 1 + draw(open.length - 1)) % open.length] as Slot<T>;
+    choose(available, { now }) {
+      const first = randomInt(available.length);
+      const one = available[first] as Slot<T>;
+      if (available.length === 1) return one;
+      const other = available[(first + 1 + randomInt(available.length - 1)) % available.length] as Slot<T>;
       const difference = cost(one, now) - cost(other, now);
       if (difference !== 0) return difference < 0 ? one : other;
       return (one.calls + 1) / one.weight <= (other.calls + 1) / other.weight ? one : other;
     },
-    ended(slot, { now, tookMs: passedMs, ok }) {
-      const tookMs = ok ? passedMs : Math.max(passedMs, FAILED_MS);
+    onCallEnded(slot, { now, tookMs: elapsedMs, ok }) {
+      const tookMs = ok ? elapsedMs : Math.max(elapsedMs, FAILURE_PENALTY_MS);
       const average = averageOf(slot, now) ?? 0;
       const known = latencies.get(slot);
-      const kept = known === undefined ? 0 : Math.exp(-Math.max(0, now - known.at) / FORGET_MS);
-      const averageMs = tookMs >= average ? tookMs : average + (1 - kept) * tookMs;
+      const decay = known === undefined ? 0 : Math.exp(-Math.max(0, now - known.at) / DECAY_MS);
+      const averageMs = tookMs >= average ? tookMs : average + (1 - decay) * tookMs;
       latencies.set(slot, { averageMs, at: now });
     },
-    gone(slot) {
+    onRemoved(slot) {
       latencies.delete(slot);
     },
   };
 }
 
 /** Whole numbers below a bound, from a seed (G. Marsaglia's xorshift with 32 bits of state). */
-function chance(seed: number): (below: number) => number {
+function createRandomInt(seed: number): (below: number) => number {
   let state = (seed ^ 0x9e3779b9) >>> 0 || 1;
   return (below) => {
     state ^= state << 13;

@@ -44,8 +44,8 @@ export interface Slot<T extends PlacementNode> {
 
 export interface Policy<T extends PlacementNode> {
   /** @param open not empty, in the order of ids */
-  choose(open: readonly Slot<T>[], request: PickRequest<T>): Slot<T>;
+  choose(available: readonly Slot<T>[], request: PickRequest<T>): Slot<T>;
   /** A call took so long, from pick to end. */
-  ended?(slot: Slot<T>, call: { readonly now: number; readonly tookMs: number; readonly ok: boolean }): void;
-  gone?(slot: Slot<T>): void;
+  onCallEnded?(slot: Slot<T>, call: { readonly now: number; readonly tookMs: number; readonly ok: boolean }): void;
+  onRemoved?(slot: Slot<T>): void;
 }

@@ -1,12 +1,12 @@
 import { checkOptions, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { checkNodes, inOrder, type PlacementNode, weightOf } from "../placement.ts";
+import { checkNodes, type PlacementNode, sortedById, weightOf } from "../placement.ts";
 import { type OutlierOptions, Outliers } from "./outliers.ts";
 import type { Balancer, PickRequest, PickResult, Policy, Slot } from "./policy.ts";
 import { SlowStart, type SlowStartOptions } from "./slow-start.ts";
 
 /** The own zone is left when less than this part of its instances is open: the rest could not bear all calls. */
-const LEAST_LOCAL = 0.5;
+const MIN_LOCAL_FRACTION = 0.5;
 
 /** Options that apply to every load balancing policy. */
 export interface PoolOptions {
@@ -43,63 +43,63 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
     instances = checkNodes(instances, "balancer.update");
     const known = new Map(this.#slots.map((slot) => [slot.instance.id, slot]));
     const isFirst = known.size === 0;
-    this.#slots = inOrder(instances).map((instance) => {
+    this.#slots = sortedById(instances).map((instance) => {
       const slot = known.get(instance.id);
       known.delete(instance.id);
       if (slot === undefined) {
         const joined: Slot<T> = { instance: instance as T, weight: weightOf(instance), calls: 0 };
         // Where all are new, none is spared.
-        if (!isFirst) this.#slowStart?.joined(joined, now);
+        if (!isFirst) this.#slowStart?.add(joined, now);
         return joined;
       }
       slot.instance = instance as T;
       return slot;
     });
     for (const slot of known.values()) {
-      this.#policy.gone?.(slot);
-      this.#outliers?.gone(slot);
-      this.#slowStart?.gone(slot);
+      this.#policy.onRemoved?.(slot);
+      this.#outliers?.remove(slot);
+      this.#slowStart?.remove(slot);
     }
   }
 
-  pick(ask: PickRequest<T>): PickResult<T> | null {
-    ask = checkOptions("balancer.pick", ask, PICK_REQUEST);
-    const { now, isExcluded } = ask;
+  pick(request: PickRequest<T>): PickResult<T> | null {
+    request = checkOptions("balancer.pick", request, PICK_REQUEST);
+    const { now, isExcluded } = request;
     const all = isExcluded === undefined ? this.#slots : this.#slots.filter(({ instance }) => !isExcluded(instance));
     if (all.length === 0) return null;
-    const slot = this.#policy.choose(this.#weighed(this.#open(all, now), now), ask);
+    const slot = this.#policy.choose(this.#updateWeights(this.#selectAvailable(all, now), now), request);
     slot.calls++;
-    let isOver = false;
+    let hasEnded = false;
     return {
       instance: slot.instance,
       ended: ({ now: end, ok }) => {
         end = time(end, "picked.ended", "now");
         ok = is.boolean(ok ?? false, "picked.ended", "ok");
-        if (isOver) return;
-        isOver = true;
+        if (hasEnded) return;
+        hasEnded = true;
         slot.calls--;
         // It may be gone by now: then nothing is remembered of it.
         if (!this.#slots.includes(slot)) return;
-        this.#policy.ended?.(slot, { now: end, tookMs: Math.max(0, end - now), ok });
-        this.#outliers?.ended(slot, ok, end, this.#slots.length);
+        this.#policy.onCallEnded?.(slot, { now: end, tookMs: Math.max(0, end - now), ok });
+        this.#outliers?.recordOutcome(slot, ok, end, this.#slots.length);
       },
     };
   }
 
   /** Those of the own zone, if these can bear it, that are not barred; where all are barred, they are better than none. */
-  #open(all: readonly Slot<T>[], now: number): readonly Slot<T>[] {
-    const open = this.#outliers === null ? all : all.filter((slot) => !this.#outliers?.isBarred(slot, now));
+  #selectAvailable(all: readonly Slot<T>[], now: number): readonly Slot<T>[] {
+    const available = this.#outliers === null ? all : all.filter((slot) => !this.#outliers?.isEjected(slot, now));
     const zone = this.#zone;
     if (zone !== undefined) {
-      const local = open.filter(({ instance }) => instance.zone === zone);
-      const there = this.#slots.filter(({ instance }) => instance.zone === zone).length;
-      if (local.length > 0 && local.length >= LEAST_LOCAL * there) return local;
+      const local = available.filter(({ instance }) => instance.zone === zone);
+      const zoneSize = this.#slots.filter(({ instance }) => instance.zone === zone).length;
+      if (local.length > 0 && local.length >= MIN_LOCAL_FRACTION * zoneSize) return local;
     }
-    return open.length > 0 ? open : all;
+    return available.length > 0 ? available : all;
   }
 
-  #weighed(slots: readonly Slot<T>[], now: number): readonly Slot<T>[] {
-    for (const slot of slots) slot.weight = weightOf(slot.instance) * (this.#slowStart?.part(slot, now) ?? 1);
+  #updateWeights(slots: readonly Slot<T>[], now: number): readonly Slot<T>[] {
+    for (const slot of slots) slot.weight = weightOf(slot.instance) * (this.#slowStart?.weightFactor(slot, now) ?? 1);
     return slots;
   }
 }

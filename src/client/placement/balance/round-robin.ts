@@ -5,9 +5,9 @@ import type { Policy, Slot } from "./policy.ts";
 export function roundRobin<T extends PlacementNode>(): Policy<T> {
   let last = "";
   return {
-    choose(open) {
-      const first = open[0] as Slot<T>;
-      const slot = open.find(({ instance }) => instance.id > last) ?? first;
+    choose(available) {
+      const first = available[0] as Slot<T>;
+      const slot = available.find(({ instance }) => instance.id > last) ?? first;
       last = slot.instance.id;
       return slot;
     },

@@ -25,16 +25,16 @@ export class SlowStart<Slot> {
     this.#leastPart = leastPart;
   }
 
-  joined(slot: Slot, now: number): void {
+  add(slot: Slot, now: number): void {
     this.#joinedAt.set(slot, now);
   }
 
-  gone(slot: Slot): void {
+  remove(slot: Slot): void {
     this.#joinedAt.delete(slot);
   }
 
   /** From `leastPart` to 1. */
-  part(slot: Slot, now: number): number {
+  weightFactor(slot: Slot, now: number): number {
     const joinedAt = this.#joinedAt.get(slot);
     if (joinedAt === undefined) return 1;
     const part = (now - joinedAt) / this.#windowMs;

@@ -8,22 +8,22 @@ import type { Policy, Slot } from "./policy.ts";
 export function smoothWeighted<T extends PlacementNode>(): Policy<T> {
   const credit = new Map<Slot<T>, number>();
   return {
-    choose(open) {
+    choose(available) {
       let total = 0;
-      let best = open[0] as Slot<T>;
-      let most = Number.NEGATIVE_INFINITY;
-      for (const slot of open) {
-        const has = (credit.get(slot) ?? 0) + slot.weight;
-        credit.set(slot, has);
+      let best = available[0] as Slot<T>;
+      let maxCredit = Number.NEGATIVE_INFINITY;
+      for (const slot of available) {
+        const current = (credit.get(slot) ?? 0) + slot.weight;
+        credit.set(slot, current);
         total += slot.weight;
-        if (has <= most) continue;
-        most = has;
+        if (current <= maxCredit) continue;
+        maxCredit = current;
         best = slot;
       }
-      credit.set(best, most - total);
+      credit.set(best, maxCredit - total);
       return best;
     },
-    gone(slot) {
+    onRemoved(slot) {
       credit.delete(slot);
     },
   };

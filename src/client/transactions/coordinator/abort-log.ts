@@ -11,7 +11,7 @@ import type { Store } from "../../connection/store.ts";
 import { getOp, isAbsent, putOp, rangeAt } from "../../kv/requests.ts";
 import type { TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
-import { Archive } from "./outcome-log.ts";
+import { OutcomeLog } from "./outcome-log.ts";
 import { encodeRecord, outcomeKey, outcomeRecordOf } from "./records.ts";
 
 /** Retention of an outcome while a participant may still hold a prepared branch. */
@@ -21,14 +21,14 @@ const COMPLETED_RETENTION_MS = 60_000;
 
 export class AbortLog {
   /** Provides the lease for records that have to outlast a participant's outage. */
-  readonly inDoubt: Archive;
-  readonly #completed: Archive;
+  readonly inDoubt: OutcomeLog;
+  readonly #completed: OutcomeLog;
   readonly #store: Store;
 
   constructor(store: Store) {
     this.#store = store;
-    this.inDoubt = new Archive(store, IN_DOUBT_RETENTION_MS);
-    this.#completed = new Archive(store, COMPLETED_RETENTION_MS);
+    this.inDoubt = new OutcomeLog(store, IN_DOUBT_RETENTION_MS);
+    this.#completed = new OutcomeLog(store, COMPLETED_RETENTION_MS);
   }
 
   /** Records an abort and returns null, or returns the outcome that was recorded earlier. Safe to retry. */
@@ -43,14 +43,14 @@ export class AbortLog {
       const kv = succeeded ? undefined : rangeAt(responses, 0).kvs[0];
       return kv === undefined ? null : outcomeRecordOf(kv).outcome;
     } catch (error) {
-      this.inDoubt.retireAfter(error);
+      this.inDoubt.dropLeaseIfMissing(error);
       throw error;
     }
   }
 
   /** Lets the record expire soon, because every participant has rolled back. Never rejects: it then expires later. */
   async complete(name: TransactionName): Promise<void> {
-    await this.#completed.keep(outcomeKey(name), this.#encode("coordinator")).catch(() => undefined);
+    await this.#completed.putWithRetention(outcomeKey(name), this.#encode("coordinator")).catch(() => undefined);
   }
 
   #encode(by: "coordinator" | "recovery"): ByteString {

@@ -4,24 +4,24 @@ import type { Store } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import type { NameParts } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
-import type { Party } from "./participant-adapter.ts";
+import type { ParticipantAdapter } from "./participant-adapter.ts";
 import type { RecordedVote } from "./records.ts";
 import type { Recovery } from "./recovery.ts";
 import type { Slot, Slots } from "./slots.ts";
-import { type Ending, TwoPhaseRun } from "./two-phase-run.ts";
+import { type CommitResult, TwoPhaseRun } from "./two-phase-run.ts";
 
 export interface Attempt {
   readonly name: TransactionName;
   /** Checks a participant before its branch begins. */
   readonly admit?: (participant: Participant<object>) => Promise<void>;
-  commit(ballot: Ballot): Commit;
+  commit(request: CommitRequest): Commit;
   /** Called when the attempt has ended, with or without a commit. */
   release?(): void;
 }
 
 /** The branches of a transaction whose callback has returned. */
-export interface Ballot {
-  readonly parties: readonly Party[];
+export interface CommitRequest {
+  readonly participants: readonly ParticipantAdapter[];
   /** The work failed and has been rolled back. */
   readonly refused: boolean;
   readonly ctx: OperationContext;
@@ -32,7 +32,7 @@ export interface Ballot {
 
 /** A running commit. Its promises never reject. */
 export interface Commit {
-  readonly decided: Promise<Ending>;
+  readonly decided: Promise<CommitResult>;
   /** Resolves when every participant has applied the outcome, or the rest is left to recovery. */
   readonly ended: Promise<void>;
   readonly votes: Readonly<Record<string, RecordedVote>>;
@@ -41,22 +41,22 @@ export interface Commit {
 }
 
 export function twoPhaseAttempt({ clock, random }: Store, slots: Slots, recovery: Recovery, slot: Slot): Attempt {
-  const parts = (epoch: number): NameParts => ({ realm: slot.home.realm, slot: slot.id, epoch });
+  const parts = (epoch: number): NameParts => ({ realm: slot.pool.realm, slot: slot.id, epoch });
   return {
     name: slot.nextName,
     release: () => slots.release(slot),
-    commit: ({ parties, refused, ctx, voteTimeoutMs, since }) => {
+    commit: ({ participants, refused, ctx, voteTimeoutMs, since }) => {
       const run = new TwoPhaseRun(
         slot,
         {
           clock,
           random,
-          judge: (epoch) => recovery.judge(parts(epoch)),
+          determineOutcome: (epoch) => recovery.determineOutcome(parts(epoch)),
           // Failed work was never prepared, and no other process can commit while the session is alive.
           abandon: async (epoch) =>
-            refused || slot.home.session.check() ? "aborted" : await recovery.abandon(parts(epoch)),
+            refused || slot.pool.session.check() ? "aborted" : await recovery.abandon(parts(epoch)),
         },
-        parties,
+        participants,
         { voteTimeoutMs, signal: ctx.signal, since },
       );
       run.begin();

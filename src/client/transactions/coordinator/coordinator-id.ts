@@ -12,9 +12,9 @@ import { getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../../kv/requests
 import { malformed } from "../errors.ts";
 import { REALM_KEY } from "./records.ts";
 
-const REALM = /^[0-9a-f]{16}$/;
+const ID_PATTERN = /^[0-9a-f]{16}$/;
 
-export class Realm {
+export class CoordinatorId {
   readonly #store: Store;
   #cached: { readonly realm: string; readonly generation: number } | null = null;
 
@@ -24,27 +24,27 @@ export class Realm {
 
   /** Null: this store has not coordinated any. @throws QuorateError `MALFORMED` */
   async read(call?: CallOptions): Promise<string | null> {
-    if (this.#known !== null) return this.#known;
+    if (this.#cachedId !== null) return this.#cachedId;
     const { kvs } = await this.#store.range(rangeRequest(REALM_KEY), call);
-    return kvs[0] === undefined ? null : this.#learn(kvs[0].value);
+    return kvs[0] === undefined ? null : this.#validateAndCache(kvs[0].value);
   }
 
   /** Made if there is none. */
-  async make(call?: CallOptions): Promise<string> {
-    if (this.#known !== null) return this.#known;
+  async getOrCreate(call?: CallOptions): Promise<string> {
+    if (this.#cachedId !== null) return this.#cachedId;
     const store = this.#store;
     using ctx = new OperationContext(store.clock, call);
     const backoff = new Backoff(store.random);
-    const made = store.random.uint64().toString(16).padStart(16, "0");
+    const newId = store.random.uint64().toString(16).padStart(16, "0");
     for (;;) {
       try {
         const request = {
           compare: [isAbsent(REALM_KEY)],
-          success: [putOp(REALM_KEY, made)],
+          success: [putOp(REALM_KEY, newId)],
           failure: [getOp(REALM_KEY)],
         };
         const { succeeded, responses } = await ctx.race(store.txn(request, ctx.callOptions()));
-        return this.#learn(succeeded ? made : (rangeAt(responses, 0).kvs[0]?.value ?? ""));
+        return this.#validateAndCache(succeeded ? newId : (rangeAt(responses, 0).kvs[0]?.value ?? ""));
       } catch (error) {
         // If it was made all the same, the next attempt finds it.
         if (!isResponseLost(error)) throw error;
@@ -54,12 +54,12 @@ export class Realm {
   }
 
   /** A cluster that has replaced the old one may have another realm. */
-  get #known(): string | null {
+  get #cachedId(): string | null {
     return this.#cached?.generation === clusterGeneration(this.#store) ? this.#cached.realm : null;
   }
 
-  #learn(value: string): string {
-    if (!REALM.test(value)) throw malformed(REALM_KEY);
+  #validateAndCache(value: string): string {
+    if (!ID_PATTERN.test(value)) throw malformed(REALM_KEY);
     this.#cached = { realm: value, generation: clusterGeneration(this.#store) };
     return value;
   }

@@ -17,12 +17,12 @@ import { plain } from "../../kv/codec.ts";
 import { entries } from "../../kv/pages.ts";
 import { comparison, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { contradiction, notFound, notPrepared } from "../errors.ts";
-import { type NameParts, partsOf, transactionName } from "../names.ts";
+import { type NameParts, parseTransactionName, transactionName } from "../names.ts";
 import type { TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
 import { BRANCHES } from "../store/layout.ts";
 import { IN_DOUBT_RETENTION_MS } from "./abort-log.ts";
-import type { Realm } from "./coordinator-id.ts";
+import type { CoordinatorId } from "./coordinator-id.ts";
 import {
   AUDIT,
   type AuditEntry,
@@ -103,16 +103,16 @@ interface Resolution {
 }
 
 /** How long an operator's decision is kept. */
-const KEEP_SECONDS = IN_DOUBT_RETENTION_MS / 1_000;
-const ATTEMPTS = 5;
+const RETENTION_SECONDS = IN_DOUBT_RETENTION_MS / 1_000;
+const MAX_ATTEMPTS = 5;
 /** Keys of the audit that are asked for at once, each with up to 500 lines. */
-const AUDIT_PAGE = 50;
+const AUDIT_PAGE_SIZE = 50;
 
 export class Operations {
   readonly #store: Store;
-  readonly #realm: Realm;
+  readonly #realm: CoordinatorId;
 
-  constructor(store: Store, realm: Realm) {
+  constructor(store: Store, realm: CoordinatorId) {
     this.#store = store;
     this.#realm = realm;
   }
@@ -121,7 +121,10 @@ export class Operations {
   async list(call?: CallOptions): Promise<readonly TransactionView[]> {
     const realm = await this.#realm.read(call);
     if (realm === null) return [];
-    const found = await this.#all([all(SLOTS), all(OWNERS, true), all(BRANCHES, true)], call);
+    const found = await this.#readRanges(
+      [getPrefixOp(SLOTS), getPrefixOp(OWNERS, true), getPrefixOp(BRANCHES, true)],
+      call,
+    );
     const [slots = [], owners = [], branches = []] = found;
     const alive = new Set(owners.map(({ key }) => key.slice(OWNERS.length)));
     const views = slots.flatMap((kv) => {
@@ -131,12 +134,12 @@ export class Operations {
     const known = new Set(views.map(({ name }) => name));
     for (const { key } of branches) {
       const name = key.slice(BRANCHES.length);
-      const parts = partsOf(name);
+      const parts = parseTransactionName(name);
       if (parts?.realm !== realm || known.has(name)) continue;
       const slot = slots.find((kv) => kv.key === slotKey(parts.slot));
       const owner = slot === undefined ? null : slotRecordOf(slot).owner;
       views.push({
-        ...blank(name),
+        ...emptyView(name),
         state: "prepared",
         votes: { kv: "yes" },
         waiting: ["kv"],
@@ -149,28 +152,35 @@ export class Operations {
 
   /** One, also when it is over, as long as that is kept. @throws QuorateError `TRANSACTION_NOT_FOUND` */
   async show(name: TransactionName, call?: CallOptions): Promise<TransactionView> {
-    const parts = await this.#parts(name, call);
+    const parts = await this.#parseOwnName(name, call);
     const listed = (await this.list(call)).find((view) => view.name === name);
-    const over = await this.#over(name, parts, call);
-    if (over === null && listed === undefined) throw notFound(name);
-    if (over === null || listed === undefined) return over ?? listed ?? blank(name);
+    const finished = await this.#finishedView(name, parts, call);
+    if (finished === null && listed === undefined) throw notFound(name);
+    if (finished === null || listed === undefined) return finished ?? listed ?? emptyView(name);
     // Decided, and not yet carried out everywhere.
     const { state, waiting, owner, ownerLives, at } = listed;
-    return { ...over, state: state === "committing" ? state : over.state, at, waiting, owner, ownerLives };
+    return { ...finished, state: state === "committing" ? state : finished.state, at, waiting, owner, ownerLives };
   }
 
   /** A transaction as the audit log alone describes it. */
   async fromAudit(name: TransactionName, call: CallOptions): Promise<TransactionView | null> {
-    const audited = await this.#audited(name, call);
-    const entry = conclusive(audited) ?? audited.at(-1);
+    const audited = await this.#auditEntries(name, call);
+    const entry = conclusiveEntry(audited) ?? audited.at(-1);
     return entry === undefined ? null : auditView(entry);
   }
 
   /** What is recorded of how it ended. */
-  async #over(name: TransactionName, parts: NameParts, call: CallOptions | undefined): Promise<TransactionView | null> {
-    const [outcomes = [], slots = []] = await this.#all([getOp(outcomeKey(name)), getOp(slotKey(parts.slot))], call);
-    const audited = await this.#audited(name, call);
-    const known = conclusive(audited);
+  async #finishedView(
+    name: TransactionName,
+    parts: NameParts,
+    call: CallOptions | undefined,
+  ): Promise<TransactionView | null> {
+    const [outcomes = [], slots = []] = await this.#readRanges(
+      [getOp(outcomeKey(name)), getOp(slotKey(parts.slot))],
+      call,
+    );
+    const audited = await this.#auditEntries(name, call);
+    const known = conclusiveEntry(audited);
     const record = slots[0] === undefined ? null : slotRecordOf(slots[0]);
     const isDecided = record !== null && isCommitted(record, parts);
     // A coordinator's "unknown" must not hide an outcome that is recorded.
@@ -178,20 +188,23 @@ export class Operations {
     if (entry !== undefined) return auditView(entry);
     if (outcomes[0] !== undefined) {
       const { outcome, at, by, note } = outcomeRecordOf(outcomes[0]);
-      return { ...blank(name), state: outcome, at, by, note };
+      return { ...emptyView(name), state: outcome, at, by, note };
     }
-    return isDecided ? { ...blank(name), state: "committed", by: "coordinator" } : null;
+    return isDecided ? { ...emptyView(name), state: "committed", by: "coordinator" } : null;
   }
 
   /** What the audit says of it. Of an hour with many transactions that is more than one answer, or a memory, takes. */
-  async #audited(name: TransactionName, call: CallOptions | undefined): Promise<readonly AuditEntry[]> {
+  async #auditEntries(name: TransactionName, call: CallOptions | undefined): Promise<readonly AuditEntry[]> {
     const found: AuditEntry[] = [];
     const reading = { prefix: "", codec: plain };
-    for await (const entry of entries(this.#store, prefixRange(AUDIT), reading, { ...call, pageSize: AUDIT_PAGE })) {
+    for await (const entry of entries(this.#store, prefixRange(AUDIT), reading, {
+      ...call,
+      pageSize: AUDIT_PAGE_SIZE,
+    })) {
       // To read all of it as JSON takes longer than to look for a name.
       if (!entry.text().includes(name)) continue;
       const kv = { key: byteString(entry.keyBytes), value: byteString(entry.bytes()) };
-      found.push(...auditEntriesOf(kv).filter((one) => one.name === name));
+      found.push(...auditEntriesOf(kv).filter((item) => item.name === name));
     }
     return found;
   }
@@ -203,16 +216,16 @@ export class Operations {
    */
   async resolve(name: TransactionName, outcome: Outcome, options: ResolveOptions = {}): Promise<TransactionView> {
     const { note = "", without = [], ...call } = options;
-    const parts = await this.#parts(name, call);
+    const parts = await this.#parseOwnName(name, call);
     using ctx = new OperationContext(this.#store.clock, call);
     const backoff = new Backoff(this.#store.random);
     let lease: LeaseId | null = null;
-    let unknown: unknown = null;
+    let unknownOutcomeError: unknown = null;
     for (let attempt = 1; ; attempt++) {
       try {
-        const recorded = await this.#recorded(name, ctx.callOptions());
+        const recorded = await this.#recordedOutcome(name, ctx.callOptions());
         if (recorded !== null && recorded !== outcome) throw contradiction(name, recorded);
-        lease ??= (await this.#store.grantLease(KEEP_SECONDS, 0n, ctx.callOptions())).id;
+        lease ??= (await this.#store.grantLease(RETENTION_SECONDS, 0n, ctx.callOptions())).id;
         if (
           await this.#write(name, parts, outcome, { note, without, lease, isNew: recorded === null }, ctx.callOptions())
         ) {
@@ -221,17 +234,20 @@ export class Operations {
       } catch (error) {
         if (hasCode(error, "CONTRADICTION")) throw error;
         // The write is conditional, so it can be retried. A later failure does not show that it was not applied.
-        if (!hasCode(error, "OUTCOME_UNKNOWN")) throw unknown ?? error;
-        unknown = error;
+        if (!hasCode(error, "OUTCOME_UNKNOWN")) throw unknownOutcomeError ?? error;
+        unknownOutcomeError = error;
       }
-      if (attempt === ATTEMPTS)
-        throw unknown ?? invalidArgument(`${name} is being decided by another process: check its state again shortly`);
-      await ctx.sleep(backoff.next()).catch((error: unknown) => Promise.reject(unknown ?? error));
+      if (attempt === MAX_ATTEMPTS)
+        throw (
+          unknownOutcomeError ??
+          invalidArgument(`${name} is being decided by another process: check its state again shortly`)
+        );
+      await ctx.sleep(backoff.next()).catch((error: unknown) => Promise.reject(unknownOutcomeError ?? error));
     }
   }
 
   /** What is known to have been decided. */
-  async #recorded(name: TransactionName, call: CallOptions): Promise<Outcome | null> {
+  async #recordedOutcome(name: TransactionName, call: CallOptions): Promise<Outcome | null> {
     try {
       const { state } = await this.show(name, call);
       if (state === "committing" || state === "committed") return "committed";
@@ -251,13 +267,13 @@ export class Operations {
     call: CallOptions,
   ): Promise<boolean> {
     const key = slotKey(parts.slot);
-    const [[kv] = [], owners = []] = await this.#all([getOp(key), all(OWNERS, true)], call);
+    const [[kv] = [], owners = []] = await this.#readRanges([getOp(key), getPrefixOp(OWNERS, true)], call);
     const record = kv === undefined ? null : slotRecordOf(kv);
     const isDecided = record !== null && isCommitted(record, parts);
     if (isDecided && outcome === "aborted") throw contradiction(name, "committed");
-    const lives =
-      record !== null && record.owner !== null && owners.some((one) => one.key === ownerKey(record.owner ?? ""));
-    if (!isDecided && lives && (outcome === "committed" || record.about?.epoch !== parts.epoch)) {
+    const isOwnerAlive =
+      record !== null && record.owner !== null && owners.some((item) => item.key === ownerKey(record.owner ?? ""));
+    if (!isDecided && isOwnerAlive && (outcome === "committed" || record.about?.epoch !== parts.epoch)) {
       throw invalidArgument(
         `the coordinator of ${name} is still running (session ${record.owner}): wait for its decision, or stop that process first`,
       );
@@ -268,10 +284,10 @@ export class Operations {
     if (isNew && !isDecided && record !== null && outcome === "committed")
       checkCommittable(name, parts, record, without);
     const at = this.#store.clock.wallClock();
-    const said: OutcomeRecord = { outcome, at, by: "operator", note };
+    const outcomeRecord: OutcomeRecord = { outcome, at, by: "operator", note };
     const votes = record?.about?.votes ?? {};
     const entry: AuditEntry = { name, outcome, at, by: "operator", votes, tookMs: null, note };
-    const after = record === null ? null : changed(record, parts, isDecided, without);
+    const after = record === null ? null : slotAfterResolution(record, parts, isDecided, without);
     const { succeeded } = await this.#store.txn(
       {
         compare: [
@@ -279,7 +295,7 @@ export class Operations {
           ...(isDecided ? [] : [isAbsent(outcomeKey(name))]),
         ],
         success: [
-          ...(isDecided ? [] : [putOp(outcomeKey(name), encodeRecord(said), lease)]),
+          ...(isDecided ? [] : [putOp(outcomeKey(name), encodeRecord(outcomeRecord), lease)]),
           ...(after === null ? [] : [putOp(key, encodeRecord(after), after.durable.decision === null ? lease : 0n)]),
           putOp(
             `${AUDIT}${Math.round(at).toString().padStart(14, "0")}-operator-${name}`,
@@ -293,11 +309,11 @@ export class Operations {
     );
     if (succeeded || isDecided) return succeeded;
     // The same was said before.
-    return (await this.#recorded(name, call)) === outcome;
+    return (await this.#recordedOutcome(name, call)) === outcome;
   }
 
-  async #parts(name: TransactionName, call: CallOptions | undefined): Promise<NameParts> {
-    const parts = partsOf(name);
+  async #parseOwnName(name: TransactionName, call: CallOptions | undefined): Promise<NameParts> {
+    const parts = parseTransactionName(name);
     if (parts === null)
       throw invalidArgument(`${JSON.stringify(name)} is not a transaction name: see \`quorate txn list\``);
     const realm = await this.#realm.read(call);
@@ -305,13 +321,16 @@ export class Operations {
     return parts;
   }
 
-  async #all(ranges: readonly RequestOp[], call: CallOptions | undefined): Promise<readonly (readonly KeyValue[])[]> {
+  async #readRanges(
+    ranges: readonly RequestOp[],
+    call: CallOptions | undefined,
+  ): Promise<readonly (readonly KeyValue[])[]> {
     const { responses } = await this.#store.txn({ compare: [], success: ranges, failure: [] }, call);
-    return ranges.map((_range, at) => rangeAt(responses, at).kvs);
+    return ranges.map((_range, index) => rangeAt(responses, index).kvs);
   }
 }
 
-function all(prefix: ByteString, keysOnly = false): RequestOp {
+function getPrefixOp(prefix: ByteString, keysOnly = false): RequestOp {
   const { key, rangeEnd } = prefixRange(prefix);
   return { type: "range", request: rangeRequest(key, { rangeEnd, keysOnly }) };
 }
@@ -321,17 +340,17 @@ export function oldestFirst(a: TransactionView, b: TransactionView): number {
 }
 
 /** The entry that says most about the outcome: an operator's, or else the last that knows it. */
-function conclusive(audited: readonly AuditEntry[]): AuditEntry | undefined {
+function conclusiveEntry(audited: readonly AuditEntry[]): AuditEntry | undefined {
   return audited.findLast(({ by }) => by === "operator") ?? audited.findLast(({ outcome }) => outcome !== "unknown");
 }
 
 function auditView({ name, outcome, at, votes, by, note }: AuditEntry): TransactionView {
-  return { ...blank(name), state: outcome, at, votes, by, note };
+  return { ...emptyView(name), state: outcome, at, votes, by, note };
 }
 
-export function blank(name: TransactionName): TransactionView {
-  const nothing = { votes: {}, waiting: [], owner: null, ownerLives: false, by: null, note: "" };
-  return { name, state: "unknown", at: null, ...nothing };
+export function emptyView(name: TransactionName): TransactionView {
+  const defaults = { votes: {}, waiting: [], owner: null, ownerLives: false, by: null, note: "" };
+  return { name, state: "unknown", at: null, ...defaults };
 }
 
 function isCommitted({ durable, committed }: SlotRecord, { epoch }: NameParts): boolean {
@@ -365,7 +384,7 @@ function viewOf(
   const epoch = decision?.epoch ?? about?.epoch ?? 0;
   if (epoch === 0 || (decision === null && (epoch <= committed || owner === null))) return null;
   return {
-    ...blank(transactionName({ realm, slot, epoch })),
+    ...emptyView(transactionName({ realm, slot, epoch })),
     state: decision === null ? "preparing" : "committing",
     at: about?.since ?? null,
     votes: about?.votes ?? {},
@@ -376,7 +395,7 @@ function viewOf(
 }
 
 /** The slot after an operator's word: its owner can't decide in it any more. Null: it stays as it is. */
-function changed(
+function slotAfterResolution(
   record: SlotRecord,
   { epoch }: NameParts,
   isDecided: boolean,
@@ -385,8 +404,8 @@ function changed(
   const { decision } = record.durable;
   if (!isDecided) return record.owner === null ? null : { ...record, owner: null };
   if (decision?.epoch !== epoch || without.length === 0) return null;
-  const participants = decision.participants.filter((one) => !without.includes(one));
-  const left = participants.length === 0 ? null : { ...decision, participants };
-  const about = left === null ? null : record.about;
-  return { ...record, owner: null, about, durable: { ...record.durable, decision: left } };
+  const participants = decision.participants.filter((item) => !without.includes(item));
+  const remaining = participants.length === 0 ? null : { ...decision, participants };
+  const about = remaining === null ? null : record.about;
+  return { ...record, owner: null, about, durable: { ...record.durable, decision: remaining } };
 }

@@ -12,29 +12,29 @@ import { putRequest } from "../../kv/requests.ts";
 import { AUDIT, type AuditEntry, encodeRecord } from "./records.ts";
 
 const FLUSH_MS = 1_000;
-const MOST_AT_ONCE = 500;
-const ATTEMPTS = 5;
+const MAX_BATCH_SIZE = 500;
+const MAX_ATTEMPTS = 5;
 /** Digits of a time in a key, so that keys are in its order. */
 const TIME_DIGITS = 14;
 
-export class Archive {
+export class OutcomeLog {
   readonly #store: Store;
-  readonly #keepMs: number;
+  readonly #retentionMs: number;
   #lease: { readonly id: LeaseId; readonly until: number } | null = null;
   #granting: Promise<LeaseId> | null = null;
-  #waiting: AuditEntry[] = [];
+  #buffer: AuditEntry[] = [];
   #timer: Scheduled | null = null;
-  #number = 0;
+  #sequence = 0;
 
-  constructor(store: Store, keepMs: number) {
+  constructor(store: Store, retentionMs: number) {
     this.#store = store;
-    this.#keepMs = keepMs;
+    this.#retentionMs = retentionMs;
   }
 
   add(entry: AuditEntry): void {
-    if (this.#keepMs === 0) return;
-    this.#waiting.push(entry);
-    if (this.#waiting.length >= MOST_AT_ONCE) void this.flush();
+    if (this.#retentionMs === 0) return;
+    this.#buffer.push(entry);
+    if (this.#buffer.length >= MAX_BATCH_SIZE) void this.flush();
     this.#timer ??= this.#store.clock.after(FLUSH_MS, () => void this.flush());
   }
 
@@ -42,19 +42,19 @@ export class Archive {
   async flush(call: CallOptions = {}): Promise<void> {
     this.#timer?.cancel();
     this.#timer = null;
-    const entries = this.#waiting;
-    this.#waiting = [];
+    const entries = this.#buffer;
+    this.#buffer = [];
     const [first] = entries;
     if (first === undefined) return;
-    this.#number += 1;
+    this.#sequence += 1;
     const time = String(Math.round(first.at)).padStart(TIME_DIGITS, "0");
     // By chance, since two processes may write in the same millisecond.
-    const key = `${AUDIT}${time}-${this.#store.random.uint32().toString(36)}${this.#number.toString(36)}`;
-    await this.keep(key, encodeRecord(entries), call).catch(() => undefined);
+    const key = `${AUDIT}${time}-${this.#store.random.uint32().toString(36)}${this.#sequence.toString(36)}`;
+    await this.putWithRetention(key, encodeRecord(entries), call).catch(() => undefined);
   }
 
   /** Puts a key that is forgotten after the time for which records are kept. */
-  async keep(key: ByteString, value: ByteString, call: CallOptions = {}): Promise<void> {
+  async putWithRetention(key: ByteString, value: ByteString, call: CallOptions = {}): Promise<void> {
     const { clock, random } = this.#store;
     using ctx = new OperationContext(clock, call);
     const backoff = new Backoff(random);
@@ -64,15 +64,15 @@ export class Archive {
         return;
       } catch (error) {
         ctx.throwIfDone();
-        this.retireAfter(error);
-        if (attempt === ATTEMPTS || hasCode(error, "CLOSED")) throw error;
+        this.dropLeaseIfMissing(error);
+        if (attempt === MAX_ATTEMPTS || hasCode(error, "CLOSED")) throw error;
         await ctx.sleep(backoff.next());
       }
     }
   }
 
   /** Its lease may end before its time, as when the store is restored from a backup: then the next one gets another. */
-  retireAfter(error: unknown): void {
+  dropLeaseIfMissing(error: unknown): void {
     if (hasCode(error, "LEASE_NOT_FOUND")) this.#lease = null;
   }
 
@@ -89,7 +89,7 @@ export class Archive {
   }
 
   async #grant(now: number, call?: CallOptions): Promise<LeaseId> {
-    const quarter = Math.max(this.#keepMs, 60_000) / 4;
+    const quarter = Math.max(this.#retentionMs, 60_000) / 4;
     const { id } = await this.#store.grantLease(Math.ceil((5 * quarter) / 1_000), 0n, call);
     this.#lease = { id, until: now + quarter };
     return id;

@@ -3,7 +3,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import type { Branch, Participant, PreparedVote, TransactionName } from "../participant.ts";
 
-export interface Party {
+export interface ParticipantAdapter {
   /** The participant's. */
   readonly name: string;
   readonly participant: Participant<object>;
@@ -19,27 +19,31 @@ export interface Party {
 }
 
 /** With a branch, in the process that does the work. */
-export function partyOf(participant: Participant<object>, branch: Branch<object>, transaction: TransactionName): Party {
-  let asked = false;
+export function adaptParticipant(
+  participant: Participant<object>,
+  branch: Branch<object>,
+  transaction: TransactionName,
+): ParticipantAdapter {
+  let prepareSent = false;
   return {
     name: participant.name,
     participant,
     canPrepare: true,
     prepare: (call) => {
-      asked = true;
+      prepareSent = true;
       return branch.prepare(call);
     },
     commitAlone: (call) => branch.commitAlone(call),
     commit: (call) => participant.commit(transaction, call),
     abort: async (call) => {
       await branch.rollback(call);
-      if (asked) await participant.abort(transaction, call);
+      if (prepareSent) await participant.abort(transaction, call);
     },
   };
 }
 
 /** Whose work has failed: it refuses, and there is nothing left to undo. */
-export function failedParty(participant: Participant<object>): Party {
+export function adaptFailedParticipant(participant: Participant<object>): ParticipantAdapter {
   // Not what the work threw: that may be an answer that was lost, and none of that was prepared.
   const refuse = (): Promise<never> => Promise.reject(new Error("the transaction callback failed"));
   return {

@@ -24,7 +24,7 @@ export const OWNERS: ByteString = "txn/owner/";
 export const SLOTS: ByteString = "txn/slot/";
 const OUTCOMES: ByteString = "txn/outcome/";
 export const AUDIT: ByteString = "txn/audit/";
-export const MARKS: ByteString = "txn/mark/";
+export const MARKERS: ByteString = "txn/mark/";
 
 /** A participant's recorded vote in two-phase commit. */
 export type RecordedVote = "yes" | "readOnly" | "no" | "none";
@@ -91,11 +91,11 @@ export function encodeRecord(record: SlotRecord | OutcomeRecord | readonly Audit
   return byteStringOfText(JSON.stringify(record));
 }
 
-type Written = Pick<KeyValue, "key" | "value">;
+type KeyAndValue = Pick<KeyValue, "key" | "value">;
 
 /** @throws QuorateError `MALFORMED` */
 export function slotRecordOf(kv: KeyValue): SlotRecord {
-  const record = parsed<SlotRecord>(kv);
+  const record = parseRecord<SlotRecord>(kv);
   const { durable } = record;
   if (typeof durable?.reserved !== "number" || durable.decision === undefined) throw malformed(kv.key);
   return record;
@@ -103,19 +103,19 @@ export function slotRecordOf(kv: KeyValue): SlotRecord {
 
 /** @throws QuorateError `MALFORMED` */
 export function outcomeRecordOf(kv: KeyValue): OutcomeRecord {
-  const record = parsed<OutcomeRecord>(kv);
+  const record = parseRecord<OutcomeRecord>(kv);
   if (record.outcome !== "committed" && record.outcome !== "aborted") throw malformed(kv.key);
   return record;
 }
 
 /** @throws QuorateError `MALFORMED` */
-export function auditEntriesOf(kv: Written): readonly AuditEntry[] {
-  const entries = parsed<readonly AuditEntry[]>(kv);
+export function auditEntriesOf(kv: KeyAndValue): readonly AuditEntry[] {
+  const entries = parseRecord<readonly AuditEntry[]>(kv);
   if (!Array.isArray(entries)) throw malformed(kv.key);
   return entries;
 }
 
-function parsed<T extends object>({ key, value }: Written): T {
+function parseRecord<T extends object>({ key, value }: KeyAndValue): T {
   try {
     const record = parseJson(bytesOf(value));
     if (typeof record === "object" && record !== null) return record as T;

@@ -23,11 +23,11 @@ import { isResponseLost, noSpaceOf } from "../../connection/no-space.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode, isRetryable } from "../../context/operation-context.ts";
 import { comparison, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { leaseOfSlot, type NameParts, partsOf, transactionName } from "../names.ts";
+import { leaseOfSlot, type NameParts, parseTransactionName, transactionName } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import type { Epoch, Outcome } from "../protocol/machine.ts";
-import type { Realm } from "./coordinator-id.ts";
-import type { Archive } from "./outcome-log.ts";
+import type { CoordinatorId } from "./coordinator-id.ts";
+import type { OutcomeLog } from "./outcome-log.ts";
 import { encodeRecord, OWNERS, ownerKey, SLOTS, type SlotRecord, slotKey, slotRecordOf } from "./records.ts";
 import type { Slots } from "./slots.ts";
 import { machineOf } from "./two-phase-run.ts";
@@ -45,17 +45,17 @@ export interface Recovered {
 
 export interface RecoveryContext {
   readonly store: Store;
-  readonly realm: Realm;
+  readonly realm: CoordinatorId;
   readonly slots: Slots;
-  readonly archive: Archive;
+  readonly outcomeLog: OutcomeLog;
   readonly participants: ReadonlyMap<string, Participant<object>>;
   /** Whether this process has not come to its end with it. */
-  isUnderWay(name: TransactionName): boolean;
+  isInFlight(name: TransactionName): boolean;
   /** Each branch that was ended here. */
   ended(name: TransactionName, outcome: Outcome): void;
 }
 
-interface Found {
+interface StoredSlot {
   readonly record: SlotRecord;
   readonly revision: number;
 }
@@ -68,9 +68,9 @@ export class Recovery {
   readonly #sweepMs: number;
   readonly #stop = new AbortController();
   #timer: Scheduled | null = null;
-  #passing: Promise<Recovered> | null = null;
+  #currentPass: Promise<Recovered> | null = null;
   /** Slots that were given up and have nothing left to be carried out, which are kept for a time, by their revisions. */
-  readonly #over = new Map<string, number>();
+  readonly #finishedSlots = new Map<string, number>();
   #started = false;
 
   constructor(context: RecoveryContext, sweepMs: number) {
@@ -82,77 +82,77 @@ export class Recovery {
   start(): void {
     if (this.#started) return;
     this.#started = true;
-    this.#plan(0);
+    this.#schedulePass(0);
     void this.#watchOwners();
   }
 
   /** One pass now; those who ask at the same time share one. */
   pass(): Promise<Recovered> {
-    this.#passing ??= this.#pass().finally(() => {
-      this.#passing = null;
+    this.#currentPass ??= this.#pass().finally(() => {
+      this.#currentPass = null;
     });
-    return this.#passing;
+    return this.#currentPass;
   }
 
   async close(): Promise<void> {
     this.#stop.abort();
     this.#timer?.cancel();
-    await this.#passing?.catch(() => undefined);
+    await this.#currentPass?.catch(() => undefined);
   }
 
   /**
    * How a transaction ended whose owner could not find out itself: gives the slot up, so that no late decision can be stored.
    * Null: the record is gone.
    */
-  async judge(parts: NameParts): Promise<Outcome | null> {
-    return await this.#repeat(async () => {
-      const found = await this.#slot(parts.slot);
+  async determineOutcome(parts: NameParts): Promise<Outcome | null> {
+    return await this.#retry(async () => {
+      const found = await this.#readSlot(parts.slot);
       if (found === null) return null;
       if (found.record.committed === parts.epoch) return "committed";
       const { record, revision } = found;
       // The caller is the owner, so it need not wait for its own session to expire.
-      const isOver =
+      const isAbandoned =
         record.owner === null || (await this.#put(parts.slot, revision, null, { ...record, owner: null })) !== null;
-      return isOver ? await this.#presume(transactionName(parts)) : undefined;
+      return isAbandoned ? await this.#presumeAbort(transactionName(parts)) : undefined;
     });
   }
 
   /** Aborts a transaction whose owner had not decided when it lost its session, unless an operator has decided to commit. */
   async abandon(parts: NameParts): Promise<Outcome> {
-    return await this.#repeat(() => this.#presume(transactionName(parts)));
+    return await this.#retry(() => this.#presumeAbort(transactionName(parts)));
   }
 
   /** Until something comes of it. @throws what does not pass */
-  async #repeat<T>(look: () => Promise<T | undefined>): Promise<T> {
+  async #retry<T>(attempt: () => Promise<T | undefined>): Promise<T> {
     const { store } = this.#context;
     const backoff = new Backoff(store.random, POLL_MS);
-    for (let full = 0; ; ) {
+    for (let noSpaceErrors = 0; ; ) {
       try {
-        const found = await look();
+        const found = await attempt();
         if (found !== undefined) return found;
       } catch (error) {
         // What is written here is compared, so that an answer that was lost is found out by looking again.
-        const isPassing = isRetryable(error) || isResponseLost(error) || hasCode(error, "TIMEOUT", "LEASE_NOT_FOUND");
-        const mayFreeUp = noSpaceOf(error) !== null && ++full < NO_SPACE_ATTEMPTS;
-        if (store.state.is === "closed" || !(isPassing || mayFreeUp)) throw error;
+        const isTransient = isRetryable(error) || isResponseLost(error) || hasCode(error, "TIMEOUT", "LEASE_NOT_FOUND");
+        const mayFreeUp = noSpaceOf(error) !== null && ++noSpaceErrors < NO_SPACE_ATTEMPTS;
+        if (store.state.is === "closed" || !(isTransient || mayFreeUp)) throw error;
       }
       await new Promise<void>((resolve) => void store.clock.after(backoff.next(), resolve, true));
     }
   }
 
-  #plan(delayMs: number): void {
+  #schedulePass(delayMs: number): void {
     this.#timer?.cancel();
     if (this.#stop.signal.aborted) return;
     const { clock } = this.#context.store;
     this.#timer = clock.after(delayMs, () => {
       void this.pass()
         .catch(() => undefined)
-        .finally(() => this.#plan(this.#spread(this.#sweepMs)));
+        .finally(() => this.#schedulePass(this.#jitter(this.#sweepMs)));
     });
   }
 
   /** So that not all processes come at once. */
-  #spread(ms: number): number {
+  #jitter(ms: number): number {
     return ms / 2 + (ms * this.#context.store.random.uint32()) / 2 ** 32;
   }
 
@@ -165,7 +165,7 @@ export class Recovery {
         const { key, rangeEnd } = prefixRange(OWNERS);
         const request = { key, rangeEnd, startRevision: 0, prevKv: false, without: ["put" as const], progress: false };
         for await (const { events } of store.watch(request, { signal, background: true })) {
-          if (events.length > 0) this.#plan(this.#spread(OWNER_GONE_MS));
+          if (events.length > 0) this.#schedulePass(this.#jitter(TAKEOVER_DELAY_MS));
         }
       } catch {
         // Watched anew, after the next sweep.
@@ -176,35 +176,35 @@ export class Recovery {
   }
 
   async #pass(): Promise<Recovered> {
-    const sum = { slots: 0, committed: 0, aborted: 0, errors: [] as unknown[] };
+    const totals = { slots: 0, committed: 0, aborted: 0, errors: [] as unknown[] };
     const realm = await this.#context.realm.read({ signal: this.#stop.signal });
     // Nothing was ever coordinated by this store: what is in doubt is that of others.
-    if (realm === null) return sum;
-    await eachOf(await this.#abandoned(), async (slot) => {
+    if (realm === null) return totals;
+    await forEachConcurrently(await this.#listAbandonedSlots(), async (slot) => {
       try {
-        const found = await this.#slot(slot);
+        const found = await this.#readSlot(slot);
         if (found === null) return;
-        if (isOver(found.record)) this.#over.set(slot, found.revision);
-        else if ((await this.#finish(realm, slot, found, sum)) !== null) sum.slots += 1;
+        if (isFinished(found.record)) this.#finishedSlots.set(slot, found.revision);
+        else if ((await this.#recoverSlot(realm, slot, found, totals)) !== null) totals.slots += 1;
       } catch (error) {
-        sum.errors.push(error);
+        totals.errors.push(error);
       }
     });
     await Promise.all(
       [...this.#context.participants.values()].map(async (participant) => {
         try {
           const names = await participant.inDoubt({ timeoutMs: CALL_TIMEOUT_MS });
-          await eachOf(names, (name) => this.#sweep(realm, participant, name, sum));
+          await forEachConcurrently(names, (name) => this.#recoverBranch(realm, participant, name, totals));
         } catch (error) {
-          sum.errors.push(error);
+          totals.errors.push(error);
         }
       }),
     );
-    return sum;
+    return totals;
   }
 
   /** Slots that were opened by sessions that are gone, without those that were seen to be over. */
-  async #abandoned(): Promise<readonly string[]> {
+  async #listAbandonedSlots(): Promise<readonly string[]> {
     const keys = (prefix: ByteString) => {
       const { key, rangeEnd } = prefixRange(prefix);
       return getOp(key, { rangeEnd, keysOnly: true });
@@ -214,71 +214,72 @@ export class Recovery {
       success: [keys(OWNERS), keys(SLOTS)],
       failure: [],
     });
-    const found = (at: number, prefix: ByteString): Map<string, number> =>
-      new Map(rangeAt(responses, at).kvs.map(({ key, modRevision }) => [key.slice(prefix.length), modRevision]));
-    const alive = found(0, OWNERS);
-    const slots = found(1, SLOTS);
-    for (const [slot, revision] of this.#over) if (slots.get(slot) !== revision) this.#over.delete(slot);
-    return [...slots.keys()].filter((slot) => !alive.has(leaseOfSlot(slot)) && !this.#over.has(slot));
+    const revisionsOf = (index: number, prefix: ByteString): Map<string, number> =>
+      new Map(rangeAt(responses, index).kvs.map(({ key, modRevision }) => [key.slice(prefix.length), modRevision]));
+    const alive = revisionsOf(0, OWNERS);
+    const slots = revisionsOf(1, SLOTS);
+    for (const [slot, revision] of this.#finishedSlots)
+      if (slots.get(slot) !== revision) this.#finishedSlots.delete(slot);
+    return [...slots.keys()].filter((slot) => !alive.has(leaseOfSlot(slot)) && !this.#finishedSlots.has(slot));
   }
 
-  async #slot(slot: string, call?: CallOptions): Promise<Found | null> {
+  async #readSlot(slot: string, call?: CallOptions): Promise<StoredSlot | null> {
     const { kvs } = await this.#context.store.range(rangeRequest(slotKey(slot)), call);
-    return kvs[0] === undefined ? null : foundOf(kvs[0]);
+    return kvs[0] === undefined ? null : storedSlotOf(kvs[0]);
   }
 
   /**
    * Gives up what a slot's owner had not decided, and carries out what it had, as far as participants are known here.
    * Null: it is another's.
    */
-  async #finish(
+  async #recoverSlot(
     realm: string,
     slot: string,
-    seen: Found,
-    sum: { committed: number; errors: unknown[] },
-  ): Promise<Found | null> {
+    seen: StoredSlot,
+    totals: { committed: number; errors: unknown[] },
+  ): Promise<StoredSlot | null> {
     const { record } = seen;
-    if (isOver(record)) return null;
+    if (isFinished(record)) return null;
     const { decision } = record.durable;
-    const known = toldToCommit(record).filter((name) => this.#context.participants.has(name));
+    const known = participantsToCommit(record).filter((name) => this.#context.participants.has(name));
     if (decision !== null && known.length === 0) return null;
     const found = await this.#takeOver(slot, seen);
     if (found === null || decision === null) return found;
     const name = transactionName({ realm, slot, epoch: decision.epoch });
     const done: string[] = [];
     await Promise.all(
-      known.map(async (one) => {
+      known.map(async (item) => {
         try {
-          await this.#context.participants.get(one)?.commit(name, { timeoutMs: CALL_TIMEOUT_MS });
-          done.push(one);
-          sum.committed += 1;
+          await this.#context.participants.get(item)?.commit(name, { timeoutMs: CALL_TIMEOUT_MS });
+          done.push(item);
+          totals.committed += 1;
         } catch (error) {
-          sum.errors.push(error);
+          totals.errors.push(error);
         }
       }),
     );
-    if (done.length > 0) await this.#forget(slot, found, name, done);
+    if (done.length > 0) await this.#recordAcknowledgements(slot, found, name, done);
     return found;
   }
 
   /** Who has carried it out is not asked again; the last one ends it. */
-  async #forget(
+  async #recordAcknowledgements(
     slot: string,
-    { record, revision }: Found,
+    { record, revision }: StoredSlot,
     name: TransactionName,
     done: readonly string[],
   ): Promise<void> {
     const { decision } = record.durable;
     if (decision === null) return;
-    const participants = decision.participants.filter((one) => !done.includes(one));
-    const isOver = participants.length === 0;
-    const durable = isOver
+    const participants = decision.participants.filter((item) => !done.includes(item));
+    const isComplete = participants.length === 0;
+    const durable = isComplete
       ? MACHINE.fold(record.durable, { type: "ended", epoch: decision.epoch })
       : { ...record.durable, decision: { ...decision, participants } };
-    const about = isOver ? null : record.about;
+    const about = isComplete ? null : record.about;
     const after = await this.#put(slot, revision, null, { ...record, owner: null, about, durable });
-    if (!isOver || after === null) return;
-    this.#context.archive.add({
+    if (!isComplete || after === null) return;
+    this.#context.outcomeLog.add({
       name,
       outcome: "committed",
       at: this.#context.store.clock.wallClock(),
@@ -291,7 +292,7 @@ export class Recovery {
   }
 
   /** Null: its owner lives, or somebody else was quicker. */
-  async #takeOver(slot: string, { record, revision }: Found, call?: CallOptions): Promise<Found | null> {
+  async #takeOver(slot: string, { record, revision }: StoredSlot, call?: CallOptions): Promise<StoredSlot | null> {
     if (record.owner === null) return { record, revision };
     // `about` stays: manual resolution needs the votes of an undecided transaction.
     return await this.#put(slot, revision, record.owner, { ...record, owner: null }, call);
@@ -307,42 +308,42 @@ export class Recovery {
     owner: string | null,
     record: SlotRecord,
     call?: CallOptions,
-  ): Promise<Found | null> {
+  ): Promise<StoredSlot | null> {
     const { store, slots } = this.#context;
-    const archive = record.about === null ? this.#context.archive : slots.aborts.inDoubt;
+    const outcomeLog = record.about === null ? this.#context.outcomeLog : slots.aborts.inDoubt;
     const key = slotKey(slot);
-    const lease = record.durable.decision === null ? await archive.lease(call) : 0n;
+    const lease = record.durable.decision === null ? await outcomeLog.lease(call) : 0n;
     const request = {
       compare: [comparison(key, { modRevision: revision }), ...(owner === null ? [] : [isAbsent(ownerKey(owner))])],
       success: [putOp(key, encodeRecord(record), lease)],
       failure: [],
     };
     const { succeeded, header } = await store.txn(request, call).catch((error: unknown) => {
-      archive.retireAfter(error);
+      outcomeLog.dropLeaseIfMissing(error);
       throw error;
     });
     return succeeded ? { record, revision: header.revision } : null;
   }
 
   /** One prepared branch. */
-  async #sweep(
+  async #recoverBranch(
     realm: string,
     participant: Participant<object>,
     name: TransactionName,
-    sum: { committed: number; aborted: number; errors: unknown[] },
+    totals: { committed: number; aborted: number; errors: unknown[] },
   ): Promise<void> {
-    const parts = partsOf(name);
-    if (parts === null || parts.realm !== realm || this.#context.isUnderWay(name)) return;
+    const parts = parseTransactionName(name);
+    if (parts === null || parts.realm !== realm || this.#context.isInFlight(name)) return;
     try {
-      const outcome = await this.#outcomeOf(parts, participant, name, sum);
+      const outcome = await this.#outcomeOf(parts, participant, name, totals);
       if (outcome === null) return;
       const call = { timeoutMs: CALL_TIMEOUT_MS };
       if (outcome === "committed") await participant.commit(name, call);
       else await participant.abort(name, call);
-      sum[outcome] += 1;
+      totals[outcome] += 1;
       this.#context.ended(name, outcome);
     } catch (error) {
-      sum.errors.push(error);
+      totals.errors.push(error);
     }
   }
 
@@ -351,30 +352,30 @@ export class Recovery {
     parts: NameParts,
     participant: Participant<object>,
     name: TransactionName,
-    sum: { committed: number; errors: unknown[] },
+    totals: { committed: number; errors: unknown[] },
   ): Promise<Outcome | null> {
     const { slot, epoch } = parts;
-    let found = await this.#slot(slot);
+    let found = await this.#readSlot(slot);
     const owner = found?.record.owner ?? null;
     const isOwn = owner !== null && this.#context.slots.owns(owner);
-    if (found !== null && !isOwn && !isOver(found.record)) {
-      const finished = await this.#finish(parts.realm, slot, found, sum);
+    if (found !== null && !isOwn && !isFinished(found.record)) {
+      const finished = await this.#recoverSlot(parts.realm, slot, found, totals);
       if (finished === null && owner !== null) return null;
       found = finished ?? found;
     }
     // Since it was listed it may have been committed, and its slot used again, or deleted.
     if ((await participant.status(name, { timeoutMs: CALL_TIMEOUT_MS })) !== "prepared") return null;
     if (found !== null && isCommitted(found.record, epoch)) return "committed";
-    return await this.#presume(name);
+    return await this.#presumeAbort(name);
   }
 
   /** Aborted, unless an operator said otherwise; written down, so that none says otherwise later. */
-  async #presume(name: TransactionName): Promise<Outcome> {
-    const { store, archive, slots } = this.#context;
+  async #presumeAbort(name: TransactionName): Promise<Outcome> {
+    const { store, outcomeLog, slots } = this.#context;
     const at = store.clock.wallClock();
     const earlier = await slots.aborts.record(name, "recovery");
     if (earlier !== null) return earlier;
-    archive.add({
+    outcomeLog.add({
       name,
       outcome: "aborted",
       at,
@@ -390,34 +391,34 @@ export class Recovery {
 const MACHINE = machineOf(1);
 
 /** So many slots or branches at a time: each may take a connection of a database, which the program needs, too. */
-const AT_ONCE = 5;
+const CONCURRENCY = 5;
 
 /** How often a former owner looks whether its lease is gone. */
 const POLL_MS = 200;
 /** About seven seconds of attempts on a full store, before the caller is told that the outcome is unknown. */
 const NO_SPACE_ATTEMPTS = 12;
 /** After an owner is gone, some process begins within this time, ms. */
-const OWNER_GONE_MS = 200;
+const TAKEOVER_DELAY_MS = 200;
 
-export async function eachOf<T>(all: readonly T[], work: (one: T) => Promise<void>): Promise<void> {
-  const left = all.values();
-  const next = async (): Promise<void> => {
-    for (const one of left) await work(one);
+export async function forEachConcurrently<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+  const remaining = items.values();
+  const runWorker = async (): Promise<void> => {
+    for (const item of remaining) await work(item);
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, next));
+  await Promise.all(Array.from({ length: CONCURRENCY }, runWorker));
 }
 
 /** Given up, and nothing is left to be carried out. */
-function isOver({ owner, durable }: SlotRecord): boolean {
+function isFinished({ owner, durable }: SlotRecord): boolean {
   return owner === null && durable.decision === null;
 }
 
-function foundOf(kv: KeyValue): Found {
+function storedSlotOf(kv: KeyValue): StoredSlot {
   return { record: slotRecordOf(kv), revision: kv.modRevision };
 }
 
 /** Whom the machine, recovered from a record, tells to commit. */
-function toldToCommit({ durable }: SlotRecord): readonly string[] {
+function participantsToCommit({ durable }: SlotRecord): readonly string[] {
   const { effects } = MACHINE.recover(durable, 0);
   return effects.flatMap((effect) => (effect.type === "send" && effect.message.type === "commit" ? [effect.to] : []));
 }

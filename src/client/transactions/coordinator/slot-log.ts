@@ -12,7 +12,7 @@ import type { Scheduled } from "../../../environment.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import { comparison, getOp, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import type { Combiner } from "../../session/txn-batcher.ts";
+import type { TxnBatcher } from "../../session/txn-batcher.ts";
 import { encodeRecord, type SlotRecord, slotRecordOf } from "./records.ts";
 
 /** The key is not as its owner wrote it last: the slot was taken away. */
@@ -28,12 +28,12 @@ export class SlotTaken extends Error {
 }
 
 /** What was only noted is written after this time, at the latest. */
-const NOTE_AFTER_MS = 1_000;
+const LAZY_WRITE_DELAY_MS = 1_000;
 
 export class SlotLog {
   readonly key: ByteString;
   readonly #store: Store;
-  readonly #combiner: Combiner;
+  readonly #batcher: TxnBatcher;
   #record: SlotRecord;
   /** Of the key as this side wrote it last; 0: not yet. */
   #revision = 0;
@@ -43,12 +43,12 @@ export class SlotLog {
   #committed = 0;
   /** Set once a write that carried a new commit decision has failed. */
   #failure: { readonly error: unknown } | null = null;
-  #last: Promise<void> = Promise.resolve();
-  #later: Scheduled | null = null;
+  #lastWrite: Promise<void> = Promise.resolve();
+  #flushTimer: Scheduled | null = null;
 
-  constructor(store: Store, combiner: Combiner, key: ByteString, record: SlotRecord) {
+  constructor(store: Store, batcher: TxnBatcher, key: ByteString, record: SlotRecord) {
     this.#store = store;
-    this.#combiner = combiner;
+    this.#batcher = batcher;
     this.key = key;
     this.#record = record;
   }
@@ -63,13 +63,13 @@ export class SlotLog {
    */
   force(change: (record: SlotRecord) => SlotRecord): Promise<void> {
     this.#record = change(this.#record);
-    const written = this.#last.then(() => this.#write());
-    this.#last = written.catch(() => undefined);
+    const written = this.#lastWrite.then(() => this.#write());
+    this.#lastWrite = written.catch(() => undefined);
     return written;
   }
 
   /** Nothing waits for it. */
-  note(change: (record: SlotRecord) => SlotRecord): void {
+  updateLazily(change: (record: SlotRecord) => SlotRecord): void {
     const changed = change(this.#record);
     if (JSON.stringify(changed) === JSON.stringify(this.#record)) return;
     this.#record = changed;
@@ -78,10 +78,10 @@ export class SlotLog {
 
   /** Retries while the slot is in use, for example until a full store has space again. */
   #flushLater(): void {
-    if (this.#isStopped || this.#failure !== null || !this.#combiner.session.check()) return;
+    if (this.#isStopped || this.#failure !== null || !this.#batcher.session.check()) return;
     this.#dirty = true;
-    this.#later ??= this.#store.clock.after(NOTE_AFTER_MS, () => {
-      this.#later = null;
+    this.#flushTimer ??= this.#store.clock.after(LAZY_WRITE_DELAY_MS, () => {
+      this.#flushTimer = null;
       if (this.#dirty) this.force((record) => record).catch(() => this.#flushLater());
     });
   }
@@ -89,19 +89,19 @@ export class SlotLog {
   /** Deletes the key if it is as this side wrote it last. Never throws: it is retried while the session lives. */
   async discard(): Promise<void> {
     this.#stop();
-    await this.#last;
+    await this.#lastWrite;
     if (this.#revision === 0) return;
     const compare = [comparison(this.key, { modRevision: this.#revision })];
     const success = [{ type: "deleteRange" as const, request: { key: this.key, rangeEnd: "", prevKv: false } }];
-    await this.#combiner.add({ request: { compare, success, failure: [] } }).catch(() => {
-      if (this.#combiner.session.check()) this.#store.clock.after(NOTE_AFTER_MS, () => void this.discard());
+    await this.#batcher.add({ request: { compare, success, failure: [] } }).catch(() => {
+      if (this.#batcher.session.check()) this.#store.clock.after(LAZY_WRITE_DELAY_MS, () => void this.discard());
     });
   }
 
   #stop(): void {
     this.#isStopped = true;
-    this.#later?.cancel();
-    this.#later = null;
+    this.#flushTimer?.cancel();
+    this.#flushTimer = null;
   }
 
   /**
@@ -124,20 +124,20 @@ export class SlotLog {
     // With this write goes all that was noted meanwhile.
     this.#dirty = false;
     const value = encodeRecord(this.#record);
-    const stepped = await this.#combiner.add({
+    const result = await this.#batcher.add({
       request: {
         compare: [comparison(this.key, { modRevision: this.#revision })],
         success: [putOp(this.key, value)],
         failure: [getOp(this.key)],
       },
     });
-    if (stepped.succeeded) {
-      this.#revision = stepped.revision;
+    if (result.succeeded) {
+      this.#revision = result.revision;
       return;
     }
     this.#stop();
     const { kvs } =
-      stepped.responses === null ? await this.#store.range(rangeRequest(this.key)) : rangeAt(stepped.responses, 0);
+      result.responses === null ? await this.#store.range(rangeRequest(this.key)) : rangeAt(result.responses, 0);
     throw new SlotTaken(kvs[0] === undefined ? null : slotRecordOf(kvs[0]));
   }
 }

@@ -27,7 +27,7 @@ import type {
 } from "../protocol/two-phase/contract.ts";
 import { type TwoPhaseCoordinator, twoPhaseCoordinator } from "../protocol/two-phase/coordinator.ts";
 import type { AbortLog } from "./abort-log.ts";
-import { type Party, voteFailure } from "./participant-adapter.ts";
+import { type ParticipantAdapter, voteFailure } from "./participant-adapter.ts";
 import type { RecordedTransaction, RecordedVote, SlotRecord } from "./records.ts";
 import { type SlotLog, SlotTaken } from "./slot-log.ts";
 
@@ -41,17 +41,17 @@ export interface RunningSlot {
   broken: boolean;
 }
 
-export interface Surroundings {
+export interface RunContext {
   readonly clock: Clock;
   readonly random: Random;
   /** How it ended, when nobody can decide any more; null: that can't be known. */
-  judge(epoch: Epoch): Promise<Outcome | null>;
+  determineOutcome(epoch: Epoch): Promise<Outcome | null>;
   /** What to tell the caller while the abort is not recorded yet: aborted, unless an operator has committed it. */
   abandon(epoch: Epoch): Promise<Outcome>;
 }
 
 /** How it ended, and why not otherwise. */
-export interface Ending {
+export interface CommitResult {
   readonly outcome: Outcome | "unknown";
   /** Why it was aborted, or is unknown. */
   readonly cause: unknown;
@@ -68,7 +68,7 @@ export interface RunOptions {
 
 /** Decisions that were not answered are said again, ms; twice as long each time, up to the most. */
 const RESEND_MS = 250;
-const RESEND_MOST_MS = 30_000;
+const MAX_RESEND_MS = 30_000;
 /** How long one call of a participant may take after the decision, ms. */
 const CALL_TIMEOUT_MS = 10_000;
 const ABORT_ATTEMPTS = 3;
@@ -79,7 +79,7 @@ const EPOCH_BLOCK = 1_000;
 /** A transaction that is not over after this time can be seen in its slot. */
 const PUBLISH_AFTER_MS = 2_000;
 /** It is written anew, in longer and longer intervals, up to this one. */
-const PUBLISH_MOST_MS = 60_000;
+const MAX_PUBLISH_INTERVAL_MS = 60_000;
 
 export function machineOf(voteTimeoutMs: number): TwoPhaseCoordinator {
   return twoPhaseCoordinator({ voteTimeoutMs, resendMs: RESEND_MS, epochBlock: EPOCH_BLOCK });
@@ -87,45 +87,50 @@ export function machineOf(voteTimeoutMs: number): TwoPhaseCoordinator {
 
 export class TwoPhaseRun {
   readonly #slot: RunningSlot;
-  readonly #around: Surroundings;
-  readonly #parties: ReadonlyMap<string, Party>;
+  readonly #context: RunContext;
+  readonly #participants: ReadonlyMap<string, ParticipantAdapter>;
   readonly #machine: TwoPhaseCoordinator;
   readonly #options: RunOptions;
   readonly #votes = new Map<string, RecordedVote>();
-  readonly #decided = Promise.withResolvers<Ending>();
+  readonly #decided = Promise.withResolvers<CommitResult>();
   /** The outcome that participants may be told. It comes later than `#decided` if the store is full or unreachable. */
-  readonly #final = Promise.withResolvers<Ending["outcome"]>();
+  readonly #final = Promise.withResolvers<CommitResult["outcome"]>();
   /** Participants that hold no prepared branch, and never will. */
   readonly #released = new Set<string>();
   readonly #name: TransactionName;
   readonly #ended = Promise.withResolvers<void>();
   readonly #queue: Effect<Message, LogRecord>[] = [];
-  readonly #asked = new Map<string, Promise<void>>();
+  readonly #voteRequests = new Map<string, Promise<void>>();
   readonly #committing = new Set<string>();
   readonly #backoffs = new Map<string, { readonly backoff: Backoff; notBefore: number }>();
-  readonly #unasked = new AbortController();
+  readonly #voteAbort = new AbortController();
   #epoch: Epoch = 0;
-  #pumping = false;
-  #dead = false;
+  #isDraining = false;
+  #isStopped = false;
   #deciding = false;
   #published = false;
   #hasAbortRecord = false;
   #cause: unknown = null;
   #timer: Scheduled | null = null;
-  #publishing: Scheduled | null = null;
+  #publishTimer: Scheduled | null = null;
 
-  constructor(slot: RunningSlot, around: Surroundings, parties: readonly Party[], options: RunOptions) {
+  constructor(
+    slot: RunningSlot,
+    context: RunContext,
+    participants: readonly ParticipantAdapter[],
+    options: RunOptions,
+  ) {
     this.#slot = slot;
     this.#name = slot.nextName;
-    this.#around = around;
-    this.#parties = new Map(parties.map((party) => [party.name, party]));
+    this.#context = context;
+    this.#participants = new Map(participants.map((participant) => [participant.name, participant]));
     this.#options = options;
     this.#machine = machineOf(options.voteTimeoutMs);
-    for (const { name } of parties) this.#votes.set(name, "none");
+    for (const { name } of participants) this.#votes.set(name, "none");
   }
 
   /** When it is decided, durably. Never rejects. */
-  get decided(): Promise<Ending> {
+  get decided(): Promise<CommitResult> {
     return this.#decided.promise;
   }
 
@@ -142,68 +147,68 @@ export class TwoPhaseRun {
   begin(): void {
     this.#epoch = this.#slot.state.used + 1;
     const { signal } = this.#options;
-    const giveUp = (): void => this.#unasked.abort(signal?.reason);
-    if (signal?.aborted === true) giveUp();
-    else signal?.addEventListener("abort", giveUp, { once: true });
+    const cancelVotes = (): void => this.#voteAbort.abort(signal?.reason);
+    if (signal?.aborted === true) cancelVotes();
+    else signal?.addEventListener("abort", cancelVotes, { once: true });
     void this.#decided.promise.then(() => {
-      signal?.removeEventListener("abort", giveUp);
-      this.#unasked.abort();
+      signal?.removeEventListener("abort", cancelVotes);
+      this.#voteAbort.abort();
     });
-    this.#planPublishing(PUBLISH_AFTER_MS);
-    this.#feed({ type: "begin", participants: [...this.#parties.keys()] });
+    this.#schedulePublish(PUBLISH_AFTER_MS);
+    this.#feed({ type: "begin", participants: [...this.#participants.keys()] });
   }
 
   #feed(event: Event): void {
-    if (!this.#dead) this.#apply(this.#machine.step(this.#slot.state, event, this.#now()));
+    if (!this.#isStopped) this.#apply(this.#machine.step(this.#slot.state, event, this.#now()));
   }
 
-  #hear(from: string, message: Message): void {
+  #receive(from: string, message: Message): void {
     this.#feed({ type: "message", from, message });
   }
 
   #apply({ state, effects }: Step<State, Message, LogRecord>): void {
     this.#slot.state = state;
     this.#queue.push(...effects);
-    this.#plan();
-    void this.#pump();
+    this.#scheduleTick();
+    void this.#drainEffects();
   }
 
-  #plan(): void {
+  #scheduleTick(): void {
     this.#timer?.cancel();
     this.#timer = null;
     const at = wakeAt(this.#slot.state);
     if (at === null) return;
-    this.#timer = this.#around.clock.after(Math.max(0, at - this.#now()), () => {
+    this.#timer = this.#context.clock.after(Math.max(0, at - this.#now()), () => {
       const { limitAt } = this.#slot.state;
-      if (limitAt !== null && this.#now() >= limitAt) this.#cause ??= tooLate(this.#options.voteTimeoutMs);
+      if (limitAt !== null && this.#now() >= limitAt) this.#cause ??= voteTimeoutError(this.#options.voteTimeoutMs);
       this.#feed({ type: "tick" });
     });
   }
 
-  #planPublishing(afterMs: number): void {
-    this.#publishing = this.#around.clock.after(afterMs, () => void this.#publish(afterMs));
+  #schedulePublish(afterMs: number): void {
+    this.#publishTimer = this.#context.clock.after(afterMs, () => void this.#publish(afterMs));
   }
 
-  async #pump(): Promise<void> {
-    if (this.#pumping) return;
-    this.#pumping = true;
+  async #drainEffects(): Promise<void> {
+    if (this.#isDraining) return;
+    this.#isDraining = true;
     try {
       for (let effect = this.#queue.shift(); effect !== undefined; effect = this.#queue.shift()) {
-        await this.#carryOut(effect);
+        await this.#perform(effect);
       }
     } catch (error) {
-      await this.#die(error);
+      await this.#onWriteFailure(error);
     } finally {
-      this.#pumping = false;
+      this.#isDraining = false;
     }
     if (this.#slot.state.phase.name === "idle") this.#finish();
   }
 
-  async #carryOut(effect: Effect<Message, LogRecord>): Promise<void> {
+  async #perform(effect: Effect<Message, LogRecord>): Promise<void> {
     switch (effect.type) {
       case "write":
         if (effect.forced) await this.#force(effect.record);
-        else this.#slot.log.note((record) => this.#folded(record, effect.record));
+        else this.#slot.log.updateLazily((record) => this.#fold(record, effect.record));
         break;
       case "send":
         this.#send(effect.to, effect.message);
@@ -211,8 +216,8 @@ export class TwoPhaseRun {
       case "outcome": {
         const { outcome } = effect;
         // Who takes part alone has said how it ended.
-        const isOwn = outcome === "committed" || this.#parties.size === 1;
-        this.#conclude(isOwn ? { outcome, cause: this.#cause } : await this.#abandoned(this.#cause));
+        const isFinal = outcome === "committed" || this.#participants.size === 1;
+        this.#conclude(isFinal ? { outcome, cause: this.#cause } : await this.#recordAbort(this.#cause));
         break;
       }
       case "ask":
@@ -224,19 +229,19 @@ export class TwoPhaseRun {
 
   async #force(record: LogRecord): Promise<void> {
     this.#deciding = record.type === "committed";
-    await this.#slot.log.force((folded) => this.#folded(folded, record));
+    await this.#slot.log.force((folded) => this.#fold(folded, record));
     this.#deciding = false;
   }
 
-  #folded(before: SlotRecord, record: LogRecord): SlotRecord {
+  #fold(before: SlotRecord, record: LogRecord): SlotRecord {
     const durable = this.#machine.fold(before.durable, record);
     if (record.type === "committed") {
-      return { ...before, durable, committed: record.epoch, about: before.about ?? this.#about() };
+      return { ...before, durable, committed: record.epoch, about: before.about ?? this.#describe() };
     }
     return { ...before, durable, about: durable.decision === null ? null : before.about };
   }
 
-  #about(): RecordedTransaction {
+  #describe(): RecordedTransaction {
     return { epoch: this.#epoch, since: this.#options.since, votes: this.votes, protocol: "2pc" };
   }
 
@@ -246,68 +251,68 @@ export class TwoPhaseRun {
    */
   async #publish(afterMs: number): Promise<void> {
     const { phase } = this.#slot.state;
-    if (this.#dead || phase.name === "idle") return;
+    if (this.#isStopped || phase.name === "idle") return;
     this.#published = true;
     try {
       if (phase.name === "committing") {
         const { epoch, waiting } = phase;
-        await this.#slot.log.force((record) => narrowed(record, epoch, waiting));
+        await this.#slot.log.force((record) => withPendingParticipants(record, epoch, waiting));
       } else {
-        this.#slot.log.note((record) => ({ ...record, about: this.#about() }));
+        this.#slot.log.updateLazily((record) => ({ ...record, about: this.#describe() }));
       }
     } catch (error) {
       // What is decided stays so, and others see to it.
-      if (error instanceof SlotTaken && !this.#dead) {
+      if (error instanceof SlotTaken && !this.#isStopped) {
         this.#slot.broken = true;
         this.#finish();
       }
     }
-    if (!this.#dead) this.#planPublishing(Math.min(2 * afterMs, PUBLISH_MOST_MS));
+    if (!this.#isStopped) this.#schedulePublish(Math.min(2 * afterMs, MAX_PUBLISH_INTERVAL_MS));
   }
 
   #send(to: string, message: Message): void {
-    const party = this.#parties.get(to);
-    if (party === undefined) return;
+    const participant = this.#participants.get(to);
+    if (participant === undefined) return;
     switch (message.type) {
       case "prepare":
         // Asked once: a call within a process is not lost, and says when it fails.
-        if (this.#asked.has(to)) return;
-        this.#asked.set(to, message.alone ? this.#commitAlone(party) : this.#prepare(party));
+        if (this.#voteRequests.has(to)) return;
+        this.#voteRequests.set(to, message.alone ? this.#commitAlone(participant) : this.#prepare(participant));
         break;
       case "commit":
-        void this.#commit(party);
+        void this.#commit(participant);
         break;
       case "abort":
-        void this.#abort(party);
+        void this.#abort(participant);
         break;
       default:
         break;
     }
   }
 
-  async #prepare(party: Party): Promise<void> {
+  async #prepare(participant: ParticipantAdapter): Promise<void> {
     const epoch = this.#epoch;
     try {
-      const vote = await party.prepare(this.#voteCall());
-      this.#votes.set(party.name, vote);
-      if (vote === "readOnly") this.#release(party);
-      if (this.#dead) void this.#abort(party);
-      else this.#hear(party.name, { type: "vote", epoch, vote });
+      const vote = await participant.prepare(this.#voteCallOptions());
+      this.#votes.set(participant.name, vote);
+      if (vote === "readOnly") this.#release(participant);
+      if (this.#isStopped) void this.#abort(participant);
+      else this.#receive(participant.name, { type: "vote", epoch, vote });
     } catch (error) {
-      this.#votes.set(party.name, "no");
+      this.#votes.set(participant.name, "no");
       this.#cause ??= voteFailure(error, this.#options.signal);
-      this.#hear(party.name, { type: "vote", epoch, vote: "no" });
+      this.#receive(participant.name, { type: "vote", epoch, vote: "no" });
       // The machine tells everybody but who refused; a refusal may be an answer that was lost.
-      void this.#abort(party);
+      void this.#abort(participant);
     }
   }
 
-  async #commitAlone(party: Party): Promise<void> {
+  async #commitAlone(participant: ParticipantAdapter): Promise<void> {
     const epoch = this.#epoch;
     try {
-      await party.commitAlone(this.#voteCall());
-      this.#votes.set(party.name, "yes");
-      this.#hear(party.name, { type: "committed", epoch });
+      await participant.commitAlone(this.#voteCallOptions());
+      this.#votes.set(participant.name, "yes");
+      this.#receive(participant.name, { type: "committed", epoch });
     } catch (error) {
       this.#cause ??= voteFailure(error, this.#options.signal);
       if (hasCode(error, "OUTCOME_UNKNOWN")) {
@@ -316,114 +321,115 @@ export class TwoPhaseRun {
         this.#apply(this.#machine.recover(this.#slot.log.record.durable, this.#now()));
         return;
       }
-      this.#votes.set(party.name, "no");
-      this.#hear(party.name, { type: "vote", epoch, vote: "no" });
-      void this.#abort(party);
+      this.#votes.set(participant.name, "no");
+      this.#receive(participant.name, { type: "vote", epoch, vote: "no" });
+      void this.#abort(participant);
     }
   }
 
-  #voteCall(): { readonly signal: AbortSignal; readonly timeoutMs: number } {
-    return { signal: this.#unasked.signal, timeoutMs: Math.max(1, this.#options.voteTimeoutMs) };
+  #voteCallOptions(): { readonly signal: AbortSignal; readonly timeoutMs: number } {
+    return { signal: this.#voteAbort.signal, timeoutMs: Math.max(1, this.#options.voteTimeoutMs) };
   }
 
-  async #commit(party: Party): Promise<void> {
-    const { name } = party;
+  async #commit(participant: ParticipantAdapter): Promise<void> {
+    const { name } = participant;
     const waiting = this.#backoffs.get(name);
     if (this.#committing.has(name) || (waiting !== undefined && this.#now() < waiting.notBefore)) return;
     this.#committing.add(name);
     try {
-      await party.commit({ timeoutMs: CALL_TIMEOUT_MS });
-      this.#hear(name, { type: "committed", epoch: this.#epoch });
+      await participant.commit({ timeoutMs: CALL_TIMEOUT_MS });
+      this.#receive(name, { type: "committed", epoch: this.#epoch });
     } catch {
-      const backoff = waiting?.backoff ?? new Backoff(this.#around.random, RESEND_MS, RESEND_MOST_MS);
+      const backoff = waiting?.backoff ?? new Backoff(this.#context.random, RESEND_MS, MAX_RESEND_MS);
       this.#backoffs.set(name, { backoff, notBefore: this.#now() + backoff.next() });
     } finally {
       this.#committing.delete(name);
     }
   }
 
-  async #abort(party: Party): Promise<void> {
+  async #abort(participant: ParticipantAdapter): Promise<void> {
     if ((await this.#final.promise) !== "aborted") return;
     // What is still being prepared can't be undone yet.
-    await this.#asked.get(party.name);
-    const backoff = new Backoff(this.#around.random, RESEND_MS, RESEND_MOST_MS);
+    await this.#voteRequests.get(participant.name);
+    const backoff = new Backoff(this.#context.random, RESEND_MS, MAX_RESEND_MS);
     for (let attempt = 1; attempt <= ABORT_ATTEMPTS; attempt++) {
       try {
-        await party.abort({ timeoutMs: CALL_TIMEOUT_MS });
-        return this.#release(party);
+        await participant.abort({ timeoutMs: CALL_TIMEOUT_MS });
+        return this.#release(participant);
       } catch {
         await this.#sleep(backoff.next());
       }
     }
   }
 
-  #release({ name }: Party): void {
+  #release({ name }: ParticipantAdapter): void {
     this.#released.add(name);
-    if (!this.#hasAbortRecord || this.#released.size < this.#parties.size) return;
+    if (!this.#hasAbortRecord || this.#released.size < this.#participants.size) return;
     this.#hasAbortRecord = false;
     void this.#slot.aborts.complete(this.#name);
   }
 
-  #conclude(ending: Ending): void {
-    this.#decided.resolve(ending);
-    this.#final.resolve(ending.outcome);
+  #conclude(result: CommitResult): void {
+    this.#decided.resolve(result);
+    this.#final.resolve(result.outcome);
   }
 
   /** A write failed: as a crash at this place, after which the slot is of no more use. */
-  async #die(error: unknown): Promise<void> {
+  async #onWriteFailure(error: unknown): Promise<void> {
     const wasDeciding = this.#deciding;
-    this.#dead = true;
+    this.#isStopped = true;
     this.#slot.broken = true;
     this.#queue.length = 0;
-    const ending = await this.#endingAfter(error, wasDeciding);
-    this.#conclude(ending);
-    if (ending.outcome === "aborted") for (const party of this.#parties.values()) void this.#abort(party);
+    const result = await this.#resultAfterFailure(error, wasDeciding);
+    this.#conclude(result);
+    if (result.outcome === "aborted")
+      for (const participant of this.#participants.values()) void this.#abort(participant);
     // What was committed, or is not known to be, is carried out by who takes the slot over.
     this.#finish();
   }
 
-  async #endingAfter(error: unknown, wasDeciding: boolean): Promise<Ending> {
-    const aborted: Ending = { outcome: "aborted", cause: this.#cause ?? error };
+  async #resultAfterFailure(error: unknown, wasDeciding: boolean): Promise<CommitResult> {
+    const aborted: CommitResult = { outcome: "aborted", cause: this.#cause ?? error };
     if (!wasDeciding) return aborted;
     if (error instanceof SlotTaken && error.found?.committed === this.#epoch) {
       return { outcome: "committed", cause: null };
     }
-    if (!hasCode(error, "OUTCOME_UNKNOWN")) return await this.#abandoned(aborted.cause);
+    if (!hasCode(error, "OUTCOME_UNKNOWN")) return await this.#recordAbort(aborted.cause);
     try {
-      const outcome = await this.#persist(
-        () => this.#around.judge(this.#epoch),
+      const outcome = await this.#retryUntilClosed(
+        () => this.#context.determineOutcome(this.#epoch),
         (cause) => this.#decided.resolve({ outcome: "unknown", cause }),
       );
       if (outcome === null) return { outcome: "unknown", cause: error };
       return outcome === "committed" ? { outcome, cause: null } : aborted;
-    } catch (unknown) {
-      return { outcome: "unknown", cause: unknown };
+    } catch (lookupError) {
+      return { outcome: "unknown", cause: lookupError };
     }
   }
 
   /** Records the abort, unless an operator has committed the transaction first. */
-  async #abandoned(cause: unknown): Promise<Ending> {
-    const ending = (outcome: Outcome): Ending => ({ outcome, cause: outcome === "committed" ? null : cause });
-    if (![...this.#parties.values()].some(({ canPrepare }) => canPrepare)) return ending("aborted");
-    const unknown = (error: unknown): Ending => ({ outcome: "unknown", cause: error });
-    const tellCaller = async (): Promise<void> =>
-      this.#decided.resolve(await this.#around.abandon(this.#epoch).then(ending, unknown));
-    const timer = this.#around.clock.after(RECORD_WAIT_MS, () => void tellCaller(), true);
+  async #recordAbort(cause: unknown): Promise<CommitResult> {
+    const resultOf = (outcome: Outcome): CommitResult => ({ outcome, cause: outcome === "committed" ? null : cause });
+    if (![...this.#participants.values()].some(({ canPrepare }) => canPrepare)) return resultOf("aborted");
+    const unknownResult = (error: unknown): CommitResult => ({ outcome: "unknown", cause: error });
+    const reportToCaller = async (): Promise<void> =>
+      this.#decided.resolve(await this.#context.abandon(this.#epoch).then(resultOf, unknownResult));
+    const timer = this.#context.clock.after(RECORD_WAIT_MS, () => void reportToCaller(), true);
     try {
-      const earlier = await this.#persist(() => this.#slot.aborts.record(this.#name, "coordinator"));
+      const earlier = await this.#retryUntilClosed(() => this.#slot.aborts.record(this.#name, "coordinator"));
       this.#hasAbortRecord = earlier === null;
-      return ending(earlier ?? "aborted");
+      return resultOf(earlier ?? "aborted");
     } catch (error) {
-      await tellCaller();
-      return unknown(error);
+      await reportToCaller();
+      return unknownResult(error);
     } finally {
       timer.cancel();
     }
   }
 
   /** Retries until the store is closed. The transaction stays in flight meanwhile, so this process's sweep skips it. */
-  async #persist<T>(attempt: () => Promise<T>, onFailure?: (error: unknown) => void): Promise<T> {
-    const backoff = new Backoff(this.#around.random);
+  async #retryUntilClosed<T>(attempt: () => Promise<T>, onFailure?: (error: unknown) => void): Promise<T> {
+    const backoff = new Backoff(this.#context.random);
     for (;;) {
       try {
         return await attempt();
@@ -436,32 +442,32 @@ export class TwoPhaseRun {
   }
 
   #sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.#around.clock.after(ms, resolve));
+    return new Promise((resolve) => void this.#context.clock.after(ms, resolve));
   }
 
   /** The slot's next transaction is not this one's to hear of. */
   #finish(): void {
-    this.#dead = true;
+    this.#isStopped = true;
     this.#timer?.cancel();
-    this.#publishing?.cancel();
+    this.#publishTimer?.cancel();
     // An operator who saw it may have taken the slot away, which would only be noticed when the next one is decided.
     if (this.#published) this.#slot.broken = true;
     this.#ended.resolve();
   }
 
   #now(): number {
-    return this.#around.clock.now();
+    return this.#context.clock.now();
   }
 }
 
 /** A decision that only some have still to hear of. */
-function narrowed(record: SlotRecord, epoch: Epoch, participants: readonly string[]): SlotRecord {
+function withPendingParticipants(record: SlotRecord, epoch: Epoch, participants: readonly string[]): SlotRecord {
   const { decision } = record.durable;
   if (decision?.epoch !== epoch) return record;
   return { ...record, durable: { ...record.durable, decision: { epoch, participants } } };
 }
 
-function tooLate(timeoutMs: number): QuorateError {
+function voteTimeoutError(timeoutMs: number): QuorateError {
   return new QuorateError(
     "TIMEOUT",
     GrpcStatus.deadlineExceeded,

@@ -20,65 +20,78 @@ import { isParticipantName } from "../names.ts";
 import type { TransactionName } from "../participant.ts";
 
 /** @param what for people: `orders: prepare` */
-export function refused(what: string, cause: unknown): QuorateError {
-  return new QuorateError("DATABASE_REFUSED", GrpcStatus.aborted, `${what}: database error: ${wordsOf(cause)}`, {
-    cause,
-  });
+export function refused(description: string, cause: unknown): QuorateError {
+  return new QuorateError(
+    "DATABASE_REFUSED",
+    GrpcStatus.aborted,
+    `${description}: database error: ${messageOf(cause)}`,
+    {
+      cause,
+    },
+  );
 }
 
-export function conflict(what: string, cause: unknown): QuorateError {
-  const message = `${what}: conflict with another transaction (${wordsOf(cause)}): retry the transaction`;
+export function conflict(description: string, cause: unknown): QuorateError {
+  const message = `${description}: conflict with another transaction (${messageOf(cause)}): retry the transaction`;
   return new QuorateError("CONFLICT", GrpcStatus.aborted, message, { cause, retryable: true });
 }
 
 /** @param advice the setting, what it is, and what it has to be */
-export function settings(what: string, advice: string, cause?: unknown): QuorateError {
-  return new QuorateError("DATABASE_SETTINGS", GrpcStatus.failedPrecondition, `${what}: ${advice}`, { cause });
+export function settingsError(description: string, advice: string, cause?: unknown): QuorateError {
+  return new QuorateError("DATABASE_SETTINGS", GrpcStatus.failedPrecondition, `${description}: ${advice}`, { cause });
 }
 
-export function unavailable(what: string, cause: unknown): QuorateError {
-  const message = `${what}: the database is unreachable: ${wordsOf(cause)}`;
+export function unavailable(description: string, cause: unknown): QuorateError {
+  const message = `${description}: the database is unreachable: ${messageOf(cause)}`;
   return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, message, { cause });
 }
 
-export function unauthenticated(what: string, cause: unknown): QuorateError {
-  const message = `${what}: database authentication failed: ${wordsOf(cause)}`;
+export function unauthenticated(description: string, cause: unknown): QuorateError {
+  const message = `${description}: database authentication failed: ${messageOf(cause)}`;
   return new QuorateError("UNAUTHENTICATED", GrpcStatus.unauthenticated, message, { cause });
 }
 
 /** @param advice who may */
-export function permissionDenied(what: string, advice: string, cause: unknown): QuorateError {
-  const message = `${what}: ${wordsOf(cause)}: ${advice}`;
+export function permissionDenied(description: string, advice: string, cause: unknown): QuorateError {
+  const message = `${description}: ${messageOf(cause)}: ${advice}`;
   return new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, message, { cause });
 }
 
 /** The server ended a statement, because of a limit that it was given. */
-export function tooLong(what: string, cause: unknown): QuorateError {
-  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${what}: ${wordsOf(cause)}`, {
+export function statementTimedOut(description: string, cause: unknown): QuorateError {
+  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${description}: ${messageOf(cause)}`, {
     cause,
     retryable: true,
   });
 }
 
-export function outcomeUnknown(what: string, cause: unknown): QuorateError {
+export function outcomeUnknown(description: string, cause: unknown): QuorateError {
   return new QuorateError(
     "OUTCOME_UNKNOWN",
     GrpcStatus.unknown,
-    `${what}: the response was lost (${wordsOf(cause)}), so the commit may have succeeded: check the data before retrying`,
+    `${description}: the response was lost (${messageOf(cause)}), so the commit may have succeeded: check the data before retrying`,
     { cause, retryable: false },
   );
 }
 
-export function branchOver(what: string): QuorateError {
-  return new QuorateError("CLOSED", GrpcStatus.cancelled, `${what}: this branch has ended: start a new transaction`);
+export function branchEnded(description: string): QuorateError {
+  return new QuorateError(
+    "CLOSED",
+    GrpcStatus.cancelled,
+    `${description}: this branch has ended: start a new transaction`,
+  );
 }
 
-export function participantClosed(what: string): QuorateError {
-  return new QuorateError("CLOSED", GrpcStatus.cancelled, `${what}: this participant is closed: create a new one`);
+export function participantClosed(description: string): QuorateError {
+  return new QuorateError(
+    "CLOSED",
+    GrpcStatus.cancelled,
+    `${description}: this participant is closed: create a new one`,
+  );
 }
 
 /** What a program, or who called, can act on. @param session to see whether it is lost */
-export function understood(ctx: OperationContext, session: { readonly isLost: boolean }, error: unknown): unknown {
+export function translateError(ctx: OperationContext, session: { readonly isLost: boolean }, error: unknown): unknown {
   if (ctx.reason !== null) return ctx.reason;
   if (error instanceof QuorateError) return error;
   return session.isLost ? unavailable(ctx.what, error) : refused(ctx.what, error);
@@ -96,14 +109,14 @@ export function checkTransactionName(name: TransactionName): void {
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-export function checkParticipantName(name: string, longest: number): void {
-  if (!isParticipantName(name) || name.length > longest) {
+export function checkParticipantName(name: string, maxLength: number): void {
+  if (!isParticipantName(name) || name.length > maxLength) {
     throw invalidArgument(
-      `invalid participant name ${JSON.stringify(name)}: use at most ${longest} characters of a-z, A-Z, 0-9, -, _, . and /`,
+      `invalid participant name ${JSON.stringify(name)}: use at most ${maxLength} characters of a-z, A-Z, 0-9, -, _, . and /`,
     );
   }
 }
 
-function wordsOf(cause: unknown): string {
+function messageOf(cause: unknown): string {
   return isError(cause) ? cause.message : String(cause);
 }

@@ -4,7 +4,7 @@ import type { Clock } from "../../../environment.ts";
 import { HELD_MS, HeldSessions } from "./held-sessions.ts";
 
 /** A clock whose timers run when they are told to. */
-function handClock(): { readonly clock: Clock; readonly timers: Map<() => void, number> } {
+function manualClock(): { readonly clock: Clock; readonly timers: Map<() => void, number> } {
   const timers = new Map<() => void, number>();
   const clock: Clock = {
     now: () => 0,
@@ -20,28 +20,28 @@ function handClock(): { readonly clock: Clock; readonly timers: Map<() => void, 
 }
 
 test("a session is there for who comes for it, once", () => {
-  const { clock, timers } = handClock();
-  const gone: string[] = [];
-  const held = new HeldSessions<string>(clock, (session) => gone.push(session));
+  const { clock, timers } = manualClock();
+  const released: string[] = [];
+  const held = new HeldSessions<string>(clock, (session) => released.push(session));
   held.hold("t-1", "one");
   held.hold("t-2", "two");
   assert.ok(held.has("t-1"));
   assert.equal(held.take("t-1"), "one");
   assert.equal(held.take("t-1"), null);
   assert.ok(!held.has("t-1"));
-  held.letAllGo();
-  assert.deepEqual(gone, ["two"]);
+  held.releaseAll();
+  assert.deepEqual(released, ["two"]);
   assert.equal(timers.size, 0, "no timer is left");
 });
 
 test("a session that nobody comes for is let go", () => {
-  const { clock, timers } = handClock();
-  const gone: string[] = [];
-  const held = new HeldSessions<string>(clock, (session) => gone.push(session));
+  const { clock, timers } = manualClock();
+  const released: string[] = [];
+  const held = new HeldSessions<string>(clock, (session) => released.push(session));
   held.hold("t-1", "one");
   const [[run, delayMs] = [() => undefined, 0]] = timers;
   assert.equal(delayMs, HELD_MS);
   run();
-  assert.deepEqual(gone, ["one"]);
+  assert.deepEqual(released, ["one"]);
   assert.equal(held.take("t-1"), null);
 });

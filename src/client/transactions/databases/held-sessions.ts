@@ -17,13 +17,13 @@ interface Held<Session> {
 
 export class HeldSessions<Session> {
   readonly #clock: Clock;
-  readonly #letGo: (session: Session) => void;
+  readonly #release: (session: Session) => void;
   readonly #held = new Map<TransactionName, Held<Session>>();
 
   /** @param letGo what becomes of a session that nobody came for */
-  constructor(clock: Clock, letGo: (session: Session) => void) {
+  constructor(clock: Clock, release: (session: Session) => void) {
     this.#clock = clock;
-    this.#letGo = letGo;
+    this.#release = release;
   }
 
   has(transaction: TransactionName): boolean {
@@ -32,7 +32,7 @@ export class HeldSessions<Session> {
 
   hold(transaction: TransactionName, session: Session): void {
     const timer = this.#clock.after(HELD_MS, () => {
-      if (this.#held.delete(transaction)) this.#letGo(session);
+      if (this.#held.delete(transaction)) this.#release(session);
     });
     this.#held.set(transaction, { session, timer });
   }
@@ -46,10 +46,10 @@ export class HeldSessions<Session> {
     return held.session;
   }
 
-  letAllGo(): void {
+  releaseAll(): void {
     for (const transaction of this.#held.keys()) {
       const session = this.take(transaction);
-      if (session !== null) this.#letGo(session);
+      if (session !== null) this.#release(session);
     }
   }
 }

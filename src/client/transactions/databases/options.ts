@@ -19,7 +19,7 @@ export const wholeNumber: Rule = rule("a whole number", (value) => /^\d*$/.test(
 export interface PoolOptionNames<Options> {
   readonly spec: Spec<Options>;
   /** Further options that the driver knows and checks itself, separated by white space. */
-  readonly passed: string;
+  readonly passThrough: string;
   /** Names that other drivers use, and what this driver calls them. */
   readonly synonyms: Readonly<Record<string, keyof Options & string>>;
 }
@@ -28,19 +28,19 @@ export interface PoolOptionNames<Options> {
 export function checkPoolOptions<Options extends object>(
   call: string,
   options: Options,
-  { spec, passed, synonyms }: PoolOptionNames<Options>,
+  { spec, passThrough, synonyms }: PoolOptionNames<Options>,
 ): void {
   if (typeof options !== "object" || options === null || "query" in options) {
     throw invalidArgument(
       `${call}: source is not a pool: give a pool (not a single connection), pool options or a URL`,
     );
   }
-  const third = `pass it as the third argument: ${call}(name, source, { isolation })`;
-  const advice: Record<string, string> = { isolation: third, isolationlevel: third };
+  const isolationAdvice = `pass it as the third argument: ${call}(name, source, { isolation })`;
+  const advice: Record<string, string> = { isolation: isolationAdvice, isolationlevel: isolationAdvice };
   for (const [wrong, right] of Object.entries(synonyms)) {
     if (options[right] === undefined) advice[stem(wrong)] = `use ${right}`;
   }
-  const others = Object.fromEntries(passed.split(/\s+/).map((name) => [name, is.anything]));
+  const others = Object.fromEntries(passThrough.split(/\s+/).map((name) => [name, is.anything]));
   checkOptions(call, options, { ...spec, ...others, [MISPLACED]: advice });
 }
 
@@ -55,9 +55,12 @@ export function checkQuery(
   values: unknown,
   options: CallOptions | undefined,
 ): { readonly sql: string; readonly strings: readonly string[]; readonly call: CallOptions } {
-  const given = (typeof query === "object" && query !== null ? query : { [field]: query }) as Record<string, unknown>;
-  const sql = is.text(given[field], "query", field) as string;
-  const parameters = values ?? given["values"] ?? [];
+  const queryObject = (typeof query === "object" && query !== null ? query : { [field]: query }) as Record<
+    string,
+    unknown
+  >;
+  const sql = is.text(queryObject[field], "query", field) as string;
+  const parameters = values ?? queryObject["values"] ?? [];
   const canBeNamed = field === "sql" && isPlainObject(parameters);
   if (!canBeNamed && !(typeof parameters === "object" && Symbol.iterator in parameters)) {
     throw invalidArgument(

@@ -11,7 +11,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import type { TransactionName, TransactionRecords } from "../participant.ts";
 import { inBatches, RecordBatches, type Replacement } from "../record-batches.ts";
-import { checkTransactionName, permissionDenied, settings } from "./errors.ts";
+import { checkTransactionName, permissionDenied, settingsError } from "./errors.ts";
 
 export const RECORD_TABLE = "quorate_3pc";
 /** One for batched writes, one for reads and deletes. */
@@ -57,14 +57,14 @@ export interface RecordDialect {
  */
 export type WithSession = <T>(
   pool: "shared" | "reserved",
-  what: string,
+  description: string,
   call: CallOptions,
   use: (session: RecordSession) => Promise<T>,
   transaction?: TransactionName,
 ) => Promise<T>;
 
 export class SqlRecords implements TransactionRecords {
-  readonly #what: string;
+  readonly #errorPrefix: string;
   /** The participant's name as an SQL expression. */
   readonly #participant: string;
   readonly #dialect: RecordDialect;
@@ -80,7 +80,7 @@ export class SqlRecords implements TransactionRecords {
     withSession: WithSession,
     hasOwnSession: (transaction: TransactionName) => boolean = () => false,
   ) {
-    this.#what = `${participant} cannot store three-phase commit records`;
+    this.#errorPrefix = `${participant} cannot store three-phase commit records`;
     this.#participant = dialect.literal(participant);
     this.#dialect = dialect;
     this.#withSession = withSession;
@@ -186,7 +186,7 @@ export class SqlRecords implements TransactionRecords {
 
   async #inspect(session: RecordSession): Promise<TableState> {
     const state = await session.inspect();
-    if (state.problem !== null) throw settings(this.#what, state.problem);
+    if (state.problem !== null) throw settingsError(this.#errorPrefix, state.problem);
     return state;
   }
 
@@ -195,7 +195,10 @@ export class SqlRecords implements TransactionRecords {
     const { table } = this.#dialect;
     const { exists, grant } = await this.#inspect(session);
     if (!exists) {
-      throw settings(this.#what, `there is no table ${table}: use the same database and user as the coordinator`);
+      throw settingsError(
+        this.#errorPrefix,
+        `there is no table ${table}: use the same database and user as the coordinator`,
+      );
     }
     const noRows = `WHERE ${this.#keys([""])} AND 1 = 0`;
     try {
@@ -213,8 +216,8 @@ export class SqlRecords implements TransactionRecords {
   #withRemedy(cause: unknown, sql: string): Error {
     const remedy = `ask an administrator to run: ${sql}`;
     return this.#dialect.isDenied(cause)
-      ? permissionDenied(this.#what, remedy, cause)
-      : settings(this.#what, `${String(cause)}: correct that, or ${remedy}`, cause);
+      ? permissionDenied(this.#errorPrefix, remedy, cause)
+      : settingsError(this.#errorPrefix, `${String(cause)}: correct that, or ${remedy}`, cause);
   }
 
   #insert(rows: string): string {

@@ -4,7 +4,7 @@ import type { Participant } from "../participant.ts";
 import { Branches } from "./branches.ts";
 
 /** Promises everything, and remembers nothing but what is prepared. */
-class Anywhere implements Participant<object> {
+class AlwaysYesParticipant implements Participant<object> {
   readonly name = "anywhere";
   readonly #prepared = new Set<string>();
 
@@ -38,7 +38,7 @@ class Anywhere implements Participant<object> {
 }
 
 test("what calls have answered is kept as long as their branch is open, and counts for no other branch", async () => {
-  const branches = new Branches(new Anywhere(), { idleMs: 60_000, rememberMs: 60_000, maxBranches: 2 });
+  const branches = new Branches(new AlwaysYesParticipant(), { idleMs: 60_000, rememberMs: 60_000, maxBranches: 2 });
   let calls = 0;
   const call = (name: string): Promise<number> => branches.call(name, `${name}/call/1`, {}, async () => ++calls);
   for (let number = 1; number <= 10; number++) {

@@ -13,7 +13,7 @@
 import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { Branch, BranchStatus, Participant, PreparedVote, TransactionName } from "../participant.ts";
-import { branchOver, tooManyBranches } from "./errors.ts";
+import { branchEnded, tooManyBranches } from "./errors.ts";
 
 export interface BranchLimits {
   readonly idleMs: number;
@@ -25,7 +25,7 @@ export interface BranchLimits {
 interface Entry<Handle> {
   readonly branch: Promise<Branch<Handle>>;
   /** By the messages' idempotency keys. */
-  readonly answers: Map<string, Promise<unknown>>;
+  readonly responses: Map<string, Promise<unknown>>;
   /** Aborted when it is undone. */
   readonly stop: AbortController;
   /** The last message's end. */
@@ -41,7 +41,7 @@ export class Branches<Handle> {
   /** Committed or aborted, or undone before they were begun: only their names are left. */
   readonly #refused = new Map<TransactionName, ReturnType<typeof setTimeout>>();
   /** Entries that are not over. */
-  #open = 0;
+  #activeCount = 0;
 
   constructor(participant: Participant<Handle>, limits: BranchLimits) {
     this.#participant = participant;
@@ -49,19 +49,19 @@ export class Branches<Handle> {
   }
 
   async begin(transaction: TransactionName, call: CallOptions): Promise<void> {
-    const known = this.#entries.get(transaction);
-    if (this.#refused.has(transaction) || (known !== undefined && known.state !== "open"))
-      throw branchOver(transaction);
-    if (known !== undefined) {
-      await known.branch;
+    const existing = this.#entries.get(transaction);
+    if (this.#refused.has(transaction) || (existing !== undefined && existing.state !== "open"))
+      throw branchEnded(transaction);
+    if (existing !== undefined) {
+      await existing.branch;
       return;
     }
     const { maxBranches } = this.#limits;
-    if (this.#open >= maxBranches) throw tooManyBranches(maxBranches);
+    if (this.#activeCount >= maxBranches) throw tooManyBranches(maxBranches);
     const branch = this.#participant.begin(transaction, call);
     const entry: Entry<Handle> = {
       branch,
-      answers: new Map(),
+      responses: new Map(),
       stop: new AbortController(),
       tail: branch,
       state: "open",
@@ -69,10 +69,10 @@ export class Branches<Handle> {
     };
     branch.catch(() => undefined);
     this.#entries.set(transaction, entry);
-    this.#open += 1;
+    this.#activeCount += 1;
     try {
       await branch;
-      this.#idleFrom(transaction, entry);
+      this.#resetIdleTimer(transaction, entry);
     } catch (error) {
       this.#forget(transaction, entry);
       // It was undone meanwhile.
@@ -89,11 +89,11 @@ export class Branches<Handle> {
     run: (handle: Handle, signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const entry = this.#entries.get(transaction);
-    if (entry === undefined || entry.state !== "open") throw branchOver(transaction);
-    return await this.#once(transaction, entry, key, call, async (branch) => {
-      if (entry.state !== "open") throw branchOver(transaction);
+    if (entry === undefined || entry.state !== "open") throw branchEnded(transaction);
+    return await this.#runOnce(transaction, entry, key, call, async (branch) => {
+      if (entry.state !== "open") throw branchEnded(transaction);
       const { signal } = entry.stop;
-      return await orStopped(run(branch.handle, signal), signal);
+      return await raceWithSignal(run(branch.handle, signal), signal);
     });
   }
 
@@ -102,13 +102,13 @@ export class Branches<Handle> {
     // The service was restarted, or another instance has prepared it: the participant knows.
     if (entry === undefined) {
       if ((await this.#participant.status(transaction, call)) === "prepared") return "yes";
-      throw branchOver(transaction);
+      throw branchEnded(transaction);
     }
-    return await this.#once(transaction, entry, "prepare", call, async (branch) => {
-      if (entry.state !== "open") throw branchOver(transaction);
+    return await this.#runOnce(transaction, entry, "prepare", call, async (branch) => {
+      if (entry.state !== "open") throw branchEnded(transaction);
       try {
         const vote = await branch.prepare(call);
-        if (vote === "yes") this.#keepPrepared(transaction, entry);
+        if (vote === "yes") this.#markPrepared(transaction, entry);
         else this.#end(transaction, entry);
         return vote;
       } catch (error) {
@@ -123,10 +123,10 @@ export class Branches<Handle> {
     const entry = this.#entries.get(transaction);
     if (entry === undefined) {
       if ((await this.#participant.status(transaction, call)) === "committed") return;
-      throw branchOver(transaction);
+      throw branchEnded(transaction);
     }
-    await this.#once(transaction, entry, "commit-alone", call, async (branch) => {
-      if (entry.state !== "open") throw branchOver(transaction);
+    await this.#runOnce(transaction, entry, "commit-alone", call, async (branch) => {
+      if (entry.state !== "open") throw branchEnded(transaction);
       this.#end(transaction, entry);
       await branch.commitAlone(call);
     });
@@ -158,10 +158,10 @@ export class Branches<Handle> {
       this.#refuse(transaction);
       return;
     }
-    if (entry.state === "open") entry.stop.abort(branchOver(transaction));
-    const before = entry.tail;
+    if (entry.state === "open") entry.stop.abort(branchEnded(transaction));
+    const previous = entry.tail;
     const rolling = (async () => {
-      await before.catch(() => undefined);
+      await previous.catch(() => undefined);
       if (entry.state !== "open") return;
       this.#end(transaction, entry);
       const branch = await entry.branch.catch(() => null);
@@ -183,61 +183,61 @@ export class Branches<Handle> {
   }
 
   /** After the messages before it; the same answer for each message with the key. */
-  async #once<T>(
+  async #runOnce<T>(
     transaction: TransactionName,
     entry: Entry<Handle>,
     key: string,
     { timeoutMs = 0 }: CallOptions,
     run: (branch: Branch<Handle>) => Promise<T>,
   ): Promise<T> {
-    const answered = entry.answers.get(key);
-    if (answered !== undefined) return (await answered) as T;
+    const cached = entry.responses.get(key);
+    if (cached !== undefined) return (await cached) as T;
     // Its sender may be gone by the time it is done.
-    this.#idleFrom(transaction, entry, timeoutMs);
-    const before = entry.tail;
-    const answer = (async () => {
-      await before.catch(() => undefined);
+    this.#resetIdleTimer(transaction, entry, timeoutMs);
+    const previous = entry.tail;
+    const response = (async () => {
+      await previous.catch(() => undefined);
       return await run(await entry.branch);
     })();
-    entry.tail = answer;
-    entry.answers.set(key, answer);
+    entry.tail = response;
+    entry.responses.set(key, response);
     try {
-      return await answer;
+      return await response;
     } finally {
-      if (entry.tail === answer && entry.state === "open") this.#idleFrom(transaction, entry);
+      if (entry.tail === response && entry.state === "open") this.#resetIdleTimer(transaction, entry);
     }
   }
 
   /** @param busyMs how long it may be before it is idle */
-  #idleFrom(transaction: TransactionName, entry: Entry<Handle>, busyMs = 0): void {
+  #resetIdleTimer(transaction: TransactionName, entry: Entry<Handle>, busyMs = 0): void {
     if (entry.state !== "open") return;
     if (entry.timer !== null) clearTimeout(entry.timer);
     const ms = busyMs + this.#limits.idleMs;
-    entry.timer = unheld(() => void this.rollback(transaction, {}).catch(() => undefined), ms);
+    entry.timer = unrefTimeout(() => void this.rollback(transaction, {}).catch(() => undefined), ms);
   }
 
   /** From now on the participant knows of it; what is kept here is for messages that come again. */
-  #keepPrepared(transaction: TransactionName, entry: Entry<Handle>): void {
+  #markPrepared(transaction: TransactionName, entry: Entry<Handle>): void {
     entry.state = "prepared";
-    this.#keepEnd(transaction, entry);
+    this.#retainResult(transaction, entry);
   }
 
   #end(transaction: TransactionName, entry: Entry<Handle>): void {
     if (entry.state === "over") return;
     entry.state = "over";
-    this.#open -= 1;
-    this.#keepEnd(transaction, entry);
+    this.#activeCount -= 1;
+    this.#retainResult(transaction, entry);
   }
 
   /** How it ended, for messages that come again. What calls answered may be large, and nobody asks for it any more. */
-  #keepEnd(transaction: TransactionName, entry: Entry<Handle>): void {
-    for (const key of entry.answers.keys()) if (!ENDS.has(key)) entry.answers.delete(key);
+  #retainResult(transaction: TransactionName, entry: Entry<Handle>): void {
+    for (const key of entry.responses.keys()) if (!FINAL_RESPONSE_KEYS.has(key)) entry.responses.delete(key);
     if (entry.timer !== null) clearTimeout(entry.timer);
-    entry.timer = unheld(() => this.#forget(transaction, entry), this.#limits.rememberMs);
+    entry.timer = unrefTimeout(() => this.#forget(transaction, entry), this.#limits.rememberMs);
   }
 
   #forget(transaction: TransactionName, entry: Entry<Handle>): void {
-    if (entry.state !== "over") this.#open -= 1;
+    if (entry.state !== "over") this.#activeCount -= 1;
     entry.state = "over";
     if (entry.timer !== null) clearTimeout(entry.timer);
     this.#entries.delete(transaction);
@@ -247,16 +247,16 @@ export class Branches<Handle> {
     if (this.#refused.has(transaction)) return;
     this.#refused.set(
       transaction,
-      unheld(() => this.#refused.delete(transaction), this.#limits.rememberMs),
+      unrefTimeout(() => this.#refused.delete(transaction), this.#limits.rememberMs),
     );
   }
 }
 
 /** Keys of answers that say how a branch ended. */
-const ENDS: ReadonlySet<string> = new Set(["prepare", "commit-alone"]);
+const FINAL_RESPONSE_KEYS: ReadonlySet<string> = new Set(["prepare", "commit-alone"]);
 
 /** What a call gives, unless its branch is undone before. */
-async function orStopped<T>(working: Promise<T>, signal: AbortSignal): Promise<T> {
+async function raceWithSignal<T>(working: Promise<T>, signal: AbortSignal): Promise<T> {
   working.catch(() => undefined);
   signal.throwIfAborted();
   const { promise: stopped, reject } = Promise.withResolvers<never>();
@@ -270,7 +270,7 @@ async function orStopped<T>(working: Promise<T>, signal: AbortSignal): Promise<T
 }
 
 /** A timer for which no process goes on, where there are such. */
-function unheld(run: () => void, ms: number): ReturnType<typeof setTimeout> {
+function unrefTimeout(run: () => void, ms: number): ReturnType<typeof setTimeout> {
   const timer = setTimeout(run, Math.min(ms, MAX_TIMER_MS));
   if (typeof timer === "object" && "unref" in timer) timer.unref();
   return timer;

@@ -13,25 +13,25 @@
  */
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 
-export function unauthenticated(why: string): QuorateError {
-  return new QuorateError("UNAUTHENTICATED", GrpcStatus.unauthenticated, why, { retryable: false });
+export function unauthenticated(reason: string): QuorateError {
+  return new QuorateError("UNAUTHENTICATED", GrpcStatus.unauthenticated, reason, { retryable: false });
 }
 
-export function unavailable(what: string, cause: unknown): QuorateError {
-  const why = isError(cause) ? cause.message : String(cause);
-  return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, `${what}: ${why}`, { cause });
+export function unavailable(description: string, cause: unknown): QuorateError {
+  const reason = isError(cause) ? cause.message : String(cause);
+  return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, `${description}: ${reason}`, { cause });
 }
 
-export function unknownCommit(what: string, cause: unknown): QuorateError {
+export function unknownCommit(description: string, cause: unknown): QuorateError {
   return new QuorateError(
     "OUTCOME_UNKNOWN",
     GrpcStatus.unknown,
-    `${what} did not respond to the commit request and may have committed: check before retrying`,
+    `${description} did not respond to the commit request and may have committed: check before retrying`,
     { cause, retryable: false },
   );
 }
 
-export function branchOver(transaction: string): QuorateError {
+export function branchEnded(transaction: string): QuorateError {
   return new QuorateError(
     "BRANCH_OVER",
     GrpcStatus.failedPrecondition,
@@ -40,26 +40,30 @@ export function branchOver(transaction: string): QuorateError {
 }
 
 /** @param what whose message */
-export function tooLarge(which: "REQUEST" | "RESPONSE", what: string): QuorateError {
-  const message = `${what}: the message exceeds the size limit: send less data, or raise maxBytes on both sides`;
-  return which === "REQUEST"
+export function tooLarge(direction: "REQUEST" | "RESPONSE", description: string): QuorateError {
+  const message = `${description}: the message exceeds the size limit: send less data, or raise maxBytes on both sides`;
+  return direction === "REQUEST"
     ? new QuorateError("REQUEST_TOO_LARGE", GrpcStatus.invalidArgument, message)
     : new QuorateError("RESPONSE_TOO_LARGE", GrpcStatus.resourceExhausted, message);
 }
 
-export function tooManyBranches(most: number): QuorateError {
+export function tooManyBranches(maxBranches: number): QuorateError {
   return new QuorateError(
     "EXHAUSTED",
     GrpcStatus.resourceExhausted,
-    `${most} branches are open: try again later, or raise maxBranches`,
+    `${maxBranches} branches are open: try again later, or raise maxBranches`,
     { retryable: true },
   );
 }
 
-export function badAnswer(what: string, found: string): QuorateError {
-  return new QuorateError("BAD_ANSWER", GrpcStatus.internal, `${what} returned ${found}: check the participant URL`);
+export function badResponse(description: string, found: string): QuorateError {
+  return new QuorateError(
+    "BAD_ANSWER",
+    GrpcStatus.internal,
+    `${description} returned ${found}: check the participant URL`,
+  );
 }
 
-export function notFound(what: string): QuorateError {
-  return new QuorateError("NOT_FOUND", GrpcStatus.notFound, `no route for ${what}: check the participant URL`);
+export function notFound(description: string): QuorateError {
+  return new QuorateError("NOT_FOUND", GrpcStatus.notFound, `no route for ${description}: check the participant URL`);
 }

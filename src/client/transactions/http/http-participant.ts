@@ -25,14 +25,13 @@ import type {
   TransactionName,
   TransactionRecords,
 } from "../participant.ts";
-import { badAnswer, notFound, tooLarge, unauthenticated, unavailable, unknownCommit } from "./errors.ts";
+import { badResponse, notFound, tooLarge, unauthenticated, unavailable, unknownCommit } from "./errors.ts";
 import { HttpRecords } from "./http-records.ts";
 import { type HttpSecrets, type Signature, Signatures, validSecrets } from "./signature.ts";
 import {
-  bytesOf,
   decodeBody,
   encodeBody,
-  errorOf,
+  errorFromResponse,
   HEADERS,
   IN_DOUBT_PATH,
   isTransactionName,
@@ -40,6 +39,7 @@ import {
   type Operation,
   pathOf,
   RECORDS_PATH,
+  readBodyBytes,
 } from "./wire.ts";
 
 /** Options of `httpParticipant`. */
@@ -80,22 +80,22 @@ export interface HttpHandle {
 
 const TIMEOUT_MS = 30_000;
 const ATTEMPT_TIMEOUT_MS = 10_000;
-const FIRST_PAUSE_MS = 50;
-const LONGEST_PAUSE_MS = 2_000;
+const INITIAL_BACKOFF_MS = 50;
+const MAX_BACKOFF_MS = 2_000;
 const NO_ROUTE: ReadonlySet<number> = new Set([404, 405, 501]);
 
 /** What one call came to. */
-interface Answer {
+interface ServiceResponse {
   readonly body: Readonly<Record<string, unknown>>;
 }
 
 /** A request that is the same in each attempt. */
-interface Question {
+interface ServiceRequest {
   readonly path: string;
   readonly idempotencyKey: string;
   readonly body: Uint8Array<ArrayBuffer>;
   /** For people: `stock: prepare`. */
-  readonly what: string;
+  readonly description: string;
 }
 
 /**
@@ -129,10 +129,10 @@ class HttpParticipant implements Participant<HttpHandle> {
   readonly #signatures: Signatures;
   readonly #options: Required<Omit<HttpParticipantOptions, "secret">>;
   /** Errors that are the service's own word. */
-  readonly #refusals = new WeakSet<Error>();
+  readonly #serviceErrors = new WeakSet<Error>();
 
   constructor(name: string, url: string, { secret, ...options }: HttpParticipantOptions) {
-    const { protocol, search, hash } = parsed(url);
+    const { protocol, search, hash } = parseUrl(url);
     if (!["http:", "https:"].includes(protocol) || search !== "" || hash !== "") {
       throw invalidArgument(
         `invalid participant URL ${JSON.stringify(url)}: use an http or https URL without a query or fragment`,
@@ -151,8 +151,12 @@ class HttpParticipant implements Participant<HttpHandle> {
     this.records = new HttpRecords(name, async (operation, content, call) => {
       const path = RECORDS_PATH + operation;
       const idempotencyKey = `records/${crypto.randomUUID()}`;
-      return (await this.#ask({ path, idempotencyKey, body: encodeBody(content), what: `${name}: ${path}` }, call))
-        .body;
+      return (
+        await this.#sendWithRetries(
+          { path, idempotencyKey, body: encodeBody(content), description: `${name}: ${path}` },
+          call,
+        )
+      ).body;
     });
   }
 
@@ -161,7 +165,7 @@ class HttpParticipant implements Participant<HttpHandle> {
   }
 
   async begin(transaction: TransactionName, call: CallOptions): Promise<Branch<HttpHandle>> {
-    await this.#tell(transaction, "begin", call);
+    await this.#sendOperation(transaction, "begin", call);
     let calls = 0;
     return {
       handle: {
@@ -170,69 +174,76 @@ class HttpParticipant implements Participant<HttpHandle> {
           jsonValue(body ?? null, "participant.call", "body");
           options = checkOptions("participant.call", options, is.CALL);
           const key = `call/${++calls}`;
-          return (await this.#tell(transaction, "call", options, key, { path, body: body ?? null })).body["body"] as T;
+          return (await this.#sendOperation(transaction, "call", options, key, { path, body: body ?? null })).body[
+            "body"
+          ] as T;
         },
       },
       prepare: (options) => this.#prepare(transaction, options),
       commitAlone: (options) => this.#commitAlone(transaction, options),
       rollback: async (options) => {
         // What cannot be reached rolls back what was idle for too long.
-        await this.#tell(transaction, "rollback", options).catch(() => undefined);
+        await this.#sendOperation(transaction, "rollback", options).catch(() => undefined);
       },
     };
   }
 
   async commit(transaction: TransactionName, call: CallOptions): Promise<void> {
-    await this.#tell(transaction, "commit", call);
+    await this.#sendOperation(transaction, "commit", call);
   }
 
   async abort(transaction: TransactionName, call: CallOptions): Promise<void> {
-    await this.#tell(transaction, "abort", call);
+    await this.#sendOperation(transaction, "abort", call);
   }
 
   async status(transaction: TransactionName, call: CallOptions): Promise<BranchStatus> {
-    const { status } = (await this.#tell(transaction, "status", call)).body;
+    const { status } = (await this.#sendOperation(transaction, "status", call)).body;
     if (status === "prepared" || status === "committed" || status === "aborted" || status === "unknown") return status;
-    throw badAnswer(this.name, `the invalid status ${JSON.stringify(status)}`);
+    throw badResponse(this.name, `the invalid status ${JSON.stringify(status)}`);
   }
 
   async inDoubt(call: CallOptions): Promise<readonly TransactionName[]> {
     const idempotencyKey = `in-doubt/${crypto.randomUUID()}`;
-    const question = { path: IN_DOUBT_PATH, idempotencyKey, body: encodeBody({}), what: `${this.name}: in-doubt` };
-    const { transactions } = (await this.#ask(question, call)).body;
-    if (!Array.isArray(transactions) || !transactions.every((one) => isTransactionName(one))) {
-      throw badAnswer(this.name, `the invalid transaction list ${JSON.stringify(transactions)}`);
+    const request = {
+      path: IN_DOUBT_PATH,
+      idempotencyKey,
+      body: encodeBody({}),
+      description: `${this.name}: in-doubt`,
+    };
+    const { transactions } = (await this.#sendWithRetries(request, call)).body;
+    if (!Array.isArray(transactions) || !transactions.every((name) => isTransactionName(name))) {
+      throw badResponse(this.name, `the invalid transaction list ${JSON.stringify(transactions)}`);
     }
     return transactions;
   }
 
   async #prepare(transaction: TransactionName, call: CallOptions): Promise<PreparedVote> {
-    const { vote } = (await this.#tell(transaction, "prepare", call)).body;
+    const { vote } = (await this.#sendOperation(transaction, "prepare", call)).body;
     if (vote === "yes" || vote === "readOnly") return vote;
-    throw badAnswer(this.name, `the invalid vote ${JSON.stringify(vote)}`);
+    throw badResponse(this.name, `the invalid vote ${JSON.stringify(vote)}`);
   }
 
   async #commitAlone(transaction: TransactionName, call: CallOptions): Promise<void> {
     let attempts = 0;
     try {
-      await this.#tell(transaction, "commit-alone", call, "commit-alone", {}, () => attempts++);
+      await this.#sendOperation(transaction, "commit-alone", call, "commit-alone", {}, () => attempts++);
     } catch (error) {
       // Only the service knows, once it was asked: not who gave up waiting, nor what answers in its place.
-      const isRefused = this.#refusals.has(error as Error) && !hasCode(error, "UNAVAILABLE", "UNAUTHENTICATED");
+      const isRefused = this.#serviceErrors.has(error as Error) && !hasCode(error, "UNAVAILABLE", "UNAUTHENTICATED");
       // An attempt before this answer may have committed it, and then it is over.
       if (attempts === 0 || (isRefused && !(hasCode(error, "BRANCH_OVER") && attempts > 1))) throw error;
       throw unknownCommit(`${this.name} (${transaction})`, error);
     }
   }
 
-  #tell(
+  #sendOperation(
     transaction: TransactionName,
     operation: Operation,
     call: CallOptions,
     key: string = operation,
     content: unknown = {},
     onAttempt?: () => void,
-  ): Promise<Answer> {
+  ): Promise<ServiceResponse> {
     if (!isTransactionName(transaction)) {
       throw invalidArgument(`invalid transaction name ${JSON.stringify(transaction)}: use 1 to 60 of a-z, 0-9 and -`);
     }
@@ -241,40 +252,50 @@ class HttpParticipant implements Participant<HttpHandle> {
     if (body.length > maxBytes)
       throw invalidArgument(`a message to ${this.name} has ${body.length} bytes: send at most ${maxBytes}`);
     const idempotencyKey = `${transaction}/${key}`;
-    const what = `${this.name}: ${operation} of ${transaction}`;
-    return this.#ask({ path: pathOf(transaction, operation), idempotencyKey, body, what }, call, onAttempt);
+    const description = `${this.name}: ${operation} of ${transaction}`;
+    return this.#sendWithRetries(
+      { path: pathOf(transaction, operation), idempotencyKey, body, description },
+      call,
+      onAttempt,
+    );
   }
 
-  async #ask(question: Question, { signal, timeoutMs }: CallOptions, onAttempt?: () => void): Promise<Answer> {
+  async #sendWithRetries(
+    request: ServiceRequest,
+    { signal, timeoutMs }: CallOptions,
+    onAttempt?: () => void,
+  ): Promise<ServiceResponse> {
     // Not by the clock that signs: it may be set.
-    const until = performance.now() + (timeoutMs ?? this.#options.timeoutMs);
-    let pauseMs = FIRST_PAUSE_MS;
+    const deadline = performance.now() + (timeoutMs ?? this.#options.timeoutMs);
+    let backoffMs = INITIAL_BACKOFF_MS;
     for (;;) {
       signal?.throwIfAborted();
       onAttempt?.();
-      const leftMs = until - performance.now();
-      const outcome = await this.#attempt(question, Math.max(1, leftMs), signal);
+      const remainingMs = deadline - performance.now();
+      const outcome = await this.#attempt(request, Math.max(1, remainingMs), signal);
       if ("body" in outcome) return outcome;
       signal?.throwIfAborted();
-      const waitMs = Math.max(outcome.retryAfterMs, pauseMs * (0.5 + Math.random() / 2));
-      if (outcome.final || performance.now() + waitMs >= until) throw outcome.error;
-      await pause(waitMs, signal);
-      pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
+      const waitMs = Math.max(outcome.retryAfterMs, backoffMs * (0.5 + Math.random() / 2));
+      if (outcome.final || performance.now() + waitMs >= deadline) throw outcome.error;
+      await sleep(waitMs, signal);
+      backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS);
     }
   }
 
   /** @throws QuorateError what the service says */
   async #attempt(
-    question: Question,
-    leftMs: number,
+    request: ServiceRequest,
+    remainingMs: number,
     signal: AbortSignal | undefined,
-  ): Promise<Answer | { readonly error: QuorateError; readonly retryAfterMs: number; readonly final: boolean }> {
-    const { path, idempotencyKey, body, what } = question;
+  ): Promise<
+    ServiceResponse | { readonly error: QuorateError; readonly retryAfterMs: number; readonly final: boolean }
+  > {
+    const { path, idempotencyKey, body, description } = request;
     const { attemptTimeoutMs, maxBytes, now } = this.#options;
     const timestamp = now();
     const signed = { audience: this.name, path, timestamp, idempotencyKey, body };
-    const signature = await this.#signatures.ofRequest(signed);
-    const limit = AbortSignal.timeout(Math.ceil(Math.min(leftMs, attemptTimeoutMs, MAX_TIMER_MS)));
+    const signature = await this.#signatures.signRequest(signed);
+    const timeoutSignal = AbortSignal.timeout(Math.ceil(Math.min(remainingMs, attemptTimeoutMs, MAX_TIMER_MS)));
     let response: Response;
     let bytes: Uint8Array;
     try {
@@ -285,57 +306,61 @@ class HttpParticipant implements Participant<HttpHandle> {
           "content-type": "application/json",
           [HEADERS.timestamp]: String(timestamp),
           [HEADERS.idempotencyKey]: idempotencyKey,
-          [HEADERS.timeoutMs]: String(Math.ceil(leftMs)),
+          [HEADERS.timeoutMs]: String(Math.ceil(remainingMs)),
           [HEADERS.keyId]: signature.keyId,
           [HEADERS.signature]: signature.hex,
         },
         body,
-        signal: signal === undefined ? limit : AbortSignal.any([signal, limit]),
+        signal: signal === undefined ? timeoutSignal : AbortSignal.any([signal, timeoutSignal]),
       });
-      bytes = await bytesOf(response, "RESPONSE", what, maxBytes);
+      bytes = await readBodyBytes(response, "RESPONSE", description, maxBytes);
     } catch (error) {
       if (error instanceof QuorateError) throw error;
-      return { error: unavailable(`${what}: no response`, causeOf(error)), retryAfterMs: 0, final: false };
+      return { error: unavailable(`${description}: no response`, causeOf(error)), retryAfterMs: 0, final: false };
     }
-    return await this.#understood(question, signature, response, bytes);
+    return await this.#interpretResponse(request, signature, response, bytes);
   }
 
-  async #understood(
-    { what, path }: Question,
+  async #interpretResponse(
+    { description, path }: ServiceRequest,
     { keyId, hex }: Signature,
     { status, headers }: Response,
     bytes: Uint8Array,
-  ): Promise<Answer | { readonly error: QuorateError; readonly retryAfterMs: number; readonly final: boolean }> {
+  ): Promise<
+    ServiceResponse | { readonly error: QuorateError; readonly retryAfterMs: number; readonly final: boolean }
+  > {
     // These routes are optional, and a web framework rejects an unknown route without signing the response.
-    if (path.startsWith(RECORDS_PATH) && NO_ROUTE.has(status)) throw notFound(what);
+    if (path.startsWith(RECORDS_PATH) && NO_ROUTE.has(status)) throw notFound(description);
     const claimed = headers.get(HEADERS.signature);
-    const answer = { of: hex, status, body: bytes };
+    const signedResponse = { requestSignature: hex, status, body: bytes };
     const body = decodeBody(bytes, "response");
-    if (claimed !== null && (await this.#signatures.isOfAnswer({ keyId, hex: claimed }, answer))) {
+    if (claimed !== null && (await this.#signatures.verifyResponse({ keyId, hex: claimed }, signedResponse))) {
       if (status !== 200) {
-        const refusal = errorOf(what, status, body);
-        this.#refusals.add(refusal);
-        throw refusal;
+        const serviceError = errorFromResponse(description, status, body);
+        this.#serviceErrors.add(serviceError);
+        throw serviceError;
       }
-      if (typeof body !== "object" || body === null) throw badAnswer(this.name, "a body that is not a JSON object");
+      if (typeof body !== "object" || body === null) throw badResponse(this.name, "a body that is not a JSON object");
       return { body: body as Readonly<Record<string, unknown>> };
     }
     // Something in between: a proxy whose service is away, or one that is not the service at all.
-    const isPassing = status >= 500 || status === 408 || status === 429;
-    const retryAfterMs = Math.min(1_000 * Number(headers.get("retry-after") ?? 0) || 0, LONGEST_PAUSE_MS);
-    if (isPassing) return { error: unavailable(what, `HTTP status ${status}`), retryAfterMs, final: false };
-    return { error: this.#unsigned(what, keyId, status, body), retryAfterMs: 0, final: true };
+    const isTransient = status >= 500 || status === 408 || status === 429;
+    const retryAfterMs = Math.min(1_000 * Number(headers.get("retry-after") ?? 0) || 0, MAX_BACKOFF_MS);
+    if (isTransient) return { error: unavailable(description, `HTTP status ${status}`), retryAfterMs, final: false };
+    return { error: this.#unsignedResponseError(description, keyId, status, body), retryAfterMs: 0, final: true };
   }
 
   /** What a service can't sign: that it does not know the secret, or has not read all of the message. */
-  #unsigned(what: string, keyId: string, status: number, body: unknown): QuorateError {
-    if (status === 401) return errorOf(what, status, body);
-    if (status === 413) return tooLarge("REQUEST", what);
-    return unauthenticated(`${what}: the response (HTTP status ${status}) is not signed with the secret ${keyId}`);
+  #unsignedResponseError(description: string, keyId: string, status: number, body: unknown): QuorateError {
+    if (status === 401) return errorFromResponse(description, status, body);
+    if (status === 413) return tooLarge("REQUEST", description);
+    return unauthenticated(
+      `${description}: the response (HTTP status ${status}) is not signed with the secret ${keyId}`,
+    );
   }
 }
 
-function parsed(url: string): URL {
+function parseUrl(url: string): URL {
   try {
     return new URL(url);
   } catch (error) {
@@ -350,7 +375,7 @@ function causeOf(error: unknown): unknown {
   return isError(error) && isError(error.cause) ? error.cause : error;
 }
 
-function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     const stop = (): void => {
       clearTimeout(timer);

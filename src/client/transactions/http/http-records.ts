@@ -6,7 +6,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import type { TransactionName, TransactionRecords } from "../participant.ts";
 import { inBatches } from "../record-batches.ts";
-import { badAnswer } from "./errors.ts";
+import { badResponse } from "./errors.ts";
 import { isTransactionName, type RecordOperation } from "./wire.ts";
 
 type Body = Readonly<Record<string, unknown>>;
@@ -34,7 +34,7 @@ export class HttpRecords implements TransactionRecords {
   async read(transaction: TransactionName, call: CallOptions): Promise<string | null> {
     const { record } = await this.#request("read", { transaction }, call);
     if (record === null || typeof record === "string") return record;
-    throw badAnswer(this.#name, `the invalid record ${describe(record)}`);
+    throw badResponse(this.#name, `the invalid record ${describe(record)}`);
   }
 
   async replace(
@@ -45,7 +45,7 @@ export class HttpRecords implements TransactionRecords {
   ): Promise<boolean> {
     const { replaced } = await this.#request("replace", { transaction, expected, next }, call);
     if (typeof replaced === "boolean") return replaced;
-    throw badAnswer(this.#name, `the invalid compare-and-set result ${describe(replaced)}`);
+    throw badResponse(this.#name, `the invalid compare-and-set result ${describe(replaced)}`);
   }
 
   async delete(transactions: readonly TransactionName[], call: CallOptions): Promise<void> {
@@ -61,12 +61,12 @@ export class HttpRecords implements TransactionRecords {
         throw error;
       });
       if (!Array.isArray(records) || !records.every(isEntry)) {
-        throw badAnswer(this.#name, `the invalid record list ${describe(records)}`);
+        throw badResponse(this.#name, `the invalid record list ${describe(records)}`);
       }
       for (const [transaction, record] of records) all.set(transaction, record);
       if (more !== true) return all;
       const last = records.at(-1)?.[0] ?? "";
-      if (last <= after) throw badAnswer(this.#name, `a record list that does not continue after ${describe(after)}`);
+      if (last <= after) throw badResponse(this.#name, `a record list that does not continue after ${describe(after)}`);
       after = last;
     }
   }

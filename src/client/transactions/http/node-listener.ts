@@ -27,23 +27,23 @@ export function nodeListener(
   handler: (request: Request) => Promise<Response>,
 ): (request: NodeRequest, response: NodeResponse) => void {
   is.callback(handler, "nodeListener", "handler");
-  const answer = async (request: NodeRequest, response: NodeResponse): Promise<void> => {
+  const respond = async (request: NodeRequest, response: NodeResponse): Promise<void> => {
     const { method = "GET", url = "/", headers } = request;
-    const has = method !== "GET" && method !== "HEAD";
-    const asked = new Request(new URL(url, "http://localhost"), {
+    const hasBody = method !== "GET" && method !== "HEAD";
+    const fetchRequest = new Request(new URL(url, "http://localhost"), {
       method,
       headers: Object.entries(headers).flatMap(([name, value]): [string, string][] =>
         value === undefined ? [] : [[name, typeof value === "string" ? value : value.join(", ")]],
       ),
-      ...(has ? { body: streamOf(request), duplex: "half" as const } : {}),
+      ...(hasBody ? { body: streamOf(request), duplex: "half" as const } : {}),
     });
-    const answered = await handler(asked);
-    const body = new Uint8Array(await answered.arrayBuffer());
-    response.writeHead(answered.status, Object.fromEntries(answered.headers));
+    const fetchResponse = await handler(fetchRequest);
+    const body = new Uint8Array(await fetchResponse.arrayBuffer());
+    response.writeHead(fetchResponse.status, Object.fromEntries(fetchResponse.headers));
     response.end(body);
   };
   return (request, response) => {
-    answer(request, response).catch((error: unknown) =>
+    respond(request, response).catch((error: unknown) =>
       response.destroy(isError(error) ? error : new Error(String(error))),
     );
   };

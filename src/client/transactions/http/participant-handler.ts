@@ -21,15 +21,15 @@ import { notFound, unauthenticated } from "./errors.ts";
 import { serveRecords } from "./record-routes.ts";
 import { type HttpSecrets, type Signature, Signatures, validSecrets } from "./signature.ts";
 import {
-  bytesOf,
   decodeBody,
   encodeBody,
-  errorAnswer,
+  errorResponse,
   HEADERS,
   IN_DOUBT_PATH,
   MAX_BYTES,
-  operationAt,
-  recordOperationAt,
+  parseOperationPath,
+  parseRecordOperationPath,
+  readBodyBytes,
   WINDOW_MS,
 } from "./wire.ts";
 
@@ -109,11 +109,11 @@ export function participantHandler<Handle>(
   validParticipant(participant, "participantHandler", "participant");
   options = checkOptions("participantHandler", options, HANDLER);
   const service = new Service(participant, options);
-  return Object.assign((request: Request) => service.answer(request), { close: () => service.close() });
+  return Object.assign((request: Request) => service.handle(request), { close: () => service.close() });
 }
 
 /** A message that was checked. */
-interface Message {
+interface VerifiedRequest {
   readonly path: string;
   readonly timestamp: number;
   readonly idempotencyKey: string;
@@ -157,23 +157,23 @@ class Service<Handle> {
     this.#branches = new Branches(participant, { idleMs, maxBranches, rememberMs: 2 * windowMs + idleMs });
   }
 
-  async answer(request: Request): Promise<Response> {
+  async handle(request: Request): Promise<Response> {
     const signature: Signature = {
       keyId: request.headers.get(HEADERS.keyId) ?? "",
       hex: request.headers.get(HEADERS.signature) ?? "",
     };
-    let known = false;
+    let isAuthenticated = false;
     try {
-      const bytes = await bytesOf(request, "REQUEST", "a coordinator", this.#maxBytes);
-      const message = await this.#checked(request, signature, bytes, () => {
-        known = true;
+      const bytes = await readBodyBytes(request, "REQUEST", "a coordinator", this.#maxBytes);
+      const message = await this.#verifyRequest(request, signature, bytes, () => {
+        isAuthenticated = true;
       });
-      return await this.#signed(signature, 200, encodeBody(await this.#carryOut(message)));
+      return await this.#signedResponse(signature, 200, encodeBody(await this.#execute(message)));
     } catch (error) {
-      const { status, body } = errorAnswer(error);
+      const { status, body } = errorResponse(error);
       const bytes = encodeBody(body);
       // What is not from a coordinator gets no signature of ours.
-      if (known) return await this.#signed(signature, status, bytes);
+      if (isAuthenticated) return await this.#signedResponse(signature, status, bytes);
       return new Response(bytes, { status, headers: { "content-type": "application/json" } });
     }
   }
@@ -182,7 +182,12 @@ class Service<Handle> {
     await this.#branches.close({ timeoutMs: TIMEOUT_MS });
   }
 
-  async #checked(request: Request, signature: Signature, bytes: Uint8Array, onKnown: () => void): Promise<Message> {
+  async #verifyRequest(
+    request: Request,
+    signature: Signature,
+    bytes: Uint8Array,
+    onAuthenticated: () => void,
+  ): Promise<VerifiedRequest> {
     const { pathname, search } = new URL(request.url);
     if (!pathname.startsWith(`${this.#basePath}/`) || search !== "" || request.method !== "POST") {
       throw notFound(`${request.method} ${pathname}${search}`);
@@ -191,12 +196,12 @@ class Service<Handle> {
     const timestamp = Number(request.headers.get(HEADERS.timestamp) ?? Number.NaN);
     const idempotencyKey = request.headers.get(HEADERS.idempotencyKey) ?? "";
     const signed = { audience: this.#participant.name, path, timestamp, idempotencyKey, body: bytes };
-    if (!Number.isSafeInteger(timestamp) || !(await this.#signatures.isOfRequest(signature, signed))) {
+    if (!Number.isSafeInteger(timestamp) || !(await this.#signatures.verifyRequest(signature, signed))) {
       throw unauthenticated(
         `the request is not signed for ${this.#participant.name} with a known secret (${HEADERS.keyId}: ${JSON.stringify(signature.keyId)}), or was modified in transit`,
       );
     }
-    onKnown();
+    onAuthenticated();
     const now = this.#now();
     if (Math.abs(now - timestamp) > this.#windowMs) {
       throw unauthenticated(
@@ -216,16 +221,16 @@ class Service<Handle> {
     };
   }
 
-  async #carryOut({ path, timestamp, idempotencyKey, body, call }: Message): Promise<unknown> {
+  async #execute({ path, timestamp, idempotencyKey, body, call }: VerifiedRequest): Promise<unknown> {
     if (path === IN_DOUBT_PATH) return { transactions: await this.#participant.inDoubt(call) };
     const { records } = this.#participant;
-    const recordOperation = recordOperationAt(path);
+    const recordOperation = parseRecordOperationPath(path);
     if (recordOperation !== null && records !== undefined) {
       return await serveRecords(records, recordOperation, body, Math.min(this.#maxBytes, MAX_BYTES) / 2, call);
     }
-    const found = operationAt(path);
-    if (found === null) throw notFound(path);
-    const { transaction, operation } = found;
+    const route = parseOperationPath(path);
+    if (route === null) throw notFound(path);
+    const { transaction, operation } = route;
     if (idempotencyKey !== `${transaction}/${operation}` && operation !== "call") {
       throw invalidArgument(
         `${HEADERS.idempotencyKey} is ${JSON.stringify(idempotencyKey)}: expected ${transaction}/${operation}`,
@@ -280,8 +285,8 @@ class Service<Handle> {
     return { body: JSON.parse(stringifyResult(result, "participantHandler: the result") ?? "null") as unknown };
   }
 
-  async #signed({ keyId, hex }: Signature, status: number, body: Uint8Array<ArrayBuffer>): Promise<Response> {
-    const signature = await this.#signatures.ofAnswer(keyId, { of: hex, status, body });
+  async #signedResponse({ keyId, hex }: Signature, status: number, body: Uint8Array<ArrayBuffer>): Promise<Response> {
+    const signature = await this.#signatures.signResponse(keyId, { requestSignature: hex, status, body });
     return new Response(body, {
       status,
       headers: {

@@ -40,9 +40,9 @@ export async function serveRecords(
 function pageAfter(after: string, all: ReadonlyMap<TransactionName, string>, pageBytes: number): object {
   const rest = [...all].filter(([name]) => name > after).sort(([a], [b]) => (a < b ? -1 : 1));
   let bytes = 0;
-  for (const [at, entry] of rest.entries()) {
+  for (const [index, entry] of rest.entries()) {
     bytes += JSON.stringify(entry).length + 1;
-    if (at > 0 && bytes > pageBytes) return { records: rest.slice(0, at), more: true };
+    if (index > 0 && bytes > pageBytes) return { records: rest.slice(0, index), more: true };
   }
   return { records: rest, more: false };
 }

@@ -41,14 +41,14 @@ export interface SignedRequest {
 }
 
 /** What an answer's signature covers. */
-export interface SignedAnswer {
+export interface SignedResponse {
   /** The request's signature. */
-  readonly of: string;
+  readonly requestSignature: string;
   readonly status: number;
   readonly body: Uint8Array;
 }
 
-const SHORTEST_SECRET = 16;
+const MIN_SECRET_LENGTH = 16;
 const encoder = new TextEncoder();
 
 /** A signature, and the id of the secret that it was made with. */
@@ -61,7 +61,7 @@ type SecretKey = Awaited<ReturnType<typeof crypto.subtle.importKey>>;
 
 export class Signatures {
   readonly #keys: ReadonlyMap<string, Promise<SecretKey>>;
-  readonly #signing: string;
+  readonly #signingKeyId: string;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if a secret is too short, or an id is no id or there twice */
   constructor(secrets: HttpSecrets) {
@@ -75,8 +75,8 @@ export class Signatures {
           `invalid secret ID ${JSON.stringify(id)}: use a unique ID of letters, digits, "-", "_" or "."`,
         );
       }
-      if (secret.length < SHORTEST_SECRET) {
-        throw invalidArgument(`the secret ${id} is too short: use at least ${SHORTEST_SECRET} characters`);
+      if (secret.length < MIN_SECRET_LENGTH) {
+        throw invalidArgument(`the secret ${id} is too short: use at least ${MIN_SECRET_LENGTH} characters`);
       }
       const key = crypto.subtle.importKey("raw", encoder.encode(secret), { name: "HMAC", hash: "SHA-256" }, false, [
         "sign",
@@ -86,24 +86,24 @@ export class Signatures {
       keys.set(id, key);
     }
     this.#keys = keys;
-    this.#signing = first.id;
+    this.#signingKeyId = first.id;
   }
 
-  async ofRequest(request: SignedRequest): Promise<Signature> {
-    return await this.#sign(this.#signing, await textOfRequest(request));
+  async signRequest(request: SignedRequest): Promise<Signature> {
+    return await this.#sign(this.#signingKeyId, await textOfRequest(request));
   }
 
   /** With the secret that the request was signed with. */
-  async ofAnswer(keyId: string, answer: SignedAnswer): Promise<Signature> {
-    return await this.#sign(keyId, await textOfAnswer(answer));
+  async signResponse(keyId: string, response: SignedResponse): Promise<Signature> {
+    return await this.#sign(keyId, await textOfResponse(response));
   }
 
-  async isOfRequest({ keyId, hex }: Signature, request: SignedRequest): Promise<boolean> {
+  async verifyRequest({ keyId, hex }: Signature, request: SignedRequest): Promise<boolean> {
     return await this.#verify(keyId, hex, await textOfRequest(request));
   }
 
-  async isOfAnswer({ keyId, hex }: Signature, answer: SignedAnswer): Promise<boolean> {
-    return await this.#verify(keyId, hex, await textOfAnswer(answer));
+  async verifyResponse({ keyId, hex }: Signature, response: SignedResponse): Promise<boolean> {
+    return await this.#verify(keyId, hex, await textOfResponse(response));
   }
 
   async #sign(keyId: string, text: string): Promise<Signature> {
@@ -126,6 +126,6 @@ async function textOfRequest({ audience, path, timestamp, idempotencyKey, body }
   return ["v1", "POST", audience, path, String(timestamp), idempotencyKey, await sha256(body)].join("\n");
 }
 
-async function textOfAnswer({ of, status, body }: SignedAnswer): Promise<string> {
-  return ["v1-answer", of, String(status), await sha256(body)].join("\n");
+async function textOfResponse({ requestSignature, status, body }: SignedResponse): Promise<string> {
+  return ["v1-answer", requestSignature, String(status), await sha256(body)].join("\n");
 }

@@ -50,15 +50,15 @@ export function pathOf(transaction: TransactionName, operation: Operation): stri
 }
 
 /** Null: there is no such path. */
-export function operationAt(
+export function parseOperationPath(
   path: string,
 ): { readonly transaction: TransactionName; readonly operation: Operation } | null {
   const [, transaction, operation] = /^\/branches\/([^/]+)\/([^/]+)$/.exec(path) ?? [];
-  const known = OPERATIONS.find((one) => one === operation);
+  const known = OPERATIONS.find((candidate) => candidate === operation);
   return known !== undefined && isTransactionName(transaction) ? { transaction, operation: known } : null;
 }
 
-export function recordOperationAt(path: string): RecordOperation | null {
+export function parseRecordOperationPath(path: string): RecordOperation | null {
   return RECORD_OPERATIONS.find((operation) => path === RECORDS_PATH + operation) ?? null;
 }
 
@@ -78,7 +78,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
 };
 
 /** Which status an error is answered with, and its body. */
-export function errorAnswer(error: unknown): { readonly status: number; readonly body: ErrorBody } {
+export function errorResponse(error: unknown): { readonly status: number; readonly body: ErrorBody } {
   if (!(error instanceof QuorateError)) {
     const message = isError(error) ? error.message : String(error);
     return { status: 422, body: { code: "REFUSED", message, retryable: false } };
@@ -96,41 +96,41 @@ const GRPC_OF_STATUS: Readonly<Record<number, GrpcStatus>> = {
 };
 
 /** The error that an answer tells of. */
-export function errorOf(who: string, status: number, body: unknown): QuorateError {
+export function errorFromResponse(source: string, status: number, body: unknown): QuorateError {
   const { code, message, retryable } = (typeof body === "object" && body !== null ? body : {}) as Partial<ErrorBody>;
   return new QuorateError(
     typeof code === "string" ? code : "REFUSED",
     GRPC_OF_STATUS[status] ?? GrpcStatus.aborted,
-    `${who}: ${typeof message === "string" ? message : `HTTP status ${status}`}`,
+    `${source}: ${typeof message === "string" ? message : `HTTP status ${status}`}`,
     { retryable: retryable === true },
   );
 }
 
 /** Reads a message up to a limit. @throws QuorateError `REQUEST_TOO_LARGE`, `RESPONSE_TOO_LARGE` */
-export async function bytesOf(
+export async function readBodyBytes(
   { body, headers }: Pick<Request, "body" | "headers">,
-  which: "REQUEST" | "RESPONSE",
-  what: string,
-  most: number,
+  direction: "REQUEST" | "RESPONSE",
+  description: string,
+  maxBytes: number,
 ): Promise<Uint8Array> {
-  if (Number(headers.get("content-length") ?? 0) > most) {
+  if (Number(headers.get("content-length") ?? 0) > maxBytes) {
     await body?.cancel();
-    throw tooLarge(which, what);
+    throw tooLarge(direction, description);
   }
   const chunks: Uint8Array[] = [];
   let size = 0;
   if (body !== null) {
     for await (const chunk of body as AsyncIterable<Uint8Array>) {
       size += chunk.length;
-      if (size > most) throw tooLarge(which, what);
+      if (size > maxBytes) throw tooLarge(direction, description);
       chunks.push(chunk);
     }
   }
   const bytes = new Uint8Array(size);
-  let at = 0;
+  let offset = 0;
   for (const chunk of chunks) {
-    bytes.set(chunk, at);
-    at += chunk.length;
+    bytes.set(chunk, offset);
+    offset += chunk.length;
   }
   return bytes;
 }

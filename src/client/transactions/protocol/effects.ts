@@ -2,12 +2,12 @@
 import type { Effect, Epoch, Outcome, ProcessId } from "./machine.ts";
 
 /** Everything behind it waits until the record is durable. */
-export function force<Record>(record: Record): Effect<never, Record> {
+export function forcedWrite<Record>(record: Record): Effect<never, Record> {
   return { type: "write", record, forced: true };
 }
 
 /** The record may be lost in a crash: what it says can be found out again. */
-export function note<Record>(record: Record): Effect<never, Record> {
+export function unforcedWrite<Record>(record: Record): Effect<never, Record> {
   return { type: "write", record, forced: false };
 }
 
@@ -17,9 +17,9 @@ export function send<Message>(to: ProcessId, message: Message): Effect<Message, 
 
 /** The same to each of them. */
 export function sendAll<Message>(to: readonly ProcessId[], message: Message): Effect<Message, never>[] {
-  return to.map((one) => send(one, message));
+  return to.map((recipient) => send(recipient, message));
 }
 
-export function conclude(epoch: Epoch, outcome: Outcome): Effect<never, never> {
+export function outcomeEffect(epoch: Epoch, outcome: Outcome): Effect<never, never> {
   return { type: "outcome", epoch, outcome };
 }

@@ -10,7 +10,7 @@ import { assertGolden } from "./testing/golden.ts";
 import type { Observed } from "./testing/model.ts";
 import type { Plan } from "./testing/plan.ts";
 import { longPlans, twoPhasePlans } from "./testing/plans.ts";
-import { blockedStates, describeState, endlessStates } from "./testing/progress.ts";
+import { blockedStates, describeState, nonTerminatingStates } from "./testing/progress.ts";
 import { type Transition, twoPhaseTransitions } from "./testing/transitions.ts";
 
 const isLong = process.env.QUORATE_EXHAUSTIVE === "all";
@@ -20,9 +20,9 @@ function explore(plan: Plan): { explorer: Explorer; exploration: Exploration } {
   return { explorer, exploration: explorer.run() };
 }
 
-function assertSound({ violation }: Exploration): void {
+function assertNoViolation({ violation }: Exploration): void {
   if (violation === null) return;
-  assert.fail(`${violation.property}: ${violation.what}\n${violation.steps.join("\n")}`);
+  assert.fail(`${violation.property}: ${violation.description}\n${violation.steps.join("\n")}`);
 }
 
 /** The table says what was seen, and everything that was. */
@@ -31,15 +31,15 @@ function assertTable(table: readonly Transition[], seen: ReadonlyMap<string, Obs
   assert.deepEqual([...seen.keys()].sort(), rows.sort());
 }
 
-function note(seen: Map<string, Observed>, { observed }: Exploration): void {
+function collectObserved(seen: Map<string, Observed>, { observed }: Exploration): void {
   for (const { role, phase, on, log, to } of observed) {
-    const one = { role, phase, on, log, to };
-    seen.set(Object.values(one).join(" | "), one);
+    const transition = { role, phase, on, log, to };
+    seen.set(Object.values(transition).join(" | "), transition);
   }
 }
 
 /** Each kind of state once, with its count. */
-function census(explorer: Explorer, states: readonly number[]): string[] {
+function countByDescription(explorer: Explorer, states: readonly number[]): string[] {
   const counts = new Map<string, number>();
   for (const state of states) {
     const kind = describeState(explorer, state);
@@ -48,10 +48,10 @@ function census(explorer: Explorer, states: readonly number[]): string[] {
   return [...counts].map(([kind, count]) => `${kind}: ${count}`).sort();
 }
 
-function assertEnds(explorer: Explorer): void {
-  const [first] = endlessStates(explorer);
+function assertTerminates(explorer: Explorer): void {
+  const [first] = nonTerminatingStates(explorer);
   if (first === undefined) return;
-  assert.fail(`${describeState(explorer, first)} has no end:\n${explorer.storyOf(first).join("\n")}`);
+  assert.fail(`${describeState(explorer, first)} has no end:\n${explorer.traceTo(first).join("\n")}`);
 }
 
 describe("two-phase commit, exhaustively", () => {
@@ -59,11 +59,11 @@ describe("two-phase commit, exhaustively", () => {
   for (const plan of [...twoPhasePlans, ...(isLong ? longPlans : [])]) {
     it(`${plan.name}: clean`, () => {
       const { explorer, exploration } = explore(plan);
-      assertSound(exploration);
-      note(seen, exploration);
+      assertNoViolation(exploration);
+      collectObserved(seen, exploration);
       if (!plan.graph) return;
-      assertEnds(explorer);
-      const blocked = census(explorer, blockedStates(explorer));
+      assertTerminates(explorer);
+      const blocked = countByDescription(explorer, blockedStates(explorer));
       // It blocks there and nowhere else: the only one who knows is down.
       for (const kind of blocked) assert.match(kind, /^c down .* \| .*p\d prepared/);
       assertGolden("two-phase-blocked.txt", `${blocked.join("\n")}\n`);

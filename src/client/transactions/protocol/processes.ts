@@ -6,16 +6,16 @@ export function withProcess(set: readonly ProcessId[], process: ProcessId): read
   return set.includes(process) ? set : [...set, process].sort();
 }
 
-export function without(set: readonly ProcessId[], gone: readonly ProcessId[]): readonly ProcessId[] {
-  return set.filter((one) => !gone.includes(one));
+export function without(set: readonly ProcessId[], removed: readonly ProcessId[]): readonly ProcessId[] {
+  return set.filter((id) => !removed.includes(id));
 }
 
 /** @throws InvariantViolation if there is none, or one twice */
 export function checkedParticipants(participants: readonly ProcessId[]): readonly ProcessId[] {
   assert(participants.length > 0, "a transaction without participants: there is nothing to agree on");
   const sorted = [...participants].sort();
-  for (const [at, one] of sorted.entries()) {
-    assert(one !== sorted[at + 1], `participant "${one}" is named twice: name each once`);
+  for (const [index, id] of sorted.entries()) {
+    assert(id !== sorted[index + 1], `participant "${id}" is named twice: name each once`);
   }
   return sorted;
 }

@@ -5,26 +5,26 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { runLife } from "./testing/swarm.ts";
+import { runSwarm } from "./testing/swarm.ts";
 
 const [first = 1, count = 300] = (process.env.QUORATE_SEEDS ?? "1:300").split(":").map(Number);
 
 describe("random runs of two-phase commit", () => {
   it("the same seed is the same run", () => {
-    assert.deepEqual(runLife(7), runLife(7));
+    assert.deepEqual(runSwarm(7), runSwarm(7));
   });
 
   it(`survives seeds ${first} to ${first + count - 1}`, () => {
     assert.ok(Number.isInteger(first) && Number.isInteger(count) && count > 0, "QUORATE_SEEDS is start:count");
     const sums = { committed: 0, aborted: 0, crashes: 0 };
     for (let seed = first; seed < first + count; seed++) {
-      const { failure, committed, aborted, crashes } = runLife(seed);
+      const { failure, committed, aborted, crashes } = runSwarm(seed);
       if (failure !== null) assert.fail(`seed ${seed}: ${failure.property}: ${failure.message}`);
       sums.committed += committed;
       sums.aborted += aborted;
       sums.crashes += crashes;
     }
     // A swarm in which nothing happens proves nothing.
-    for (const [what, sum] of Object.entries(sums)) assert.ok(sum > count, `${sum} ${what} in ${count} runs`);
+    for (const [name, sum] of Object.entries(sums)) assert.ok(sum > count, `${sum} ${name} in ${count} runs`);
   });
 });

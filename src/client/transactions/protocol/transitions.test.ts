@@ -5,6 +5,6 @@ import { transitionTable, twoPhaseTransitions } from "./testing/transitions.ts";
 
 it("two-phase-commit.md has the checked table of timeouts and crashes", () => {
   const page = readFileSync(new URL("../../../../docs/internals/two-phase-commit.md", import.meta.url), "utf8");
-  const wanted = transitionTable(twoPhaseTransitions);
-  assert.ok(page.includes(wanted), `put this into docs/internals/two-phase-commit.md:\n${wanted}`);
+  const expected = transitionTable(twoPhaseTransitions);
+  assert.ok(page.includes(expected), `put this into docs/internals/two-phase-commit.md:\n${expected}`);
 });

@@ -15,16 +15,16 @@ import { stringifyResult } from "../../../shared/arguments/result.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import type { CompensationContext, Step } from "./plan.ts";
-import type { Begin, Happening } from "./transitions.ts";
+import type { AttemptStart, SagaInput } from "./transitions.ts";
 
 /** How long one that was told to stop is waited for. */
 const GRACE_MS = 1_000;
 
 /** What an attempt is told beside what its step is. */
-export interface AttemptParts {
+export interface AttemptOptions {
   readonly clock: Clock;
   /** Names the saga type in warnings. */
-  readonly what: string;
+  readonly sagaName: string;
   readonly input: unknown;
   readonly id: string;
   /** `order/42`: of all sagas of all types. */
@@ -36,25 +36,25 @@ export interface AttemptParts {
 }
 
 export class SagaAttempt {
-  readonly begin: Begin;
-  readonly ended: Promise<Happening>;
+  readonly begin: AttemptStart;
+  readonly ended: Promise<SagaInput>;
   readonly #clock: Clock;
   readonly #controller = new AbortController();
 
-  constructor(step: Step, begin: Begin, parts: AttemptParts) {
+  constructor(step: Step, begin: AttemptStart, options: AttemptOptions) {
     this.begin = begin;
-    this.#clock = parts.clock;
-    this.ended = this.#run(step, parts);
+    this.#clock = options.clock;
+    this.ended = this.#run(step, options);
   }
 
   abort(reason: QuorateError): void {
     this.#controller.abort(reason);
   }
 
-  async #run(step: Step, parts: AttemptParts): Promise<Happening> {
+  async #run(step: Step, options: AttemptOptions): Promise<SagaInput> {
     const { name, timeoutMs } = step;
     const { kind, attempt } = this.begin;
-    const { input, id, path, fence, outputs, output } = parts;
+    const { input, id, path, fence, outputs, output } = options;
     const branch = `${path}/${name}`;
     const { signal } = this.#controller;
     const timer = Number.isFinite(timeoutMs)
@@ -74,32 +74,32 @@ export class SagaAttempt {
     try {
       const call = async (): Promise<unknown> =>
         kind === "run" ? step.run(input, context) : step.compensate?.(input, context);
-      const given = await this.#orGivenUp(call());
-      const stored = kind === "run" ? storedOutput(given, parts.what, name) : undefined;
-      return { is: "done", step: name, kind, output: stored };
+      const returned = await this.#awaitWithGracePeriod(call());
+      const stored = kind === "run" ? storedOutput(returned, options.sagaName, name) : undefined;
+      return { type: "done", step: name, kind, output: stored };
     } catch (error) {
       const final = hasCode(error, "STEP_REFUSED");
       // One that was told to stop says so in its own words.
       const reason = signal.aborted && !final ? signal.reason : error;
-      return { is: "failed", step: name, kind, reason: messageOf(reason), final, clean: final };
+      return { type: "failed", step: name, kind, reason: messageOf(reason), final, clean: final };
     } finally {
       timer?.cancel();
     }
   }
 
   /** What comes of a call, unless it was told to stop and goes on for too long. */
-  async #orGivenUp(call: Promise<unknown>): Promise<unknown> {
+  async #awaitWithGracePeriod(call: Promise<unknown>): Promise<unknown> {
     call.catch(() => undefined);
-    const { promise: givenUp, reject } = Promise.withResolvers<never>();
+    const { promise: abandoned, reject } = Promise.withResolvers<never>();
     const { signal } = this.#controller;
-    const stop = (): void => {
+    const startGracePeriod = (): void => {
       this.#clock.after(GRACE_MS, () => reject(signal.reason));
     };
-    signal.addEventListener("abort", stop, { once: true });
+    signal.addEventListener("abort", startGracePeriod, { once: true });
     try {
-      return await Promise.race([call, givenUp]);
+      return await Promise.race([call, abandoned]);
     } finally {
-      signal.removeEventListener("abort", stop);
+      signal.removeEventListener("abort", startGracePeriod);
     }
   }
 }
@@ -114,6 +114,6 @@ export function storedOutput(value: unknown, saga: string, step: string, maxByte
 }
 
 function timedOut(name: string, kind: string, ms: number): QuorateError {
-  const what = kind === "run" ? `the step ${name}` : `the compensation of ${name}`;
-  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${what} timed out after ${ms} ms`);
+  const description = kind === "run" ? `the step ${name}` : `the compensation of ${name}`;
+  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${description} timed out after ${ms} ms`);
 }

@@ -8,7 +8,7 @@ import { Backoff } from "../../connection/backoff.ts";
 import { isResponseLost } from "../../connection/no-space.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { isRetryable, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
-import { follow } from "../../kv/list-and-watch.ts";
+import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { comparison, getOp, isAbsent, putOp, rangeAt } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { sagaCompensated, sagaStuck, sagaUnknown } from "./errors.ts";
@@ -16,8 +16,8 @@ import {
   decodeRecord,
   type SagaAudit,
   type SagaEvent,
+  type SagaKeySet,
   type SagaKeys,
-  type SagaPlace,
   type SagaRecord,
   type SagaState,
   type StepRecord,
@@ -57,14 +57,14 @@ export class SagaHandle<Outputs> {
   /** True if a saga with this ID already existed. */
   readonly duplicate: boolean;
   readonly #store: Store;
-  readonly #place: SagaPlace;
+  readonly #keySet: SagaKeySet;
 
   /** @internal Types of sagas make them. */
   constructor(store: Store, keys: SagaKeys, id: string, duplicate: boolean) {
     this.id = id;
     this.duplicate = duplicate;
     this.#store = store;
-    this.#place = keys.of(id);
+    this.#keySet = keys.of(id);
   }
 
   /**
@@ -74,8 +74,8 @@ export class SagaHandle<Outputs> {
   async result(options?: CallOptions): Promise<Outputs> {
     options = checkOptions("saga.result", options, is.CALL);
     using ctx = new OperationContext(this.#store.clock, tryOnceIfZeroTimeout(options));
-    const { record: key } = this.#place;
-    for await (const { kvs } of follow(this.#store, { key, rangeEnd: "" }, { signal: ctx.signal })) {
+    const { record: key } = this.#keySet;
+    for await (const { kvs } of listAndWatch(this.#store, { key, rangeEnd: "" }, { signal: ctx.signal })) {
       const kv = kvs.get(key);
       if (kv === undefined) throw sagaUnknown(this.id);
       const record = decodeRecord(key, kv.value);
@@ -108,12 +108,12 @@ export class SagaHandle<Outputs> {
    */
   async cancel(given: CancelSagaOptions = {}): Promise<boolean> {
     const { reason = "it was cancelled", ...options } = checkOptions("saga.cancel", given, CANCEL);
-    const { active, cancel, record } = this.#place;
+    const { active, cancel, record } = this.#keySet;
     const isActive = comparison(active, { createRevision: 0 }, "!=");
     const put = putOp(cancel, byteStringOfText(reason));
     // The first one's reason is told.
     const inner: TxnRequest = { compare: [isAbsent(cancel)], success: [put], failure: [] };
-    const { succeeded, responses } = await repeated(this.#store, options, {
+    const { succeeded, responses } = await txnWithRetries(this.#store, options, {
       compare: [isActive],
       success: [{ type: "txn", request: inner }],
       failure: [getOp(record, { keysOnly: true })],
@@ -123,7 +123,7 @@ export class SagaHandle<Outputs> {
   }
 
   async #read(options: CallOptions | undefined): Promise<{ readonly record: SagaRecord; readonly owned: boolean }> {
-    const { record: key, owner } = this.#place;
+    const { record: key, owner } = this.#keySet;
     const success = [getOp(key), getOp(owner, { keysOnly: true })];
     const { responses } = await this.#store.txn({ compare: [], success, failure: [] }, options);
     const [kv] = rangeAt(responses, 0).kvs;
@@ -139,7 +139,7 @@ export function statusOf<Outputs>(id: string, record: SagaRecord, owned: boolean
 }
 
 /** A transaction that does no harm when it is made twice. */
-async function repeated(store: Store, options: CallOptions, request: TxnRequest): Promise<TxnResult> {
+async function txnWithRetries(store: Store, options: CallOptions, request: TxnRequest): Promise<TxnResult> {
   using ctx = clusterContext(store, options);
   const backoff = new Backoff(store.random);
   // One write for the caller: after a lost response, the outcome stays unknown until an attempt is answered.

@@ -9,7 +9,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { plain } from "../../kv/codec.ts";
 import { entries } from "../../kv/pages.ts";
 import { comparison, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
-import type { Ledger } from "../ownership.ts";
+import type { SessionWriter } from "../ownership.ts";
 import { sagaUnknown } from "./errors.ts";
 import { type SagaStatus, statusOf } from "./handle.ts";
 import {
@@ -44,23 +44,23 @@ export type SagaDeed = SagaAuditInfo;
 
 const AUDIT: Spec<SagaAuditInfo> = { ...is.CALL, by: required(is.nonEmptyText), reason: required(is.nonEmptyText) };
 
-const PAGE = 50;
+const PAGE_SIZE = 50;
 
 /** Lists sagas of one type and repairs stuck ones. */
 export class SagaOperations<Outputs> {
-  readonly #ledger: Ledger;
+  readonly #writer: SessionWriter;
   readonly #keys: SagaKeys;
 
   /** @internal Types of sagas have one. */
-  constructor(ledger: Ledger, keys: SagaKeys) {
-    this.#ledger = ledger;
+  constructor(writer: SessionWriter, keys: SagaKeys) {
+    this.#writer = writer;
     this.#keys = keys;
   }
 
   /** Yields the retained sagas that match the filter, in ID order. */
   async *list(given: SagaFilter = {}): AsyncGenerator<SagaStatus<Outputs>, void, undefined> {
     const { states, ...options } = checkOptions("operations.list", given, FILTER);
-    const { store } = this.#ledger;
+    const { store } = this.#writer;
     const owners = new Set<string>();
     const live = entries(
       store,
@@ -73,7 +73,12 @@ export class SagaOperations<Outputs> {
       if (letter === "o") owners.add(id);
     }
     const range = prefixRange(this.#keys.records);
-    for await (const entry of entries(store, range, { prefix: "", codec: plain }, { ...options, pageSize: PAGE })) {
+    for await (const entry of entries(
+      store,
+      range,
+      { prefix: "", codec: plain },
+      { ...options, pageSize: PAGE_SIZE },
+    )) {
       const key = byteString(entry.keyBytes);
       const record = decodeRecord(key, byteString(entry.bytes()));
       const id = this.#keys.idOf(key);
@@ -87,7 +92,7 @@ export class SagaOperations<Outputs> {
    */
   async retry(id: string, audit: SagaAuditInfo): Promise<void> {
     audit = checkOptions("operations.retry", audit, AUDIT);
-    return await this.#help(id, audit, (record) => {
+    return await this.#repair(id, audit, (record) => {
       const failed = Object.entries(record.steps).filter(([, step]) => hasFailed(record, step));
       const steps = failed.map(([name, { undo: _u, undoAttempts: _a, ...step }]) => [
         name,
@@ -108,7 +113,7 @@ export class SagaOperations<Outputs> {
   async skip(id: string, step: string, options: SagaAuditInfo & { readonly output?: unknown }): Promise<void> {
     is.text(step, "operations.skip", "step");
     const { output = null, ...audit } = checkOptions("operations.skip", options, { ...AUDIT, output: jsonValue });
-    return await this.#help(id, audit, (record) => {
+    return await this.#repair(id, audit, (record) => {
       const found = record.steps[step];
       if (found === undefined || !hasFailed(record, found)) {
         const failed = Object.keys(record.steps).filter((name) => hasFailed(record, record.steps[name]));
@@ -124,35 +129,35 @@ export class SagaOperations<Outputs> {
     });
   }
 
-  async #help(
+  async #repair(
     id: string,
     { by, reason, ...options }: SagaAuditInfo,
     change: (record: SagaRecord) => { record: SagaRecord; audit: Pick<SagaAudit, "did" | "step"> },
   ): Promise<void> {
-    const { store } = this.#ledger;
-    const place = this.#keys.of(id);
+    const { store } = this.#writer;
+    const keySet = this.#keys.of(id);
     for (;;) {
-      const [kv] = (await store.range(rangeRequest(place.record), options)).kvs;
+      const [kv] = (await store.range(rangeRequest(keySet.record), options)).kvs;
       if (kv === undefined) throw sagaUnknown(id);
-      const found = decodeRecord(place.record, kv.value);
+      const found = decodeRecord(keySet.record, kv.value);
       if (found.state !== "stuck") throw notStuck(id, found.state);
       const { record, audit } = change(found);
       const at = store.clock.wallClock();
       const note = `${by}: ${reason}`;
-      const what = audit.did === "retry" ? ("retried" as const) : ("skipped" as const);
-      const helped: SagaRecord = withEvent(
+      const eventType = audit.did === "retry" ? ("retried" as const) : ("skipped" as const);
+      const repaired: SagaRecord = withEvent(
         {
           ...record,
           state: record.undoing ? "compensating" : "running",
           audit: [...record.audit, { at, by, reason, ...audit }],
         },
-        { at, what, note, ...(audit.step === undefined ? {} : { step: audit.step }) },
+        { at, what: eventType, note, ...(audit.step === undefined ? {} : { step: audit.step }) },
       );
-      const asRead = comparison(place.record, { modRevision: kv.modRevision });
+      const unchanged = comparison(keySet.record, { modRevision: kv.modRevision });
       // It can't be cancelled any more, in either direction.
-      const success = [putOp(place.record, encodeRecord(helped)), putOp(place.forward, helped.shape)];
-      const writing = this.#ledger.write({ compare: [asRead], success });
-      const { succeeded } = await this.#ledger.orUnknown(`the saga ${id}`, writing, options);
+      const success = [putOp(keySet.record, encodeRecord(repaired)), putOp(keySet.forward, repaired.shape)];
+      const writing = this.#writer.write({ compare: [unchanged], success });
+      const { succeeded } = await this.#writer.orUnknown(`the saga ${id}`, writing, options);
       if (succeeded) return;
     }
   }

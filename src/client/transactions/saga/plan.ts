@@ -111,10 +111,10 @@ export interface Stage {
   readonly forward: boolean;
 }
 
-const ATTEMPTS = 5;
-const STUBBORN_ATTEMPTS = 30;
-const TIMEOUT_MS = 30_000;
-const MOST_STEPS = 100;
+const DEFAULT_ATTEMPTS = 5;
+const DEFAULT_MUST_SUCCEED_ATTEMPTS = 30;
+const DEFAULT_TIMEOUT_MS = 30_000;
+const MAX_STEPS = 100;
 
 /**
  * An immutable builder for the steps of a saga. Each method returns a new plan.
@@ -137,7 +137,7 @@ export class SagaPlan<Input, Outputs> {
     name: Name,
     options: StepOptions<Input, Outputs, Out>,
   ): SagaPlan<Input, Outputs & { readonly [K in Name]: Out }> {
-    return this.#with([this.#checked(name, options)]);
+    return this.#withStage([this.#buildStep(name, options)]);
   }
 
   /** Adds steps that run concurrently after all earlier steps. They cannot read each other's outputs. */
@@ -146,10 +146,10 @@ export class SagaPlan<Input, Outputs> {
   ): SagaPlan<Input, Outputs & Group> {
     is.recordOf(is.anything)(group, "saga.parallel", "group");
     const steps = Object.keys(group).map((name) =>
-      this.#checked(name, group[name] as StepOptions<Input, Outputs, unknown>),
+      this.#buildStep(name, group[name] as StepOptions<Input, Outputs, unknown>),
     );
     if (steps.length === 0) throw invalidArgument("a parallel stage has no steps: add at least one");
-    return this.#with(steps);
+    return this.#withStage(steps);
   }
 
   /**
@@ -167,24 +167,25 @@ export class SagaPlan<Input, Outputs> {
       .join(",");
   }
 
-  #with<Next>(steps: readonly Step[]): SagaPlan<Input, Next> {
+  #withStage<Next>(steps: readonly Step[]): SagaPlan<Input, Next> {
     const stages = [...this.stages, { steps, forward: this.#forward }];
     const names = stages.flatMap((stage) => stage.steps.map(({ name }) => name));
-    const twice = names.find((name, at) => names.indexOf(name) !== at);
-    if (twice !== undefined) throw invalidArgument(`two steps are named ${JSON.stringify(twice)}: use unique names`);
-    if (names.length > MOST_STEPS) throw invalidArgument(`a saga has ${names.length} steps: use at most ${MOST_STEPS}`);
+    const duplicate = names.find((name, at) => names.indexOf(name) !== at);
+    if (duplicate !== undefined)
+      throw invalidArgument(`two steps are named ${JSON.stringify(duplicate)}: use unique names`);
+    if (names.length > MAX_STEPS) throw invalidArgument(`a saga has ${names.length} steps: use at most ${MAX_STEPS}`);
     return new SagaPlan(stages, this.#forward);
   }
 
-  #checked<Out>(name: string, options: StepOptions<Input, Outputs, Out>): Step {
+  #buildStep<Out>(name: string, options: StepOptions<Input, Outputs, Out>): Step {
     stepName(name, "saga.step", "name");
     options = checkOptions(`saga step ${name}`, options, STEP);
-    const { run, compensate, retry = {}, compensateRetry = {}, timeoutMs = TIMEOUT_MS } = options;
+    const { run, compensate, retry = {}, compensateRetry = {}, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     if (this.#forward && compensate !== undefined) {
       throw invalidArgument(`the step ${name} is after the pivot, so it is never compensated: remove compensate`);
     }
-    const { attempts = this.#forward ? STUBBORN_ATTEMPTS : ATTEMPTS } = retry;
-    const { attempts: compensateAttempts = STUBBORN_ATTEMPTS } = compensateRetry;
+    const { attempts = this.#forward ? DEFAULT_MUST_SUCCEED_ATTEMPTS : DEFAULT_ATTEMPTS } = retry;
+    const { attempts: compensateAttempts = DEFAULT_MUST_SUCCEED_ATTEMPTS } = compensateRetry;
     return {
       name,
       run: run as Step["run"],

@@ -90,23 +90,23 @@ export interface SagaRecord {
 }
 
 /** What is remembered of a saga's history: the latest so many. */
-const MOST_EVENTS = 200;
-const LONGEST_NOTE = 400;
+const MAX_EVENTS = 200;
+const MAX_NOTE_LENGTH = 400;
 
 export function withEvent(record: SagaRecord, event: SagaEvent): SagaRecord {
   const { note } = event;
-  const kept =
-    note !== undefined && note.length > LONGEST_NOTE ? { ...event, note: note.slice(0, LONGEST_NOTE) } : event;
-  return { ...record, events: [...record.events, kept].slice(-MOST_EVENTS) };
+  const truncated =
+    note !== undefined && note.length > MAX_NOTE_LENGTH ? { ...event, note: note.slice(0, MAX_NOTE_LENGTH) } : event;
+  return { ...record, events: [...record.events, truncated].slice(-MAX_EVENTS) };
 }
 
 /** Whether it goes on by itself. */
-export function isUnderWay({ state }: SagaRecord): boolean {
+export function isInProgress({ state }: SagaRecord): boolean {
   return state === "running" || state === "compensating";
 }
 
 /** The keys of one saga. */
-export interface SagaPlace {
+export interface SagaKeySet {
   readonly record: ByteString;
   readonly active: ByteString;
   readonly forward: ByteString;
@@ -132,7 +132,7 @@ export class SagaKeys {
   }
 
   /** @throws QuorateError `INVALID_ARGUMENT` */
-  of(id: string): SagaPlace {
+  of(id: string): SagaKeySet {
     const part = keyPart(id, "a saga's id");
     const live = `${this.live}${part}`;
     return {

@@ -30,13 +30,13 @@ import { identifier } from "../../kv/names.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
-import { Ledger } from "../ownership.ts";
+import { SessionWriter } from "../ownership.ts";
 import { SagaHandle } from "./handle.ts";
 import { SagaOperations } from "./operations.ts";
 import type { SagaPlan } from "./plan.ts";
 import { SagaKeys, type SagaRecord } from "./record.ts";
-import { MOST_RECORD } from "./run.ts";
-import { Crew, createUnowned } from "./saga-runner.ts";
+import { MAX_RECORD_BYTES } from "./run.ts";
+import { createUnowned, SagaRunner } from "./saga-runner.ts";
 
 /** Timeout, retention and concurrency settings of a saga type. */
 export interface SagaOptions {
@@ -66,16 +66,16 @@ export interface StartSagaOptions extends CallOptions {
 const START: Spec<StartSagaOptions> = { ...is.CALL, id: identifier };
 
 /** A lease must not end while a write that hangs on it is under way. */
-const KEPT_MARGIN_MS = 60_000;
+const LEASE_MARGIN_MS = 60_000;
 const DAY_MS = 86_400_000;
-const CONCURRENCY = 100;
+const DEFAULT_CONCURRENCY = 100;
 /** Of a saga's input, as JSON. */
-const MOST_INPUT = MOST_RECORD / 2;
+const MAX_INPUT_BYTES = MAX_RECORD_BYTES / 2;
 
 /** What all definitions of one program share. */
 export interface SagaParts {
   readonly store: Store;
-  readonly ledger: Ledger;
+  readonly ledger: SessionWriter;
   readonly orderedIds: OrderedIds;
 }
 
@@ -145,9 +145,9 @@ export class SagaType<Input, Outputs> {
 function asJson(input: unknown): unknown {
   const text = stringifyExact(input ?? null, "saga.start", "input");
   const { length } = byteStringOfText(text);
-  if (length > MOST_INPUT) {
+  if (length > MAX_INPUT_BYTES) {
     throw invalidArgument(
-      `the saga input is ${length} bytes as JSON, limit is ${MOST_INPUT}; store it separately and pass a reference`,
+      `the saga input is ${length} bytes as JSON, limit is ${MAX_INPUT_BYTES}; store it separately and pass a reference`,
     );
   }
   return JSON.parse(text) as unknown;
@@ -156,7 +156,7 @@ function asJson(input: unknown): unknown {
 /** Runs sagas of one type in this process, and resumes those of crashed processes. */
 export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> implements AsyncDisposable {
   readonly #plan: SagaPlan<Input, Outputs>;
-  readonly #crew: Crew;
+  readonly #runner: SagaRunner;
 
   /** @internal `q.sagas.define()` makes them. @throws QuorateError `INVALID_ARGUMENT` */
   constructor(
@@ -164,16 +164,16 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
     name: string,
     kind: string,
     plan: SagaPlan<Input, Outputs>,
-    { timeoutMs = Number.POSITIVE_INFINITY, keepMs = DAY_MS, concurrency = CONCURRENCY }: SagaOptions,
+    { timeoutMs = Number.POSITIVE_INFINITY, keepMs = DAY_MS, concurrency = DEFAULT_CONCURRENCY }: SagaOptions,
   ) {
     super(parts, name, kind);
     if (plan.stages.length === 0) throw invalidArgument(`the saga ${name} has no steps: add at least one`);
     this.#plan = plan;
-    this.#crew = new Crew({
+    this.#runner = new SagaRunner({
       ...parts,
       keys: this.keys,
       plan,
-      kept: sharedLeases(parts.store, this.keys.live, keepMs, KEPT_MARGIN_MS),
+      retentionLeases: sharedLeases(parts.store, this.keys.live, keepMs, LEASE_MARGIN_MS),
       path: `${kind}/${encodeURIComponent(name)}`,
       timeoutMs,
       concurrency,
@@ -182,12 +182,12 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
 
   /** IDs of the sagas that this process is running. */
   get running(): readonly string[] {
-    return this.#crew.running;
+    return this.#runner.running;
   }
 
   /** Resolves when the definition is closed. @throws QuorateError the error that stopped recovery of orphaned sagas */
   get ended(): Promise<void> {
-    return this.#crew.ended;
+    return this.#runner.ended;
   }
 
   /**
@@ -196,7 +196,7 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
    */
   async close(options?: CallOptions): Promise<void> {
     options = checkOptions("saga.close", options, is.CALL);
-    return await this.#crew.close(options);
+    return await this.#runner.close(options);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -208,7 +208,7 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
   }
 
   protected override create(id: string, record: SagaRecord): Promise<boolean> {
-    return this.#crew.create(id, record);
+    return this.#runner.create(id, record);
   }
 }
 
@@ -236,7 +236,7 @@ export class Sagas {
   constructor(sessions: SessionSource, kind = "saga") {
     const { store } = sessions;
     this.#kind = kind;
-    this.#parts = { store, ledger: new Ledger(sessions, `${kind}//w/`), orderedIds: new OrderedIds(store) };
+    this.#parts = { store, ledger: new SessionWriter(sessions, `${kind}//w/`), orderedIds: new OrderedIds(store) };
   }
 
   /**

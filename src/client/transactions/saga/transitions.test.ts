@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type SagaPlan, saga } from "./plan.ts";
-import { isUnderWay, type SagaRecord } from "./record.ts";
-import { type Begin, type Happening, type Next, transition } from "./transitions.ts";
+import { isInProgress, type SagaRecord } from "./record.ts";
+import { type AttemptStart, type SagaInput, type TransitionResult, transition } from "./transitions.ts";
 
-const FRESH: SagaRecord = {
+const INITIAL_RECORD: SagaRecord = {
   state: "running",
   shape: "",
   input: null,
@@ -20,118 +20,133 @@ const FRESH: SagaRecord = {
 type Plan = Pick<SagaPlan<unknown, unknown>, "stages">;
 
 /** A record, and what the process that has the saga has under way. */
-interface Place {
+interface ModelState {
   readonly record: SagaRecord;
-  readonly attempts: readonly Begin[];
-  readonly pauses: readonly Begin[];
+  readonly attempts: readonly AttemptStart[];
+  readonly pauses: readonly AttemptStart[];
 }
 
 /** Everything that may happen at a place, as `run.ts` would carry it out. */
-function* successors(plan: Plan, place: Place): Generator<{ readonly what: string; readonly place: Place }> {
-  const { record, attempts, pauses } = place;
+function* successors(
+  plan: Plan,
+  node: ModelState,
+): Generator<{ readonly description: string; readonly node: ModelState }> {
+  const { record, attempts, pauses } = node;
   const nothing = { attempts: [], pauses: [] };
   /** The process records what happened, gives the saga up, and another one takes it over. */
-  const relayed = (happening: Happening): Place => {
-    const { record: left, attempts: begun } = after(happening, nothing, record, true);
-    assert.equal(begun.length, 0, "who leaves begins something");
-    return after({ is: "owned", takenOver: true }, nothing, left);
+  const afterHandover = (input: SagaInput): ModelState => {
+    const { record: left, attempts: started } = after(input, nothing, record, true);
+    assert.equal(started.length, 0, "who leaves begins something");
+    return after({ type: "owned", takenOver: true }, nothing, left);
   };
-  const after = (happening: Happening, left: Omit<Place, "record">, before = record, leaving = false): Place => {
+  const after = (input: SagaInput, left: Omit<ModelState, "record">, before = record, leaving = false): ModelState => {
     const busy = left.attempts.length + left.pauses.length;
-    const next: Next = transition(plan, before, happening, { at: 0, busy, leaving });
+    const next: TransitionResult = transition(plan, before, input, { at: 0, busy, leaving });
     return {
       // The event list only grows; the shape of the state is what counts.
       record: { ...next.record, events: [] },
       attempts: [...left.attempts, ...next.begin],
-      pauses: next.pause === null ? left.pauses : [...left.pauses, next.pause],
+      pauses: next.retryAfterBackoff === null ? left.pauses : [...left.pauses, next.retryAfterBackoff],
     };
   };
   for (const attempt of attempts) {
     const { step, kind } = attempt;
-    const left = { attempts: attempts.filter((one) => one !== attempt), pauses };
-    const failed = { is: "failed", step, kind, reason: "r" } as const;
-    const done = { is: "done", step, kind, output: step } as const;
-    yield { what: `${kind} ${step} done`, place: after(done, left) };
-    yield { what: `${kind} ${step} done, and left`, place: relayed(done) };
-    yield { what: `${kind} ${step} failed`, place: after({ ...failed, final: false, clean: false }, left) };
-    yield { what: `${kind} ${step} failed, and left`, place: relayed({ ...failed, final: false, clean: false }) };
-    if (kind === "run") yield { what: `${step} refused`, place: after({ ...failed, final: true, clean: true }, left) };
+    const left = { attempts: attempts.filter((other) => other !== attempt), pauses };
+    const failed = { type: "failed", step, kind, reason: "r" } as const;
+    const done = { type: "done", step, kind, output: step } as const;
+    yield { description: `${kind} ${step} done`, node: after(done, left) };
+    yield { description: `${kind} ${step} done, and left`, node: afterHandover(done) };
+    yield { description: `${kind} ${step} failed`, node: after({ ...failed, final: false, clean: false }, left) };
+    yield {
+      description: `${kind} ${step} failed, and left`,
+      node: afterHandover({ ...failed, final: false, clean: false }),
+    };
+    if (kind === "run")
+      yield { description: `${step} refused`, node: after({ ...failed, final: true, clean: true }, left) };
   }
   for (const pause of pauses) {
     const { step, kind } = pause;
-    const left = { attempts, pauses: pauses.filter((one) => one !== pause) };
-    yield { what: `${kind} ${step} due`, place: after({ is: "due", step, kind }, left) };
+    const left = { attempts, pauses: pauses.filter((other) => other !== pause) };
+    yield { description: `${kind} ${step} due`, node: after({ type: "due", step, kind }, left) };
   }
-  yield { what: "taken over", place: after({ is: "owned", takenOver: true }, nothing) };
-  yield { what: "cancelled, and left", place: relayed({ is: "cancelled", reason: "c" }) };
-  yield { what: "cancelled", place: after({ is: "cancelled", reason: "c" }, { attempts, pauses }) };
+  yield { description: "taken over", node: after({ type: "owned", takenOver: true }, nothing) };
+  yield { description: "cancelled, and left", node: afterHandover({ type: "cancelled", reason: "c" }) };
+  yield { description: "cancelled", node: after({ type: "cancelled", reason: "c" }, { attempts, pauses }) };
 }
 
 /** What must be true wherever a saga can get to. */
-function check(plan: Plan, { record, attempts, pauses }: Place, way: string): void {
+function check(plan: Plan, { record, attempts, pauses }: ModelState, trace: string): void {
   const { steps, state } = record;
   const defined = plan.stages.flatMap((stage) => stage.steps.map((step) => ({ ...step, forward: stage.forward })));
   const runs = attempts.filter(({ kind }) => kind === "run");
   if (attempts.some(({ kind }) => kind === "compensate")) {
-    assert.equal(runs.length, 0, `something is undone while something is done: ${way}`);
+    assert.equal(runs.length, 0, `something is undone while something is done: ${trace}`);
   }
-  for (const { name, forward, attempts: most, compensateAttempts } of defined) {
+  for (const { name, forward, attempts: maxAttempts, compensateAttempts } of defined) {
     const step = steps[name];
-    assert.ok((step?.attempts ?? 0) <= most && (step?.undoAttempts ?? 0) <= compensateAttempts, `too often: ${way}`);
-    if (step?.undo !== undefined) assert.ok(!forward, `undone behind the pivot: ${way}`);
-    if (step?.undo !== undefined) assert.notEqual(step.run, "refused", `undone, though it did nothing: ${way}`);
+    assert.ok(
+      (step?.attempts ?? 0) <= maxAttempts && (step?.undoAttempts ?? 0) <= compensateAttempts,
+      `too often: ${trace}`,
+    );
+    if (step?.undo !== undefined) assert.ok(!forward, `undone behind the pivot: ${trace}`);
+    if (step?.undo !== undefined) assert.notEqual(step.run, "refused", `undone, though it did nothing: ${trace}`);
   }
   plan.stages.forEach((stage, at) => {
     if (!stage.steps.some(({ name }) => steps[name] !== undefined)) return;
-    for (const before of plan.stages.slice(0, at).flatMap(({ steps: those }) => those)) {
-      assert.equal(steps[before.name]?.run, "done", `begun before those in front were done: ${way}`);
+    for (const before of plan.stages.slice(0, at).flatMap(({ steps: stageSteps }) => stageSteps)) {
+      assert.equal(steps[before.name]?.run, "done", `begun before those in front were done: ${trace}`);
     }
     for (const { name } of stage.steps) {
       if (steps[name]?.undo === undefined) continue;
-      for (const later of plan.stages.slice(at + 1).flatMap(({ steps: those }) => those)) {
+      for (const later of plan.stages.slice(at + 1).flatMap(({ steps: stageSteps }) => stageSteps)) {
         const { run, undo } = steps[later.name] ?? {};
         const isUndone = run === undefined || run === "refused" || undo === "done" || later.compensate === null;
-        assert.ok(isUndone, `undone before those behind: ${way}`);
+        assert.ok(isUndone, `undone before those behind: ${trace}`);
       }
     }
   });
-  if (isUnderWay(record)) {
-    assert.ok(attempts.length + pauses.length > 0, `it waits for nothing: ${way}`);
+  if (isInProgress(record)) {
+    assert.ok(attempts.length + pauses.length > 0, `it waits for nothing: ${trace}`);
     return;
   }
-  assert.equal(attempts.length + pauses.length, 0, `it has ended, and something goes on: ${way}`);
+  assert.equal(attempts.length + pauses.length, 0, `it has ended, and something goes on: ${trace}`);
   for (const { name, compensate } of defined) {
     const step = steps[name];
-    if (state === "done") assert.equal(step?.run, "done", `done without ${name}: ${way}`);
+    if (state === "done") assert.equal(step?.run, "done", `done without ${name}: ${trace}`);
     if (state === "compensated" && step !== undefined && step.run !== "refused" && compensate !== null) {
-      assert.equal(step.undo, "done", `${name} may have been done, and is not undone: ${way}`);
+      assert.equal(step.undo, "done", `${name} may have been done, and is not undone: ${trace}`);
     }
   }
   if (state === "stuck") {
-    const behind = defined.some(({ name, forward }) => forward && steps[name]?.run !== undefined);
-    assert.equal(record.undoing, !behind, `stuck in the wrong direction: ${way}`);
+    const pastPivot = defined.some(({ name, forward }) => forward && steps[name]?.run !== undefined);
+    assert.equal(record.undoing, !pastPivot, `stuck in the wrong direction: ${trace}`);
   }
 }
 
 /** Every place that can be reached. */
 function explore(plan: Plan): Map<string, number> {
   const ends = new Map<string, number>();
-  const first = transition(plan, FRESH, { is: "owned", takenOver: false }, { at: 0, busy: 0, leaving: false });
+  const first = transition(
+    plan,
+    INITIAL_RECORD,
+    { type: "owned", takenOver: false },
+    { at: 0, busy: 0, leaving: false },
+  );
   const start = { record: { ...first.record, events: [] }, attempts: first.begin, pauses: [] };
   const seen = new Set<string>();
-  const open: { readonly place: Place; readonly way: string }[] = [{ place: start, way: "" }];
-  for (let one = open.pop(); one !== undefined; one = open.pop()) {
-    check(plan, one.place, one.way);
-    const { record } = one.place;
-    if (!isUnderWay(record)) {
+  const open: { readonly node: ModelState; readonly trace: string }[] = [{ node: start, trace: "" }];
+  for (let item = open.pop(); item !== undefined; item = open.pop()) {
+    check(plan, item.node, item.trace);
+    const { record } = item.node;
+    if (!isInProgress(record)) {
       ends.set(record.state, (ends.get(record.state) ?? 0) + 1);
       continue;
     }
-    for (const { what, place } of successors(plan, one.place)) {
-      const key = JSON.stringify(place);
+    for (const { description, node } of successors(plan, item.node)) {
+      const key = JSON.stringify(node);
       if (seen.has(key)) continue;
       seen.add(key);
-      open.push({ place, way: `${one.way}, ${what}` });
+      open.push({ node, trace: `${item.trace}, ${description}` });
     }
   }
   return ends;

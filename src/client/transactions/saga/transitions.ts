@@ -13,25 +13,25 @@
  */
 import { unreachable } from "../../../errors.ts";
 import type { SagaPlan, Stage, Step } from "./plan.ts";
-import { isUnderWay, type SagaEvent, type SagaRecord, type StepRecord, withEvent } from "./record.ts";
+import { isInProgress, type SagaEvent, type SagaRecord, type StepRecord, withEvent } from "./record.ts";
 
 export type StepKind = "run" | "compensate";
 
 /** One attempt that is to be begun. */
-export interface Begin {
+export interface AttemptStart {
   readonly step: string;
   readonly kind: StepKind;
   readonly attempt: number;
 }
 
 /** What happened. */
-export type Happening =
+export type SagaInput =
   /** A process has the saga from now on: whatever was under way is tried again. */
-  | { readonly is: "owned"; readonly takenOver: boolean }
-  | { readonly is: "done"; readonly step: string; readonly kind: StepKind; readonly output: unknown }
+  | { readonly type: "owned"; readonly takenOver: boolean }
+  | { readonly type: "done"; readonly step: string; readonly kind: StepKind; readonly output: unknown }
   /** `final`: no use in trying again. `clean`: nothing was done, in this attempt. */
   | {
-      readonly is: "failed";
+      readonly type: "failed";
       readonly step: string;
       readonly kind: StepKind;
       readonly reason: string;
@@ -39,21 +39,21 @@ export type Happening =
       readonly clean: boolean;
     }
   /** The pause before another attempt is over. */
-  | { readonly is: "due"; readonly step: string; readonly kind: StepKind }
+  | { readonly type: "due"; readonly step: string; readonly kind: StepKind }
   /** Somebody wants it undone, or its time is over. */
-  | { readonly is: "cancelled"; readonly reason: string };
+  | { readonly type: "cancelled"; readonly reason: string };
 
-export interface Next {
+export interface TransitionResult {
   readonly record: SagaRecord;
-  readonly begin: readonly Begin[];
+  readonly begin: readonly AttemptStart[];
   /** What is to be tried again after a pause: the attempt that failed. */
-  readonly pause: Begin | null;
+  readonly retryAfterBackoff: AttemptStart | null;
 }
 
 type Plan = Pick<SagaPlan<unknown, unknown>, "stages">;
 
 /** Where and when something happens. */
-export interface Moment {
+export interface TransitionContext {
   /** ms of Unix time. */
   readonly at: number;
   /** Attempts and pauses under way in this process, without the one that this happening ends. */
@@ -62,14 +62,19 @@ export interface Moment {
   readonly leaving: boolean;
 }
 
-export function transition(plan: Plan, record: SagaRecord, happening: Happening, moment: Moment): Next {
-  const change = new Change(plan, record, moment);
-  if (isUnderWay(record)) change.apply(happening);
-  return change;
+export function transition(
+  plan: Plan,
+  record: SagaRecord,
+  input: SagaInput,
+  context: TransitionContext,
+): TransitionResult {
+  const builder = new TransitionBuilder(plan, record, context);
+  if (isInProgress(record)) builder.apply(input);
+  return builder;
 }
 
 /** Whether a step behind the pivot was begun. */
-export function isBehindPivot({ stages }: Plan, { steps }: SagaRecord): boolean {
+export function isPastPivot({ stages }: Plan, { steps }: SagaRecord): boolean {
   return stages.some((stage) => stage.forward && stage.steps.some(({ name }) => steps[name] !== undefined));
 }
 
@@ -82,16 +87,16 @@ export function outputsOf({ steps }: SagaRecord): Readonly<Record<string, unknow
   );
 }
 
-class Change implements Next {
+class TransitionBuilder implements TransitionResult {
   record: SagaRecord;
-  readonly begin: Begin[] = [];
-  pause: Begin | null = null;
+  readonly begin: AttemptStart[] = [];
+  retryAfterBackoff: AttemptStart | null = null;
   readonly #plan: Plan;
   readonly #at: number;
   readonly #busy: number;
   readonly #leaving: boolean;
 
-  constructor(plan: Plan, record: SagaRecord, { at, busy, leaving }: Moment) {
+  constructor(plan: Plan, record: SagaRecord, { at, busy, leaving }: TransitionContext) {
     this.record = record;
     this.#plan = plan;
     this.#at = at;
@@ -99,30 +104,30 @@ class Change implements Next {
     this.#leaving = leaving;
   }
 
-  apply(happening: Happening): void {
-    if (this.#leaving && (happening.is === "owned" || happening.is === "due")) return;
-    switch (happening.is) {
+  apply(input: SagaInput): void {
+    if (this.#leaving && (input.type === "owned" || input.type === "due")) return;
+    switch (input.type) {
       case "owned":
-        if (happening.takenOver) this.#note({ what: "taken over" });
+        if (input.takenOver) this.#addEvent({ what: "taken over" });
         this.#resume();
         break;
       case "done":
-        this.#done(happening.step, happening.kind, happening.output);
+        this.#done(input.step, input.kind, input.output);
         break;
       case "failed":
-        this.#failed(happening);
+        this.#failed(input);
         break;
       case "due":
-        this.#again(happening.step, happening.kind);
+        this.#retry(input.step, input.kind);
         break;
       case "cancelled":
-        if (this.record.state === "running" && !isBehindPivot(this.#plan, this.record)) {
-          this.#note({ what: "cancelled", note: happening.reason });
-          this.#turnBack(happening.reason);
+        if (this.record.state === "running" && !isPastPivot(this.#plan, this.record)) {
+          this.#addEvent({ what: "cancelled", note: input.reason });
+          this.#startCompensating(input.reason);
         }
         break;
       default:
-        unreachable(happening, "happening");
+        unreachable(input, "happening");
     }
     if (!this.#leaving) this.#advance();
   }
@@ -136,27 +141,28 @@ class Change implements Next {
 
   #forward(): void {
     const { stages } = this.#plan;
-    const stage = stages.find(({ steps }) => steps.some(({ name }) => this.#of(name)?.run !== "done"));
+    const stage = stages.find(({ steps }) => steps.some(({ name }) => this.#stepRecord(name)?.run !== "done"));
     if (stage === undefined) return this.#end("done", null);
     const failed = stage.steps.find(({ name }) => this.#hasFailed(name));
     if (failed !== undefined) {
-      const reason = `the step ${failed.name} failed: ${this.#of(failed.name)?.reason ?? ""}`;
-      if (!stage.forward) return this.#turnBack(reason);
-      if (this.#busy === 0 && this.begin.length === 0 && this.pause === null) this.#stick(reason);
+      const reason = `the step ${failed.name} failed: ${this.#stepRecord(failed.name)?.reason ?? ""}`;
+      if (!stage.forward) return this.#startCompensating(reason);
+      if (this.#busy === 0 && this.begin.length === 0 && this.retryAfterBackoff === null) this.#markStuck(reason);
       return;
     }
-    for (const { name } of stage.steps) if (this.#of(name) === undefined) this.#beginStep(name, "run");
+    for (const { name } of stage.steps) if (this.#stepRecord(name) === undefined) this.#beginStep(name, "run");
   }
 
   #backward(): void {
     const { stages } = this.#plan;
     for (const stage of [...stages].reverse()) {
-      const left = this.#toUndo(stage);
-      if (left.length === 0) continue;
-      for (const { name } of left) if (this.#of(name)?.undo === undefined) this.#beginStep(name, "compensate");
-      const stuck = left.find(({ name }) => this.#of(name)?.undo === "failed");
-      if (stuck !== undefined && this.begin.length === 0 && this.pause === null) {
-        this.#stick(`the compensation of ${stuck.name} failed: ${this.#of(stuck.name)?.reason ?? ""}`);
+      const remaining = this.#toUndo(stage);
+      if (remaining.length === 0) continue;
+      for (const { name } of remaining)
+        if (this.#stepRecord(name)?.undo === undefined) this.#beginStep(name, "compensate");
+      const stuck = remaining.find(({ name }) => this.#stepRecord(name)?.undo === "failed");
+      if (stuck !== undefined && this.begin.length === 0 && this.retryAfterBackoff === null) {
+        this.#markStuck(`the compensation of ${stuck.name} failed: ${this.#stepRecord(stuck.name)?.reason ?? ""}`);
       }
       return;
     }
@@ -165,7 +171,7 @@ class Change implements Next {
 
   #toUndo({ steps }: Stage): readonly Step[] {
     return steps.filter(({ name, compensate }) => {
-      const step = this.#of(name);
+      const step = this.#stepRecord(name);
       if (compensate === null || step === undefined || step.run === "refused") return false;
       return step.undo !== "done" && step.undo !== "skipped";
     });
@@ -174,7 +180,7 @@ class Change implements Next {
   /** Nothing of it runs any more: what was begun is begun again. */
   #resume(): void {
     for (const { name, attempts, compensateAttempts } of this.#plan.stages.flatMap(({ steps }) => steps)) {
-      const step = this.#of(name);
+      const step = this.#stepRecord(name);
       if (step === undefined) continue;
       if (this.record.state === "running" && step.run === "begun")
         this.#tryOrFail(name, "run", step.attempts, attempts);
@@ -186,13 +192,13 @@ class Change implements Next {
     }
   }
 
-  #tryOrFail(name: string, kind: StepKind, made: number, most: number): void {
-    if (made < most) return this.#beginStep(name, kind);
-    this.#fail(name, kind, `its process crashed during the last of ${made} attempts`, false);
+  #tryOrFail(name: string, kind: StepKind, attemptsMade: number, maxAttempts: number): void {
+    if (attemptsMade < maxAttempts) return this.#beginStep(name, kind);
+    this.#fail(name, kind, `its process crashed during the last of ${attemptsMade} attempts`, false);
   }
 
   #done(name: string, kind: StepKind, output: unknown): void {
-    const step = this.#of(name);
+    const step = this.#stepRecord(name);
     if (step === undefined) return;
     const { reason: _, ...rest } = step;
     this.#set(
@@ -201,45 +207,46 @@ class Change implements Next {
         ? { ...rest, run: "done", ...(output === undefined ? {} : { output }) }
         : { ...rest, undo: "done" },
     );
-    this.#note({ what: "done", step: name, kind });
+    this.#addEvent({ what: "done", step: name, kind });
   }
 
-  #failed({ step: name, kind, reason, final, clean }: Extract<Happening, { is: "failed" }>): void {
-    const step = this.#of(name);
-    const defined = this.#defined(name);
-    if (step === undefined || defined === undefined) return;
+  #failed({ step: name, kind, reason, final, clean }: Extract<SagaInput, { type: "failed" }>): void {
+    const step = this.#stepRecord(name);
+    const definition = this.#definitionOf(name);
+    if (step === undefined || definition === undefined) return;
     const attempt = (kind === "run" ? step.attempts : step.undoAttempts) ?? 1;
-    this.#note({ what: "failed", step: name, kind, attempt, note: reason });
-    const isWanted = this.record.state === (kind === "run" ? "running" : "compensating");
-    const most = kind === "run" ? defined.attempts : defined.compensateAttempts;
-    if (final || !isWanted || attempt >= most) {
+    this.#addEvent({ what: "failed", step: name, kind, attempt, note: reason });
+    const isStillNeeded = this.record.state === (kind === "run" ? "running" : "compensating");
+    const maxAttempts = kind === "run" ? definition.attempts : definition.compensateAttempts;
+    if (final || !isStillNeeded || attempt >= maxAttempts) {
       // An attempt before may have been done, and its answer lost.
       return this.#fail(name, kind, reason, clean && attempt === 1);
     }
     this.#set(name, { ...step, reason });
-    this.pause = { step: name, kind, attempt };
+    this.retryAfterBackoff = { step: name, kind, attempt };
   }
 
   #fail(name: string, kind: StepKind, reason: string, clean: boolean): void {
-    const step = this.#of(name);
+    const step = this.#stepRecord(name);
     if (step === undefined) return;
-    const kept = reason.slice(0, LONGEST_REASON);
+    const truncated = reason.slice(0, MAX_REASON_LENGTH);
     this.#set(
       name,
       kind === "run"
-        ? { ...step, run: clean ? "refused" : "failed", reason: kept }
-        : { ...step, undo: "failed", reason: kept },
+        ? { ...step, run: clean ? "refused" : "failed", reason: truncated }
+        : { ...step, undo: "failed", reason: truncated },
     );
   }
 
-  #again(name: string, kind: StepKind): void {
-    const isWanted = this.record.state === (kind === "run" ? "running" : "compensating");
-    if (isWanted) this.#beginStep(name, kind);
-    else if (this.#of(name)?.run === "begun") this.#fail(name, kind, this.#of(name)?.reason ?? "given up", false);
+  #retry(name: string, kind: StepKind): void {
+    const isStillNeeded = this.record.state === (kind === "run" ? "running" : "compensating");
+    if (isStillNeeded) this.#beginStep(name, kind);
+    else if (this.#stepRecord(name)?.run === "begun")
+      this.#fail(name, kind, this.#stepRecord(name)?.reason ?? "given up", false);
   }
 
   #beginStep(name: string, kind: StepKind): void {
-    const before = this.#of(name);
+    const before = this.#stepRecord(name);
     if (kind === "run") {
       const attempt = (before?.attempts ?? 0) + 1;
       this.#set(name, { ...before, run: "begun", attempts: attempt });
@@ -251,36 +258,36 @@ class Change implements Next {
     }
   }
 
-  #begin(begin: Begin): void {
+  #begin(begin: AttemptStart): void {
     this.begin.push(begin);
-    this.#note({ what: "begun", ...begin });
+    this.#addEvent({ what: "begun", ...begin });
   }
 
-  #turnBack(reason: string): void {
-    this.record = { ...this.record, state: "compensating", undoing: true, reason: reason.slice(0, LONGEST_REASON) };
-    this.#note({ what: "compensating" });
+  #startCompensating(reason: string): void {
+    this.record = { ...this.record, state: "compensating", undoing: true, reason: reason.slice(0, MAX_REASON_LENGTH) };
+    this.#addEvent({ what: "compensating" });
   }
 
-  #stick(reason: string): void {
-    this.record = { ...this.record, state: "stuck", reason: reason.slice(0, LONGEST_REASON) };
-    this.#note({ what: "stuck", note: reason });
+  #markStuck(reason: string): void {
+    this.record = { ...this.record, state: "stuck", reason: reason.slice(0, MAX_REASON_LENGTH) };
+    this.#addEvent({ what: "stuck", note: reason });
   }
 
   #end(state: "done" | "compensated", reason: string | null): void {
     this.record = { ...this.record, state, reason, endedAt: this.#at };
-    this.#note({ what: "ended" });
+    this.#addEvent({ what: "ended" });
   }
 
   #hasFailed(name: string): boolean {
-    const run = this.#of(name)?.run;
+    const run = this.#stepRecord(name)?.run;
     return run === "failed" || run === "refused";
   }
 
-  #of(name: string): StepRecord | undefined {
+  #stepRecord(name: string): StepRecord | undefined {
     return this.record.steps[name];
   }
 
-  #defined(name: string): Step | undefined {
+  #definitionOf(name: string): Step | undefined {
     return this.#plan.stages.flatMap(({ steps }) => steps).find((step) => step.name === name);
   }
 
@@ -288,9 +295,9 @@ class Change implements Next {
     this.record = { ...this.record, steps: { ...this.record.steps, [name]: step } };
   }
 
-  #note(event: Omit<SagaEvent, "at">): void {
+  #addEvent(event: Omit<SagaEvent, "at">): void {
     this.record = withEvent(this.record, { at: this.#at, ...event });
   }
 }
 
-const LONGEST_REASON = 1_000;
+const MAX_REASON_LENGTH = 1_000;

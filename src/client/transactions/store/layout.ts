@@ -26,11 +26,11 @@ export const RANGES: ByteString = "txn/range/";
 export const RECORDS: ByteString = "txn/3pc/";
 
 /** A write that is kept back; null: the key is deleted. */
-export type Intended = { readonly value: ByteString; readonly lease: LeaseId } | null;
+export type BufferedWrite = { readonly value: ByteString; readonly lease: LeaseId } | null;
 
 /** What was locked and is written, by key. */
 export interface BranchRecord {
-  readonly writes: ReadonlyMap<ByteString, Intended>;
+  readonly writes: ReadonlyMap<ByteString, BufferedWrite>;
   readonly reads: readonly ByteString[];
   readonly hasRanges: boolean;
 }
@@ -61,10 +61,10 @@ export function readLock(key: ByteString, name: TransactionName): ByteString {
 /** All read locks of a key but one transaction's. */
 export function othersReadLocks(key: ByteString, name: TransactionName): readonly KeyRange[] {
   const { key: from, rangeEnd } = prefixRange(`${READS}${key}//`);
-  const mine = readLock(key, name);
+  const ownLock = readLock(key, name);
   return [
-    { key: from, rangeEnd: mine },
-    { key: `${mine}\0`, rangeEnd },
+    { key: from, rangeEnd: ownLock },
+    { key: `${ownLock}\0`, rangeEnd },
   ];
 }
 
@@ -79,16 +79,16 @@ export function encodeBranch({ writes, reads, hasRanges }: BranchRecord): ByteSt
 }
 
 /** @throws QuorateError `MALFORMED` */
-export function branchOf({ key, value }: KeyValue): BranchRecord {
+export function decodeBranch({ key, value }: KeyValue): BranchRecord {
   try {
     const { writes, reads, hasRanges } = JSON.parse(value) as {
       readonly writes: readonly (readonly [ByteString, ByteString?, string?])[];
       readonly reads: readonly ByteString[];
       readonly hasRanges: boolean;
     };
-    const changes = writes.map(([one, to, lease = "0"]): [ByteString, Intended] => [
-      one,
-      to === undefined ? null : { value: to, lease: BigInt(lease) },
+    const changes = writes.map(([writtenKey, newValue, lease = "0"]): [ByteString, BufferedWrite] => [
+      writtenKey,
+      newValue === undefined ? null : { value: newValue, lease: BigInt(lease) },
     ]);
     return { writes: new Map(changes), reads: [...reads], hasRanges };
   } catch (error) {
@@ -101,7 +101,7 @@ export function encodeRanges(ranges: readonly KeyRange[]): ByteString {
 }
 
 /** @throws QuorateError `MALFORMED` */
-export function rangesOf({ key, value }: KeyValue): readonly KeyRange[] {
+export function decodeRanges({ key, value }: KeyValue): readonly KeyRange[] {
   try {
     return (JSON.parse(value) as [ByteString, ByteString][]).map(([from, rangeEnd]) => ({ key: from, rangeEnd }));
   } catch (error) {

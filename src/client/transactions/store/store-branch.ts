@@ -34,31 +34,31 @@ import {
   rangeAt,
   rangeRequest,
 } from "../../kv/requests.ts";
-import { conflict, transactionOver } from "../errors.ts";
+import { conflict, transactionEnded } from "../errors.ts";
 import type { Branch, PreparedVote, TransactionName } from "../participant.ts";
 import {
+  type BufferedWrite,
   branchKey,
+  decodeRanges,
   encodeBranch,
   encodeRanges,
-  type Intended,
   othersReadLocks,
   RANGES,
   RESERVED,
   rangeLock,
-  rangesOf,
   readLock,
   writeLock,
   writeLocks,
 } from "./layout.ts";
-import { momentOf } from "./validate-reads.ts";
+import { validateReads } from "./validate-reads.ts";
 
 /** How long a pessimistic transaction waits for a lock, unless told otherwise, ms. */
 const DEFAULT_LOCK_TIMEOUT_MS = 5_000;
 /** What was read before is looked at again with each read, as long as the store takes so many comparisons. */
-const MOST_LOOKED_AT = 100;
+const MAX_REVALIDATED_READS = 100;
 /** The lease of what is locked before it is prepared lives this much longer than the transaction may take, ms. */
 const LEASE_MARGIN_MS = 10_000;
-const LONGEST_LEASE_MS = 3_600_000;
+const MAX_LEASE_MS = 3_600_000;
 
 /** How a read or a write takes its locks; null: when the transaction is prepared. */
 export interface Locking {
@@ -71,12 +71,12 @@ export function lockingOf(locking: "optimistic" | "pessimistic", timeoutMs?: num
 }
 
 /** What a lock is for, in requests. */
-interface Attempt {
+interface KeyAccess {
   readonly compare: readonly Compare[];
   readonly success: readonly RequestOp[];
   /** Keys of locks that may be in the way. */
   readonly locks: readonly KeyRange[];
-  readonly what: string;
+  readonly description: string;
 }
 
 export class StoreBranch implements Branch<StoreBranch> {
@@ -88,23 +88,23 @@ export class StoreBranch implements Branch<StoreBranch> {
   /** What was read, by the revision that made it; 0: there was none. */
   readonly #reads = new Map<ByteString, number>();
   readonly #ranges: { readonly range: KeyRange; readonly revision: number }[] = [];
-  readonly #writes = new Map<ByteString, Intended>();
+  readonly #writes = new Map<ByteString, BufferedWrite>();
   /** Locks that it holds already, by the revision at which they were created. */
   readonly #held = new Map<ByteString, number>();
   #lease: Promise<LeaseId> | null = null;
   /** How many answers what was read came with. */
-  #looks = 0;
+  #readCount = 0;
   /** No more locks are taken. */
-  #isOver = false;
+  #isWorkFinished = false;
   /** Others' locks of ranges were looked at up to this revision, and are not in the way; 0: not looked at. */
-  #rangesSeen = 0;
+  #rangeLocksCheckedRevision = 0;
 
   constructor(participant: string, store: Store, name: TransactionName, { signal, timeoutMs }: CallOptions) {
     this.#participant = participant;
     this.#store = store;
     this.#name = name;
     this.#ctx = new OperationContext(store.clock, signal === undefined ? {} : { signal });
-    this.#endsAt = store.clock.now() + Math.min(timeoutMs ?? LONGEST_LEASE_MS, LONGEST_LEASE_MS);
+    this.#endsAt = store.clock.now() + Math.min(timeoutMs ?? MAX_LEASE_MS, MAX_LEASE_MS);
   }
 
   get handle(): this {
@@ -112,14 +112,14 @@ export class StoreBranch implements Branch<StoreBranch> {
   }
 
   async get(key: ByteString, locking: Locking | null): Promise<KeyValue | null> {
-    const kept = this.#writes.get(key);
-    if (kept !== undefined) return kvOf(key, kept);
-    const result = await this.#look(
+    const buffered = this.#writes.get(key);
+    if (buffered !== undefined) return kvOf(key, buffered);
+    const result = await this.#access(
       {
-        compare: this.#unlocked({ key, rangeEnd: "" }),
+        compare: this.#noWriteLocks({ key, rangeEnd: "" }),
         success: [getOp(key)],
         locks: [writeLocks({ key, rangeEnd: "" })],
-        what: this.#said(key),
+        description: this.#describeKey(key),
       },
       locking,
       locking === null ? null : { key: readLock(key, this.#name), value: "" },
@@ -127,59 +127,59 @@ export class StoreBranch implements Branch<StoreBranch> {
     const [kv = null] = rangeAt(result.responses, 0).kvs;
     const revision = kv?.modRevision ?? 0;
     const before = this.#reads.get(key);
-    if (before !== undefined && before !== revision) throw this.#changed(key);
+    if (before !== undefined && before !== revision) throw this.#keyChangedError(key);
     this.#reads.set(key, revision);
-    this.#looks += 1;
+    this.#readCount += 1;
     return kv;
   }
 
   async range(range: KeyRange, locking: Locking | null): Promise<readonly KeyValue[]> {
-    const result = await this.#look(
+    const result = await this.#access(
       {
-        compare: this.#unlocked(range),
+        compare: this.#noWriteLocks(range),
         success: [getOp(range.key, { rangeEnd: range.rangeEnd })],
         locks: [writeLocks(range)],
-        what: `a range starting at ${this.#said(range.key)}`,
+        description: `a range starting at ${this.#describeKey(range.key)}`,
       },
       locking,
       locking === null
         ? null
-        : { key: rangeLock(this.#name), value: encodeRanges([...this.#ranges.map((one) => one.range), range]) },
+        : { key: rangeLock(this.#name), value: encodeRanges([...this.#ranges.map((entry) => entry.range), range]) },
     );
     const { kvs } = rangeAt(result.responses, 0);
     for (const { key, modRevision } of kvs) {
       const before = this.#reads.get(key);
-      if (before !== undefined && before !== modRevision) throw this.#changed(key);
+      if (before !== undefined && before !== modRevision) throw this.#keyChangedError(key);
       this.#reads.set(key, modRevision);
     }
     this.#ranges.push({ range, revision: result.revision });
-    this.#looks += 1;
+    this.#readCount += 1;
     return this.#withWrites(range, kvs);
   }
 
-  async write(key: ByteString, intended: Intended, locking: Locking | null): Promise<void> {
+  async write(key: ByteString, write: BufferedWrite, locking: Locking | null): Promise<void> {
     if (key.startsWith(RESERVED)) {
       throw invalidArgument(
         `the key ${JSON.stringify(textOf(key))} is reserved for transaction records: use a key outside ${RESERVED}`,
       );
     }
     if (locking !== null && !this.#held.has(writeLock(key))) {
-      await this.#look(
+      await this.#access(
         {
-          compare: this.#free(key),
+          compare: this.#noLocks(key),
           success: [],
           locks: [writeLocks({ key, rangeEnd: "" }), ...othersReadLocks(key, this.#name)],
-          what: this.#said(key),
+          description: this.#describeKey(key),
         },
         locking,
         { key: writeLock(key), value: this.#name },
       );
     }
-    this.#writes.set(key, intended);
+    this.#writes.set(key, write);
   }
 
   async prepare(call: CallOptions): Promise<PreparedVote> {
-    this.#isOver = true;
+    this.#isWorkFinished = true;
     using ctx = new OperationContext(this.#store.clock, call);
     if (this.#writes.size === 0 && this.#reads.size === 0 && this.#ranges.length === 0) return "readOnly";
     const reads = [...this.#reads.keys()].filter((key) => !this.#writes.has(key));
@@ -206,53 +206,61 @@ export class StoreBranch implements Branch<StoreBranch> {
   }
 
   async commitAlone(call: CallOptions): Promise<void> {
-    this.#isOver = true;
+    this.#isWorkFinished = true;
     using ctx = new OperationContext(this.#store.clock, call);
     const locked = [...this.#held.keys()].map((key) => deleteOp(key));
-    const writes = [...this.#writes].map(([key, to]) => (to === null ? deleteOp(key) : putOp(key, to.value, to.lease)));
+    const writes = [...this.#writes].map(([key, write]) =>
+      write === null ? deleteOp(key) : putOp(key, write.value, write.lease),
+    );
     if (writes.length > 0) await this.#transact([...writes, ...locked], ctx);
     // What came with one answer was so at one moment.
-    else if (this.#looks > 1) await this.#seenAtOnce(ctx);
+    else if (this.#readCount > 1) await this.#validateReadOnly(ctx);
     void this.#release();
   }
 
   async rollback(): Promise<void> {
-    this.#isOver = true;
+    this.#isWorkFinished = true;
     this.#ctx[Symbol.dispose]();
     await this.#release();
   }
 
   /** Of a branch that writes nothing: all that it has read was so at one moment. */
-  async #seenAtOnce(ctx: OperationContext): Promise<void> {
+  async #validateReadOnly(ctx: OperationContext): Promise<void> {
     const backoff = new Backoff(this.#store.random, 4, 100);
     const ranges = this.#ranges.map(({ range }) => range);
     for (;;) {
-      const moment = await momentOf(this.#store, this.#reads, ranges, ctx.callOptions()).catch((error: unknown) => {
-        throw hasCode(error, "TOO_MANY_OPS") ? this.#tooLarge(this.#reads.size + ranges.length, error) : error;
-      });
-      if (moment === "as read") return;
-      if (moment === "changed") throw this.#changedMeanwhile();
+      const validation = await validateReads(this.#store, this.#reads, ranges, ctx.callOptions()).catch(
+        (error: unknown) => {
+          throw hasCode(error, "TOO_MANY_OPS") ? this.#tooLarge(this.#reads.size + ranges.length, error) : error;
+        },
+      );
+      if (validation === "as read") return;
+      if (validation === "changed") throw this.#readsChangedError();
       await ctx.sleep(backoff.next());
     }
   }
 
   /** All that was read is as it was, all that is written is free, and what is held still is: then `success`. */
-  async #transact(success: readonly RequestOp[], ctx: OperationContext, more: readonly Compare[] = []): Promise<void> {
+  async #transact(
+    success: readonly RequestOp[],
+    ctx: OperationContext,
+    extraCompares: readonly Compare[] = [],
+  ): Promise<void> {
     for (;;) {
       const { key, rangeEnd } = prefixRange(RANGES);
       const compare = [
-        ...[...this.#reads].map(([one, modRevision]) => comparison(one, { modRevision })),
+        ...[...this.#reads].map(([readKey, modRevision]) => comparison(readKey, { modRevision })),
         ...[...this.#reads.keys()]
-          .filter((one) => !this.#writes.has(one))
-          .flatMap((one) => this.#unlocked({ key: one, rangeEnd: "" })),
+          .filter((readKey) => !this.#writes.has(readKey))
+          .flatMap((readKey) => this.#noWriteLocks({ key: readKey, rangeEnd: "" })),
         ...this.#ranges.flatMap(({ range, revision }) => [
           comparison(range.key, { modRevision: revision + 1 }, "<", range.rangeEnd),
-          ...this.#unlocked(range),
+          ...this.#noWriteLocks(range),
         ]),
-        ...[...this.#writes.keys()].flatMap((one) => this.#free(one)),
+        ...[...this.#writes.keys()].flatMap((writtenKey) => this.#noLocks(writtenKey)),
         ...(this.#writes.size === 0 ? [] : [this.#noNewRanges()]),
         ...[...this.#held].map(([lock, revision]) => isCreatedAt(lock, revision)),
-        ...more,
+        ...extraCompares,
       ];
       const request = { compare, success, failure: [getOp(key, { rangeEnd })] };
       let result: TxnResult & { readonly header: { readonly revision: number } };
@@ -263,7 +271,7 @@ export class StoreBranch implements Branch<StoreBranch> {
         throw hasCode(error, "TOO_MANY_OPS") ? this.#tooLarge(compare.length, error) : error;
       }
       if (result.succeeded) return;
-      if (!this.#looksAtRanges(rangeAt(result.responses, 0).kvs, result.header.revision)) {
+      if (!this.#checkRangeLocks(rangeAt(result.responses, 0).kvs, result.header.revision)) {
         throw conflict(`another client changed or locked keys that the transaction uses in ${this.#participant}`);
       }
     }
@@ -273,34 +281,34 @@ export class StoreBranch implements Branch<StoreBranch> {
    * Reads at the present, if all that was read before is as it was; waits for others' locks that are in the way. With a
    * lock, takes that at the same moment.
    */
-  async #look(
-    attempt: Attempt,
+  async #access(
+    access: KeyAccess,
     locking: Locking | null,
     lock: { readonly key: ByteString; readonly value: ByteString } | null,
   ): Promise<TxnResult & { readonly revision: number }> {
     const { clock, random } = this.#store;
-    const before = this.#reads.size <= MOST_LOOKED_AT ? [...this.#reads] : [];
+    const before = this.#reads.size <= MAX_REVALIDATED_READS ? [...this.#reads] : [];
     const unchanged = before.map(([key, modRevision]) => comparison(key, { modRevision }));
-    const limit = locking === null ? Number.POSITIVE_INFINITY : clock.now() + locking.timeoutMs;
+    const deadline = locking === null ? Number.POSITIVE_INFINITY : clock.now() + locking.timeoutMs;
     const backoff = new Backoff(random, 4, 100);
     const { key: ranges, rangeEnd } = prefixRange(RANGES);
     for (;;) {
       this.#ctx.throwIfDone();
-      const isWrite = lock !== null && attempt.success.length === 0;
+      const isWrite = lock !== null && access.success.length === 0;
       const result = await this.#ctx.race(
         this.#store.txn(
           {
-            compare: [...attempt.compare, ...unchanged, ...(isWrite ? [this.#noNewRanges()] : [])],
+            compare: [...access.compare, ...unchanged, ...(isWrite ? [this.#noNewRanges()] : [])],
             success: [
-              ...attempt.success,
-              ...(lock === null ? [] : [putOp(lock.key, lock.value, await this.#leased())]),
+              ...access.success,
+              ...(lock === null ? [] : [putOp(lock.key, lock.value, await this.#getLease())]),
             ],
             failure: [
               getOp(ranges, { rangeEnd }),
-              ...attempt.locks.map(({ key, rangeEnd: end }) => getOp(key, { rangeEnd: end, keysOnly: false })),
+              ...access.locks.map(({ key, rangeEnd: end }) => getOp(key, { rangeEnd: end, keysOnly: false })),
             ],
           },
-          this.#call(),
+          this.#callOptions(),
         ),
       );
       const { revision } = result.header;
@@ -308,17 +316,17 @@ export class StoreBranch implements Branch<StoreBranch> {
         if (lock !== null && !this.#held.has(lock.key)) this.#held.set(lock.key, revision);
         return { ...result, revision };
       }
-      const inTheWay = attempt.locks.some((_lock, at) =>
+      const isBlocked = access.locks.some((_lock, at) =>
         rangeAt(result.responses, at + 1).kvs.some((kv) => !this.#held.has(kv.key)),
       );
-      const isFree = this.#looksAtRanges(rangeAt(result.responses, 0).kvs, revision, isWrite ? lock.key : null);
-      if (!inTheWay && isFree && isWrite) continue;
-      if (!inTheWay && !isWrite) {
-        throw this.#changedMeanwhile();
+      const isFree = this.#checkRangeLocks(rangeAt(result.responses, 0).kvs, revision, isWrite ? lock.key : null);
+      if (!isBlocked && isFree && isWrite) continue;
+      if (!isBlocked && !isWrite) {
+        throw this.#readsChangedError();
       }
-      if (clock.now() >= limit) {
+      if (clock.now() >= deadline) {
         throw conflict(
-          `${attempt.what} was locked by another transaction for over ${locking?.timeoutMs} ms, possibly in a deadlock`,
+          `${access.description} was locked by another transaction for over ${locking?.timeoutMs} ms, possibly in a deadlock`,
         );
       }
       await this.#ctx.sleep(backoff.next());
@@ -326,12 +334,12 @@ export class StoreBranch implements Branch<StoreBranch> {
   }
 
   /** Whether others' locks of ranges leave alone what is written; then they are not asked about again. */
-  #looksAtRanges(locks: readonly KeyValue[], revision: number, also: ByteString | null = null): boolean {
-    const others = locks.filter(({ key }) => key !== rangeLock(this.#name)).flatMap((kv) => rangesOf(kv));
-    const keys = [...this.#writes.keys(), ...(also === null ? [] : [also.slice(writeLock("").length)])];
+  #checkRangeLocks(locks: readonly KeyValue[], revision: number, extraLock: ByteString | null = null): boolean {
+    const others = locks.filter(({ key }) => key !== rangeLock(this.#name)).flatMap((kv) => decodeRanges(kv));
+    const keys = [...this.#writes.keys(), ...(extraLock === null ? [] : [extraLock.slice(writeLock("").length)])];
     if (others.some((range) => keys.some((key) => isWithin(range, key)))) return false;
-    const wasSeen = this.#rangesSeen >= this.#newest(locks) && this.#rangesSeen > 0;
-    this.#rangesSeen = revision;
+    const wasSeen = this.#rangeLocksCheckedRevision >= this.#newest(locks) && this.#rangeLocksCheckedRevision > 0;
+    this.#rangeLocksCheckedRevision = revision;
     return !wasSeen && locks.length > 0;
   }
 
@@ -341,20 +349,20 @@ export class StoreBranch implements Branch<StoreBranch> {
 
   #noNewRanges(): Compare {
     const { key, rangeEnd } = prefixRange(RANGES);
-    if (this.#rangesSeen === 0) return isAbsent(key, rangeEnd);
-    return comparison(key, { modRevision: this.#rangesSeen + 1 }, "<", rangeEnd);
+    if (this.#rangeLocksCheckedRevision === 0) return isAbsent(key, rangeEnd);
+    return comparison(key, { modRevision: this.#rangeLocksCheckedRevision + 1 }, "<", rangeEnd);
   }
 
   /** Nobody else is going to change it. */
-  #unlocked(range: KeyRange): Compare[] {
+  #noWriteLocks(range: KeyRange): Compare[] {
     const { key, rangeEnd } = writeLocks(range);
-    const mine = [...this.#held.keys()].filter((lock) => isWithin({ key, rangeEnd }, lock)).sort();
-    if (mine.length === 0) return [isAbsent(key, rangeEnd)];
+    const ownLocks = [...this.#held.keys()].filter((lock) => isWithin({ key, rangeEnd }, lock)).sort();
+    if (ownLocks.length === 0) return [isAbsent(key, rangeEnd)];
     if (rangeEnd === "") return [];
     // The gaps between one's own.
     const gaps: Compare[] = [];
     let from = key;
-    for (const lock of mine) {
+    for (const lock of ownLocks) {
       if (from < lock) gaps.push(isAbsent(from, lock));
       from = `${lock}\0`;
     }
@@ -363,18 +371,21 @@ export class StoreBranch implements Branch<StoreBranch> {
   }
 
   /** Nobody else has read it for good, or is going to change it. */
-  #free(key: ByteString): Compare[] {
+  #noLocks(key: ByteString): Compare[] {
     const readers = this.#held.has(readLock(key, this.#name))
       ? othersReadLocks(key, this.#name)
       : [prefixRange(readLock(key, ""))];
-    return [...this.#unlocked({ key, rangeEnd: "" }), ...readers.map((one) => isAbsent(one.key, one.rangeEnd))];
+    return [
+      ...this.#noWriteLocks({ key, rangeEnd: "" }),
+      ...readers.map((range) => isAbsent(range.key, range.rangeEnd)),
+    ];
   }
 
   #withWrites(range: KeyRange, kvs: readonly KeyValue[]): readonly KeyValue[] {
     const found = new Map(kvs.map((kv) => [kv.key, kv]));
-    for (const [key, to] of this.#writes) {
+    for (const [key, write] of this.#writes) {
       if (!isWithin(range, key)) continue;
-      const kv = kvOf(key, to);
+      const kv = kvOf(key, write);
       if (kv === null) found.delete(key);
       else found.set(key, kv);
     }
@@ -391,12 +402,12 @@ export class StoreBranch implements Branch<StoreBranch> {
   }
 
   /** Of locks before they are prepared: longer than the transaction may take, so that it need not be kept alive. */
-  #leased(): Promise<LeaseId> {
+  #getLease(): Promise<LeaseId> {
     // Nobody would give back what work that was not waited for takes now.
-    if (this.#isOver) throw transactionOver();
+    if (this.#isWorkFinished) throw transactionEnded();
     this.#lease ??= (async () => {
-      const leftMs = Math.max(0, this.#endsAt - this.#store.clock.now()) + LEASE_MARGIN_MS;
-      return (await this.#store.grantLease(Math.ceil(leftMs / 1_000), 0n, this.#call())).id;
+      const remainingMs = Math.max(0, this.#endsAt - this.#store.clock.now()) + LEASE_MARGIN_MS;
+      return (await this.#store.grantLease(Math.ceil(remainingMs / 1_000), 0n, this.#callOptions())).id;
     })();
     return this.#lease;
   }
@@ -409,20 +420,20 @@ export class StoreBranch implements Branch<StoreBranch> {
     await lease.then((id) => this.#store.revokeLease(id)).catch(() => undefined);
   }
 
-  #call(): CallOptions {
+  #callOptions(): CallOptions {
     return { signal: this.#ctx.signal, timeoutMs: Math.max(1, this.#endsAt - this.#store.clock.now()) };
   }
 
-  #said(key: ByteString): string {
+  #describeKey(key: ByteString): string {
     return `the key ${JSON.stringify(textOf(key))} of ${this.#participant}`;
   }
 
-  #changedMeanwhile(): QuorateError {
+  #readsChangedError(): QuorateError {
     return conflict(`another client changed keys that the transaction read in ${this.#participant}`);
   }
 
-  #changed(key: ByteString): QuorateError {
-    return conflict(`${this.#said(key)} was changed after the transaction read it`);
+  #keyChangedError(key: ByteString): QuorateError {
+    return conflict(`${this.#describeKey(key)} was changed after the transaction read it`);
   }
 
   #tooLarge(comparisons: number, cause: unknown): QuorateError {
@@ -438,7 +449,7 @@ export class StoreBranch implements Branch<StoreBranch> {
 }
 
 /** What a key will be, as far as that can be said before it is: of no revision. */
-function kvOf(key: ByteString, to: Intended): KeyValue | null {
-  if (to === null) return null;
-  return { key, value: to.value, lease: to.lease, createRevision: 0, modRevision: 0, version: 0 };
+function kvOf(key: ByteString, write: BufferedWrite): KeyValue | null {
+  if (write === null) return null;
+  return { key, value: write.value, lease: write.lease, createRevision: 0, modRevision: 0, version: 0 };
 }

@@ -14,7 +14,7 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { isParticipantName, TRANSACTION_PREFIX } from "../names.ts";
 import type { BranchStatus, Participant, TransactionName, TransactionRecords } from "../participant.ts";
-import { BRANCHES, type BranchRecord, branchKey, branchOf, rangeLock, readLock, writeLock } from "./layout.ts";
+import { BRANCHES, type BranchRecord, branchKey, decodeBranch, rangeLock, readLock, writeLock } from "./layout.ts";
 import { StoreBranch } from "./store-branch.ts";
 import { StoreRecords } from "./store-records.ts";
 
@@ -36,35 +36,35 @@ export class StoreParticipant implements Participant<StoreBranch> {
 
   async commit(transaction: TransactionName, call: CallOptions): Promise<void> {
     using ctx = new OperationContext(this.store.clock, call);
-    const gone = new Set<LeaseId>();
+    const expiredLeases = new Set<LeaseId>();
     for (;;) {
-      const kv = await this.#record(transaction, ctx);
+      const kv = await this.#readRecord(transaction, ctx);
       if (kv === null) return;
-      const record = branchOf(kv);
-      const made = [...record.writes].map(([key, to]) =>
+      const record = decodeBranch(kv);
+      const writes = [...record.writes].map(([key, write]) =>
         // A key of a lease that has ended is gone with it.
-        to === null || gone.has(to.lease) ? deleteOp(key) : putOp(key, to.value, to.lease),
+        write === null || expiredLeases.has(write.lease) ? deleteOp(key) : putOp(key, write.value, write.lease),
       );
       try {
-        await this.#end(transaction, kv, [...made, ...locks(transaction, record)], ctx);
+        await this.#end(transaction, kv, [...writes, ...releaseOps(transaction, record)], ctx);
         return;
       } catch (error) {
         if (!hasCode(error, "LEASE_NOT_FOUND")) throw error;
-        for (const to of record.writes.values())
-          if (to !== null && to.lease !== 0n) await this.#noteIfGone(to.lease, gone, ctx);
+        for (const write of record.writes.values())
+          if (write !== null && write.lease !== 0n) await this.#addIfExpired(write.lease, expiredLeases, ctx);
       }
     }
   }
 
   async abort(transaction: TransactionName, call: CallOptions): Promise<void> {
     using ctx = new OperationContext(this.store.clock, call);
-    const kv = await this.#record(transaction, ctx);
-    if (kv !== null) await this.#end(transaction, kv, locks(transaction, branchOf(kv)), ctx);
+    const kv = await this.#readRecord(transaction, ctx);
+    if (kv !== null) await this.#end(transaction, kv, releaseOps(transaction, decodeBranch(kv)), ctx);
   }
 
   async status(transaction: TransactionName, call: CallOptions): Promise<BranchStatus> {
     using ctx = new OperationContext(this.store.clock, call);
-    return (await this.#record(transaction, ctx)) === null ? "unknown" : "prepared";
+    return (await this.#readRecord(transaction, ctx)) === null ? "unknown" : "prepared";
   }
 
   async inDoubt(call: CallOptions): Promise<readonly TransactionName[]> {
@@ -73,7 +73,7 @@ export class StoreParticipant implements Participant<StoreBranch> {
     return kvs.map((kv) => kv.key.slice(BRANCHES.length));
   }
 
-  async #record(transaction: TransactionName, ctx: OperationContext): Promise<KeyValue | null> {
+  async #readRecord(transaction: TransactionName, ctx: OperationContext): Promise<KeyValue | null> {
     const { kvs } = await ctx.race(this.store.range(rangeRequest(branchKey(transaction)), ctx.callOptions()));
     return kvs[0] ?? null;
   }
@@ -89,9 +89,9 @@ export class StoreParticipant implements Participant<StoreBranch> {
     await this.store.txn({ compare, success, failure: [] }, ctx.callOptions());
   }
 
-  async #noteIfGone(lease: LeaseId, gone: Set<LeaseId>, ctx: OperationContext): Promise<void> {
+  async #addIfExpired(lease: LeaseId, expiredLeases: Set<LeaseId>, ctx: OperationContext): Promise<void> {
     const { ttlSeconds } = await ctx.race(this.store.leaseState(lease, false, ctx.callOptions()));
-    if (ttlSeconds < 0) gone.add(lease);
+    if (ttlSeconds < 0) expiredLeases.add(lease);
   }
 }
 
@@ -122,7 +122,7 @@ export function storeParticipant(name: string, kv: { readonly store: Store }): P
 }
 
 /** All that a branch has locked, and its record. */
-function locks(transaction: TransactionName, { writes, reads, hasRanges }: BranchRecord): readonly RequestOp[] {
+function releaseOps(transaction: TransactionName, { writes, reads, hasRanges }: BranchRecord): readonly RequestOp[] {
   return [
     ...[...writes.keys()].map((key) => deleteOp(writeLock(key))),
     ...reads.map((key) => deleteOp(readLock(key, transaction))),

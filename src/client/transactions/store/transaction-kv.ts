@@ -7,7 +7,7 @@ import { encodeWith } from "../../kv/codec.ts";
 import { LEASE, leaseIdOf, type Scope } from "../../kv/conditions.ts";
 import { Entry } from "../../kv/entry.ts";
 import { type Key, type Keys, keyIn, keysIn } from "../../kv/key-range.ts";
-import type { WorkCalls } from "../in-flight-calls.ts";
+import type { InFlightCalls } from "../in-flight-calls.ts";
 import { type Locking, lockingOf, type StoreBranch } from "./store-branch.ts";
 
 /** Concurrency control options of `tx.on(kv)`. */
@@ -36,11 +36,16 @@ const OPTIONS: Spec<TransactionKvOptions> = {
 export class TransactionKv<In, Out> {
   readonly #branch: Promise<StoreBranch>;
   readonly #scope: Scope<In, Out>;
-  readonly #calls: WorkCalls;
+  readonly #calls: InFlightCalls;
   readonly #locking: Locking | null;
 
   /** @internal `tx.on(kv)` makes them. @throws QuorateError `INVALID_ARGUMENT` */
-  constructor(branch: Promise<StoreBranch>, scope: Scope<In, Out>, calls: WorkCalls, options: TransactionKvOptions) {
+  constructor(
+    branch: Promise<StoreBranch>,
+    scope: Scope<In, Out>,
+    calls: InFlightCalls,
+    options: TransactionKvOptions,
+  ) {
     const { locking = "optimistic", lockTimeoutMs } = checkOptions("tx.on", options, OPTIONS);
     this.#branch = branch;
     this.#scope = scope;
@@ -77,7 +82,7 @@ export class TransactionKv<In, Out> {
     await this.#call((branch) => branch.write(keyIn(this.#scope.prefix, key), null, this.#locking));
   }
 
-  #call<T>(make: (branch: StoreBranch) => Promise<T>): Promise<T> {
-    return this.#calls.run(async () => await make(await this.#branch));
+  #call<T>(operation: (branch: StoreBranch) => Promise<T>): Promise<T> {
+    return this.#calls.run(async () => await operation(await this.#branch));
   }
 }

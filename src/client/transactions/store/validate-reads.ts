@@ -14,26 +14,26 @@ import { getOp, prefixRange, rangeAt } from "../../kv/requests.ts";
 import { writeLock, writeLocks } from "./layout.ts";
 
 /** `locked`: as it was, and some of it is about to be changed, or not. */
-export type Moment = "as read" | "changed" | "locked";
+export type ReadValidation = "as read" | "changed" | "locked";
 
 /** @param reads what was read, ranges included, by the revision that made it; 0: there was none */
-export async function momentOf(
+export async function validateReads(
   store: Store,
   reads: ReadonlyMap<ByteString, number>,
   ranges: readonly KeyRange[],
   call: CallOptions,
-): Promise<Moment> {
+): Promise<ReadValidation> {
   const isInRange = (key: ByteString): boolean => ranges.some((range) => isWithin(range, key));
   const keysOf = ({ key, rangeEnd }: KeyRange): RequestOp => getOp(key, { rangeEnd, keysOnly: true });
-  const alone = [...reads.keys()].filter((key) => !isInRange(key)).map((key) => ({ key, rangeEnd: "" }));
-  const success = [writeLocks(prefixRange("")), ...ranges, ...alone].map(keysOf);
+  const singleKeys = [...reads.keys()].filter((key) => !isInRange(key)).map((key) => ({ key, rangeEnd: "" }));
+  const success = [writeLocks(prefixRange("")), ...ranges, ...singleKeys].map(keysOf);
   const { responses } = await store.txn({ compare: [], success, failure: [] }, call);
   const [locks = [], ...found] = success.map((_op, at) => rangeAt(responses, at).kvs);
-  const now = new Map(found.flat().map(({ key, modRevision }) => [key, modRevision]));
-  const isAsRead =
-    [...reads].every(([key, revision]) => (now.get(key) ?? 0) === revision) &&
-    [...now.keys()].every((key) => reads.has(key));
-  if (!isAsRead) return "changed";
+  const current = new Map(found.flat().map(({ key, modRevision }) => [key, modRevision]));
+  const isUnchanged =
+    [...reads].every(([key, revision]) => (current.get(key) ?? 0) === revision) &&
+    [...current.keys()].every((key) => reads.has(key));
+  if (!isUnchanged) return "changed";
   const locked = locks.map(({ key }) => key.slice(writeLock("").length));
   return locked.some((key) => reads.has(key) || isInRange(key)) ? "locked" : "as read";
 }

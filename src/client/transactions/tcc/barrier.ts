@@ -54,7 +54,7 @@ export interface CallBarrier<Tx> {
 export type CallOperation = "run" | "compensate" | "try" | "confirm" | "cancel";
 
 /** A key taken apart. */
-export interface CallParts {
+export interface ParsedCallKey {
   readonly branch: string;
   readonly operation: CallOperation;
   /** What it undoes; null: it undoes nothing. */
@@ -69,11 +69,11 @@ const UNDOES: Readonly<Record<CallOperation, CallOperation | null>> = {
   cancel: "try",
 };
 /** Rows have room for so many characters of a branch; an id of 60 Chinese characters gives more. */
-const LONGEST_BRANCH = 500;
-const KEPT_OF_LONGER = 400;
+const MAX_BRANCH_LENGTH = 500;
+const TRUNCATED_PREFIX_LENGTH = 400;
 
 /** @throws QuorateError `INVALID_ARGUMENT` */
-export async function partsOfKey(key: string): Promise<CallParts> {
+export async function parseCallKey(key: string): Promise<ParsedCallKey> {
   is.text(key, "barrier.once", "key");
   const at = key.lastIndexOf("/");
   const operation = key.slice(at + 1);
@@ -81,22 +81,22 @@ export async function partsOfKey(key: string): Promise<CallParts> {
     throw invalidArgument(`invalid idempotency key ${JSON.stringify(key)}: pass the step's context.key`);
   }
   const known = operation as CallOperation;
-  return { branch: await shortened(key.slice(0, at)), operation: known, undoes: UNDOES[known] };
+  return { branch: await shortenBranch(key.slice(0, at)), operation: known, undoes: UNDOES[known] };
 }
 
 /** What is too long ends with its hash, behind a character that no key of a step has. */
-async function shortened(branch: string): Promise<string> {
-  if (branch.length <= LONGEST_BRANCH) return branch;
-  return `${branch.slice(0, KEPT_OF_LONGER)}#${await sha256(new TextEncoder().encode(branch))}`;
+async function shortenBranch(branch: string): Promise<string> {
+  if (branch.length <= MAX_BRANCH_LENGTH) return branch;
+  return `${branch.slice(0, TRUNCATED_PREFIX_LENGTH)}#${await sha256(new TextEncoder().encode(branch))}`;
 }
 
 /** For a try that comes after its cancel. */
-export function cancelledBefore({ branch, operation }: CallParts): QuorateError {
+export function cancelledBefore({ branch, operation }: ParsedCallKey): QuorateError {
   return refused(`${operation} of ${branch} arrived after its compensation, so it was rejected and had no effect`);
 }
 
 /** For a row that a barrier did not write. */
-export function brokenRow(key: string, found: unknown): QuorateError {
+export function malformedRow(key: string, found: unknown): QuorateError {
   return new QuorateError(
     "MALFORMED",
     GrpcStatus.dataLoss,

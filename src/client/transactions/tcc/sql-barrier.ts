@@ -9,7 +9,7 @@ import { stringifyResult } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { partiallyCommitted } from "../errors.ts";
 import { sha256 } from "../sha256.ts";
-import { type BarrierResult, brokenRow, type CallBarrier, cancelledBefore, partsOfKey } from "./barrier.ts";
+import { type BarrierResult, type CallBarrier, cancelledBefore, malformedRow, parseCallKey } from "./barrier.ts";
 
 /** The result of an SQL statement. */
 export interface SqlOutcome {
@@ -95,20 +95,20 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
     },
     async once<T>(key: string, work: (tx: Tx) => Promise<T> | T): Promise<BarrierResult<T>> {
       is.callback(work, "barrier.once", "work");
-      const parts = await partsOfKey(is.text(key, "barrier.once", "key"));
+      const parts = await parseCallKey(is.text(key, "barrier.once", "key"));
       const { operation, undoes } = parts;
       const branch = dialect === "mariadb" ? await asciiBranch(parts.branch) : parts.branch;
       const at = Math.floor(now());
       return await transaction(async (tx): Promise<BarrierResult<T>> => {
-        const insert = async (which: string): Promise<boolean> =>
-          (await change(tx, statements.insert, [branch, which, operation, at])) === 1;
+        const insert = async (rowOperation: string): Promise<boolean> =>
+          (await change(tx, statements.insert, [branch, rowOperation, operation, at])) === 1;
         // The undone operation's row first: who does both waits here for the other.
         const isEmpty = undoes !== null && (await insert(undoes));
         const isFirst = await insert(operation);
         if (isEmpty) return { did: "empty" };
         if (!isFirst) {
           const own = await rowOf(tx, branch, operation);
-          if (own === null) throw brokenRow(key, own);
+          if (own === null) throw malformedRow(key, own);
           if (own.cause !== operation) throw cancelledBefore(parts);
           const origin = undoes === null ? null : await rowOf(tx, branch, undoes);
           if (origin?.cause === operation) return { did: "empty" };

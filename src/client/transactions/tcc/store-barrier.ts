@@ -16,7 +16,7 @@ import type { Kv } from "../../kv/kv.ts";
 import { keyPart, namePrefix } from "../../kv/names.ts";
 import { TRANSACTION, type Transaction, type TransactionOptions } from "../../kv/transaction.ts";
 import { TtlLeases } from "../../session/ttl-leases.ts";
-import { type BarrierResult, brokenRow, type CallBarrier, cancelledBefore, partsOfKey } from "./barrier.ts";
+import { type BarrierResult, type CallBarrier, cancelledBefore, malformedRow, parseCallKey } from "./barrier.ts";
 
 /** Options of `storeBarrier`. */
 export interface StoreBarrierOptions {
@@ -41,7 +41,7 @@ interface Row {
 }
 
 const WEEK_MS = 604_800_000;
-const KEPT_MARGIN_MS = 60_000;
+const LEASE_MARGIN_MS = 60_000;
 /** The default limit of a request. A larger result would fail the commit. */
 const MAX_RESULT_BYTES = 1.5 * 1024 * 1024;
 
@@ -66,7 +66,7 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
   const { keepMs = WEEK_MS } = checkOptions("storeBarrier", options, { keepMs: period });
   const prefix = namePrefix("barrier", name);
   const { store } = kv;
-  const kept = new TtlLeases(store, keepMs, KEPT_MARGIN_MS);
+  const retentionLeases = new TtlLeases(store, keepMs, LEASE_MARGIN_MS);
   return {
     async once<T>(
       key: string,
@@ -75,23 +75,25 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
     ): Promise<BarrierResult<T>> {
       is.callback(work, "barrier.once", "work");
       options = checkOptions("barrier.once", options, TRANSACTION);
-      const parts = await partsOfKey(key);
+      const parts = await parseCallKey(key);
       const { branch, operation, undoes } = parts;
-      const rowOf = (which: string): Uint8Array => bytesOf(`${prefix}${keyPart(branch, "a branch")}/${which}`);
+      const rowKey = (rowOperation: string): Uint8Array =>
+        bytesOf(`${prefix}${keyPart(branch, "a branch")}/${rowOperation}`);
       using ctx = new OperationContext(store.clock, options);
-      const pass = async (tx: Transaction<Encoded, string>, lease: LeaseId): Promise<BarrierResult<T>> => {
-        const read = async (which: string): Promise<Row | null> => {
-          const entry = await tx.get(rowOf(which));
+      const runOnce = async (tx: Transaction<Encoded, string>, lease: LeaseId): Promise<BarrierResult<T>> => {
+        const read = async (rowOperation: string): Promise<Row | null> => {
+          const entry = await tx.get(rowKey(rowOperation));
           if (entry === null) return null;
           const row = entry.json<Partial<Row> | null>();
-          if (typeof row?.by !== "string") throw brokenRow(key, row);
+          if (typeof row?.by !== "string") throw malformedRow(key, row);
           return row as Row;
         };
-        const put = (which: string, row: Row): void => tx.put(rowOf(which), JSON.stringify(row), { lease });
+        const put = (rowOperation: string, row: Row): void =>
+          tx.put(rowKey(rowOperation), JSON.stringify(row), { lease });
         const [own, origin] = [await read(operation), undoes === null ? null : await read(undoes)];
         if (own !== null && own.by !== operation) throw cancelledBefore(parts);
         if (undoes !== null && (origin === null || origin.by === operation)) {
-          if (own === null) for (const which of [undoes, operation]) put(which, { by: operation });
+          if (own === null) for (const rowOperation of [undoes, operation]) put(rowOperation, { by: operation });
           return { did: "empty" };
         }
         if (own !== null) return { did: "duplicate", result: own.result as T };
@@ -101,15 +103,15 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
         return { did: "done", result };
       };
       const attempt = async (): Promise<BarrierResult<T>> => {
-        const lease = await kept.lease(ctx);
-        return await kv.transaction((tx) => pass(tx, lease), options);
+        const lease = await retentionLeases.lease(ctx);
+        return await kv.transaction((tx) => runOnce(tx, lease), options);
       };
       try {
         return await attempt();
       } catch (error) {
         if (!hasCode(error, "LEASE_NOT_FOUND")) throw error;
         // Its rows' lease may have gone before its time, as when the store was restored from a backup.
-        kept.retire();
+        retentionLeases.retire();
         return await attempt();
       }
     },

@@ -96,8 +96,8 @@ export class TccPlan<Input, Outputs> {
       const { retry = {}, endRetry = {}, timeoutMs } = service;
       const limit = timeoutMs === undefined ? {} : { timeoutMs };
       tries[name] = {
-        run: (input, context) => service.try(input, named(context, name, "try")),
-        compensate: (input, context) => service.cancel(input, named(context, name, "cancel")),
+        run: (input, context) => service.try(input, serviceContext(context, name, "try")),
+        compensate: (input, context) => service.cancel(input, serviceContext(context, name, "cancel")),
         retry,
         compensateRetry: endRetry,
         ...limit,
@@ -105,7 +105,7 @@ export class TccPlan<Input, Outputs> {
       confirms[`${name}${CONFIRM}`] = {
         run: async (input, context) => {
           const output = (context.outputs as Readonly<Record<string, unknown>>)[name] ?? null;
-          await service.confirm(input, named({ ...context, output }, name, "confirm"));
+          await service.confirm(input, serviceContext({ ...context, output }, name, "confirm"));
           // What a confirmation says is of no use to anybody.
           return undefined;
         },
@@ -119,7 +119,11 @@ export class TccPlan<Input, Outputs> {
 }
 
 /** A step's context as the service is to see it: a service is one branch, whatever it is told. */
-function named<Context extends StepContext<unknown>>(context: Context, name: string, operation: string): Context {
+function serviceContext<Context extends StepContext<unknown>>(
+  context: Context,
+  name: string,
+  operation: string,
+): Context {
   const branch = `${context.branch.slice(0, context.branch.lastIndexOf("/"))}/${name}`;
   return { ...context, step: name, branch, key: `${branch}/${operation}` };
 }

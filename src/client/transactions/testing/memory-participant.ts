@@ -37,7 +37,7 @@ export interface MemoryHandle {
   set(key: string, value: string): Promise<void>;
 }
 
-interface Share {
+interface BranchState {
   /** Keys that it has read or written, which nobody else has meanwhile. */
   readonly locked: Set<string>;
   readonly writes: Map<string, string>;
@@ -45,12 +45,12 @@ interface Share {
 }
 
 /** What is kept, whoever looks at it. */
-export class MemoryPlace {
+export class MemoryDatabase {
   readonly name: string;
   readonly values: Map<string, string> = new Map();
   /** The records of three-phase commit. */
   readonly records: Map<TransactionName, string> = new Map();
-  readonly #shares = new Map<TransactionName, Share>();
+  readonly #branches = new Map<TransactionName, BranchState>();
   /** What was asked for, of all processes, in its order: `commit quorate-…`. */
   readonly log: string[] = [];
 
@@ -59,93 +59,93 @@ export class MemoryPlace {
   }
 
   get inDoubt(): readonly TransactionName[] {
-    return [...this.#shares].filter(([, { prepared }]) => prepared).map(([name]) => name);
+    return [...this.#branches].filter(([, { prepared }]) => prepared).map(([name]) => name);
   }
 
-  share(name: TransactionName): Share {
-    const found = this.#shares.get(name);
+  getOrCreateBranch(name: TransactionName): BranchState {
+    const found = this.#branches.get(name);
     if (found !== undefined) return found;
-    const share: Share = { locked: new Set(), writes: new Map(), prepared: false };
-    this.#shares.set(name, share);
-    return share;
+    const branch: BranchState = { locked: new Set(), writes: new Map(), prepared: false };
+    this.#branches.set(name, branch);
+    return branch;
   }
 
-  holds(name: TransactionName): boolean {
-    return this.#shares.has(name);
+  hasBranch(name: TransactionName): boolean {
+    return this.#branches.has(name);
   }
 
   /** @throws QuorateError `CONFLICT` if another one has it */
   lock(name: TransactionName, key: string): void {
-    for (const [other, { locked }] of this.#shares) {
-      if (other !== name && locked.has(key)) throw held(`${key} of ${this.name} is locked by ${other}`);
+    for (const [other, { locked }] of this.#branches) {
+      if (other !== name && locked.has(key)) throw lockConflict(`${key} of ${this.name} is locked by ${other}`);
     }
-    this.share(name).locked.add(key);
+    this.getOrCreateBranch(name).locked.add(key);
   }
 
   prepare(name: TransactionName): PreparedVote {
-    const share = this.#shares.get(name);
-    if (share === undefined) throw refused(`${name} is not under way at ${this.name}`);
-    if (share.writes.size === 0) {
-      this.#shares.delete(name);
+    const branch = this.#branches.get(name);
+    if (branch === undefined) throw refused(`${name} is not under way at ${this.name}`);
+    if (branch.writes.size === 0) {
+      this.#branches.delete(name);
       return "readOnly";
     }
-    share.prepared = true;
+    branch.prepared = true;
     return "yes";
   }
 
   commit(name: TransactionName): void {
-    const share = this.#shares.get(name);
-    if (share === undefined) return;
-    for (const [key, value] of share.writes) this.values.set(key, value);
-    this.#shares.delete(name);
+    const branch = this.#branches.get(name);
+    if (branch === undefined) return;
+    for (const [key, value] of branch.writes) this.values.set(key, value);
+    this.#branches.delete(name);
   }
 
   /** @param prepared only what was prepared, or only what was not */
   undo(name: TransactionName, prepared: boolean): void {
-    if (this.#shares.get(name)?.prepared === prepared) this.#shares.delete(name);
+    if (this.#branches.get(name)?.prepared === prepared) this.#branches.delete(name);
   }
 }
 
 /** One process's way to a place. */
 export class MemoryParticipant implements Participant<MemoryHandle> {
   readonly name: string;
-  readonly place: MemoryPlace;
+  readonly database: MemoryDatabase;
   /** Milliseconds that a call takes, there and back. */
   latencyMs = 2;
   readonly records: TransactionRecords = {
     ready: () => Promise.resolve(),
-    read: (name, call) => this.#call("read", name, call, () => this.place.records.get(name) ?? null),
+    read: (name, call) => this.#call("read", name, call, () => this.database.records.get(name) ?? null),
     replace: (name, expected, next, call) =>
       this.#call("replace", name, call, () => {
-        const matches = (this.place.records.get(name) ?? null) === expected;
-        if (matches) this.place.records.set(name, next);
+        const matches = (this.database.records.get(name) ?? null) === expected;
+        if (matches) this.database.records.set(name, next);
         return matches;
       }),
     delete: (names, call) =>
       this.#call("delete", names.join(), call, () => {
-        for (const name of names) this.place.records.delete(name);
+        for (const name of names) this.database.records.delete(name);
       }),
-    list: (call) => this.#call("list", "records", call, () => new Map(this.place.records)),
+    list: (call) => this.#call("list", "records", call, () => new Map(this.database.records)),
   };
   readonly #clock: Clock;
   readonly #faults: { readonly call: CallName; readonly fault: CallFault }[] = [];
-  readonly #begun = new Set<TransactionName>();
+  readonly #startedBranches = new Set<TransactionName>();
   #unreachable = false;
 
-  constructor(place: MemoryPlace, clock: Clock) {
-    this.name = place.name;
-    this.place = place;
+  constructor(database: MemoryDatabase, clock: Clock) {
+    this.name = database.name;
+    this.database = database;
     this.#clock = clock;
   }
 
   /** What becomes of the next call of this kind; several in the order in which they are given. */
-  next(call: CallName, fault: CallFault): void {
+  injectFault(call: CallName, fault: CallFault): void {
     this.#faults.push({ call, fault });
   }
 
   /** Its process is gone, and with it what it had not prepared. */
-  die(): void {
-    for (const name of this.#begun) this.place.undo(name, false);
+  crash(): void {
+    for (const name of this.#startedBranches) this.database.undo(name, false);
   }
 
   /** Whether calls come through at all. */
@@ -154,76 +154,76 @@ export class MemoryParticipant implements Participant<MemoryHandle> {
   }
 
   async begin(name: TransactionName, call: CallOptions): Promise<Branch<MemoryHandle>> {
-    await this.#call("begin", name, call, () => this.place.share(name));
-    this.#begun.add(name);
+    await this.#call("begin", name, call, () => this.database.getOrCreateBranch(name));
+    this.#startedBranches.add(name);
     return {
       handle: {
         get: (key) => this.#call("work", name, {}, () => this.#get(name, key)),
         set: (key, value) => this.#call("work", name, {}, () => this.#set(name, key, value)),
       },
-      prepare: (options) => this.#call("prepare", name, options, () => this.place.prepare(name)),
+      prepare: (options) => this.#call("prepare", name, options, () => this.database.prepare(name)),
       commitAlone: (options) =>
         this.#call("commitAlone", name, options, () => {
-          if (!this.place.holds(name)) throw refused(`${name} is not under way at ${this.place.name}`);
-          this.place.commit(name);
+          if (!this.database.hasBranch(name)) throw refused(`${name} is not under way at ${this.database.name}`);
+          this.database.commit(name);
         }),
       rollback: async (options) => {
-        await this.#call("rollback", name, options, () => this.place.undo(name, false)).catch(() => {
-          this.place.undo(name, false);
+        await this.#call("rollback", name, options, () => this.database.undo(name, false)).catch(() => {
+          this.database.undo(name, false);
         });
       },
     };
   }
 
   commit(name: TransactionName, call: CallOptions): Promise<void> {
-    return this.#call("commit", name, call, () => this.place.commit(name));
+    return this.#call("commit", name, call, () => this.database.commit(name));
   }
 
   abort(name: TransactionName, call: CallOptions): Promise<void> {
-    return this.#call("abort", name, call, () => this.place.undo(name, true));
+    return this.#call("abort", name, call, () => this.database.undo(name, true));
   }
 
   async status(name: TransactionName): Promise<BranchStatus> {
     if (this.#unreachable) throw unreachable(this.name);
-    return this.place.inDoubt.includes(name) ? "prepared" : "unknown";
+    return this.database.inDoubt.includes(name) ? "prepared" : "unknown";
   }
 
   async inDoubt(): Promise<readonly TransactionName[]> {
     if (this.#unreachable) throw unreachable(this.name);
-    return this.place.inDoubt;
+    return this.database.inDoubt;
   }
 
   #get(name: TransactionName, key: string): string | null {
-    this.place.lock(name, key);
-    return this.place.share(name).writes.get(key) ?? this.place.values.get(key) ?? null;
+    this.database.lock(name, key);
+    return this.database.getOrCreateBranch(name).writes.get(key) ?? this.database.values.get(key) ?? null;
   }
 
   #set(name: TransactionName, key: string, value: string): void {
-    this.place.lock(name, key);
-    this.place.share(name).writes.set(key, value);
+    this.database.lock(name, key);
+    this.database.getOrCreateBranch(name).writes.set(key, value);
   }
 
   #call<T>(call: CallName, name: TransactionName, { signal }: CallOptions, run: () => T): Promise<T> {
-    const at = this.#faults.findIndex((one) => one.call === call);
+    const at = this.#faults.findIndex((entry) => entry.call === call);
     const fault = at < 0 ? null : (this.#faults.splice(at, 1)[0]?.fault ?? null);
     return new Promise((resolve, reject) => {
       const half = this.latencyMs / 2;
-      const answer = (say: () => void): void => void this.#clock.after(half, say, true);
+      const respond = (settle: () => void): void => void this.#clock.after(half, settle, true);
       signal?.addEventListener("abort", () => reject(signal.reason), { once: true });
-      const carryOut = (): void => {
-        this.place.log.push(`${call} ${name}`);
-        if (fault === "refuse") return answer(() => reject(refused(`${call}: ordered by the test`)));
+      const execute = (): void => {
+        this.database.log.push(`${call} ${name}`);
+        if (fault === "refuse") return respond(() => reject(refused(`${call}: ordered by the test`)));
         try {
           const result = run();
-          if (fault === "lost") answer(() => reject(lost(call)));
-          else answer(() => resolve(result));
+          if (fault === "lost") respond(() => reject(responseLost(call)));
+          else respond(() => resolve(result));
         } catch (error) {
-          answer(() => reject(error));
+          respond(() => reject(error));
         }
       };
-      if (this.#unreachable) return answer(() => reject(unreachable(this.name)));
+      if (this.#unreachable) return respond(() => reject(unreachable(this.name)));
       if (typeof fault === "object" && fault !== null) {
-        answer(() => reject(lost(call)));
+        respond(() => reject(responseLost(call)));
         this.#clock.after(fault.lateMs, () => {
           try {
             run();
@@ -233,7 +233,7 @@ export class MemoryParticipant implements Participant<MemoryHandle> {
         });
         return;
       }
-      this.#clock.after(half, carryOut, true);
+      this.#clock.after(half, execute, true);
     });
   }
 }
@@ -242,11 +242,11 @@ function refused(message: string): QuorateError {
   return new QuorateError("REFUSED", GrpcStatus.aborted, message);
 }
 
-function held(message: string): QuorateError {
+function lockConflict(message: string): QuorateError {
   return new QuorateError("CONFLICT", GrpcStatus.aborted, message, { retryable: true });
 }
 
-function lost(call: CallName): QuorateError {
+function responseLost(call: CallName): QuorateError {
   return new QuorateError("OUTCOME_UNKNOWN", GrpcStatus.unknown, `the answer to ${call} was lost`, {
     retryable: false,
   });

@@ -19,6 +19,6 @@ export async function callWithTimeout<T>(
   timeoutMs: number,
   send: (call: CallOptions) => Promise<T>,
 ): Promise<T> {
-  using ctx = new OperationContext(clock, { timeoutMs, what: `participant ${participant}` });
+  using ctx = new OperationContext(clock, { timeoutMs, label: `participant ${participant}` });
   return await ctx.race(send({ timeoutMs }));
 }

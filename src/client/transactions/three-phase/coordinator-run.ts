@@ -2,10 +2,10 @@
 
 import { assert } from "../../../errors.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import type { Ballot, Commit } from "../coordinator/attempt.ts";
-import type { Party } from "../coordinator/participant-adapter.ts";
+import type { Commit, CommitRequest } from "../coordinator/attempt.ts";
+import type { ParticipantAdapter } from "../coordinator/participant-adapter.ts";
 import type { RecordedVote } from "../coordinator/records.ts";
-import type { Ending } from "../coordinator/two-phase-run.ts";
+import type { CommitResult } from "../coordinator/two-phase-run.ts";
 import { conflict } from "../errors.ts";
 import type { TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
@@ -24,11 +24,11 @@ const FINISH_LIMIT_MS = 60_000;
 
 export class CoordinatorRun implements Commit {
   readonly driver: Driver;
-  readonly decided: Promise<Ending>;
+  readonly decided: Promise<CommitResult>;
   readonly applyTimeoutMs: number = CALL_TIMEOUT_MS;
   readonly #ports: Ports;
   readonly #name: TransactionName;
-  readonly #ballot: Ballot;
+  readonly #ballot: CommitRequest;
   readonly #deletions: Deletions;
   readonly #records: RecordAccess;
   readonly #votes = new Map<string, RecordedVote>();
@@ -36,13 +36,13 @@ export class CoordinatorRun implements Commit {
   readonly #creating = new Map<string, Promise<unknown>>();
   readonly #voting = new AbortController();
 
-  constructor(ports: Ports, name: TransactionName, ballot: Ballot, deletions: Deletions) {
+  constructor(ports: Ports, name: TransactionName, ballot: CommitRequest, deletions: Deletions) {
     this.#ports = ports;
     this.#name = name;
     this.#ballot = ballot;
     this.#deletions = deletions;
     this.#records = new RecordAccess(name);
-    for (const party of ballot.parties) this.#votes.set(party.name, "none");
+    for (const adapter of ballot.participants) this.#votes.set(adapter.name, "none");
     const { clock } = ports;
     const startedAt = clock.now();
     const createdAt = Math.round(clock.wallClock());
@@ -67,7 +67,7 @@ export class CoordinatorRun implements Commit {
     return Object.fromEntries(this.#votes);
   }
 
-  async #decision(): Promise<Ending> {
+  async #decision(): Promise<CommitResult> {
     const { driver } = this;
     const { ctx } = this.#ballot;
     let cause: unknown = null;
@@ -90,51 +90,51 @@ export class CoordinatorRun implements Commit {
   }
 
   async #send(request: Request): Promise<Reply> {
-    const party = this.#ballot.parties.find(({ name }) => name === request.to);
-    assert(party !== undefined && request.type !== "inspect", `a coordinator sends ${request.type} to ${request.to}`);
+    const adapter = this.#ballot.participants.find(({ name }) => name === request.to);
+    assert(adapter !== undefined && request.type !== "inspect", `a coordinator sends ${request.type} to ${request.to}`);
     switch (request.type) {
       case "prepare": {
-        const vote = this.#prepare(party);
-        this.#preparing.set(party.name, vote);
+        const vote = this.#prepare(adapter);
+        this.#preparing.set(adapter.name, vote);
         return await vote;
       }
       case "create": {
         // Not cancelled by an abort: the deletion waits for it, so that no record is left behind.
-        const record = this.#records.apply(party.participant, request, { timeoutMs: this.#ballot.voteTimeoutMs });
-        this.#creating.set(party.name, record);
+        const record = this.#records.apply(adapter.participant, request, { timeoutMs: this.#ballot.voteTimeoutMs });
+        this.#creating.set(adapter.name, record);
         return await record;
       }
       case "finish":
-        await this.#finish(party, request.outcome);
+        await this.#finish(adapter, request.outcome);
         return true;
       case "delete":
-        await this.#creating.get(party.name)?.catch(() => undefined);
-        await this.#deletions.delete(party.participant, this.#name);
+        await this.#creating.get(adapter.name)?.catch(() => undefined);
+        await this.#deletions.delete(adapter.participant, this.#name);
         return true;
       default:
-        return await this.#call(party, (call) => this.#records.apply(party.participant, request, call));
+        return await this.#call(adapter, (call) => this.#records.apply(adapter.participant, request, call));
     }
   }
 
-  async #prepare(party: Party): Promise<true> {
+  async #prepare(adapter: ParticipantAdapter): Promise<true> {
     try {
-      const vote = await party.prepare({ signal: this.#voting.signal, timeoutMs: this.#ballot.voteTimeoutMs });
-      this.#votes.set(party.name, vote);
+      const vote = await adapter.prepare({ signal: this.#voting.signal, timeoutMs: this.#ballot.voteTimeoutMs });
+      this.#votes.set(adapter.name, vote);
       return true;
     } catch (error) {
-      if (!this.#voting.signal.aborted) this.#votes.set(party.name, "no");
+      if (!this.#voting.signal.aborted) this.#votes.set(adapter.name, "no");
       throw error;
     }
   }
 
-  async #finish(party: Party, outcome: Outcome): Promise<void> {
+  async #finish(adapter: ParticipantAdapter, outcome: Outcome): Promise<void> {
     // A branch cannot be rolled back while it prepares.
-    await this.#preparing.get(party.name)?.catch(() => undefined);
-    if (this.#votes.get(party.name) === "readOnly") return;
-    await this.#call(party, (call) => (outcome === "committed" ? party.commit(call) : party.abort(call)));
+    await this.#preparing.get(adapter.name)?.catch(() => undefined);
+    if (this.#votes.get(adapter.name) === "readOnly") return;
+    await this.#call(adapter, (call) => (outcome === "committed" ? adapter.commit(call) : adapter.abort(call)));
   }
 
-  #call<T>({ name }: Party, send: (call: CallOptions) => Promise<T>): Promise<T> {
+  #call<T>({ name }: ParticipantAdapter, send: (call: CallOptions) => Promise<T>): Promise<T> {
     return callWithTimeout(this.#ports.clock, name, CALL_TIMEOUT_MS, send);
   }
 }

@@ -1,12 +1,12 @@
 /** Starts a client's three-phase transactions. They need no session, and write no decision to its cluster. */
 
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
-import type { Attempt, Ballot, Commit } from "../coordinator/attempt.ts";
-import type { Realm } from "../coordinator/coordinator-id.ts";
-import type { Archive } from "../coordinator/outcome-log.ts";
+import type { Attempt, Commit, CommitRequest } from "../coordinator/attempt.ts";
+import type { CoordinatorId } from "../coordinator/coordinator-id.ts";
+import type { OutcomeLog } from "../coordinator/outcome-log.ts";
 import { voteFailure } from "../coordinator/participant-adapter.ts";
 import type { RecordedVote } from "../coordinator/records.ts";
-import type { Ending } from "../coordinator/two-phase-run.ts";
+import type { CommitResult } from "../coordinator/two-phase-run.ts";
 import { threePhaseName } from "../names.ts";
 import type { TransactionName } from "../participant.ts";
 import { CALL_TIMEOUT_MS, type Ports } from "./calls.ts";
@@ -16,25 +16,25 @@ import { recordsOf } from "./records.ts";
 
 export class ThreePhaseCoordinator {
   readonly #ports: Ports;
-  readonly #realm: Realm;
-  readonly #archive: Archive;
+  readonly #coordinatorId: CoordinatorId;
+  readonly #outcomeLog: OutcomeLog;
   readonly #deletions: Deletions;
   readonly #runs = new Set<CoordinatorRun>();
   #id: bigint | null = null;
   #count = 0;
 
-  constructor(ports: Ports, realm: Realm, archive: Archive) {
+  constructor(ports: Ports, coordinatorId: CoordinatorId, outcomeLog: OutcomeLog) {
     this.#ports = ports;
-    this.#realm = realm;
-    this.#archive = archive;
+    this.#coordinatorId = coordinatorId;
+    this.#outcomeLog = outcomeLog;
     this.#deletions = new Deletions(ports.clock);
   }
 
   async begin(ctx: OperationContext): Promise<Attempt> {
-    const realm = await this.#realm.make(ctx.callOptions());
+    const coordinatorId = await this.#coordinatorId.getOrCreate(ctx.callOptions());
     this.#id ??= this.#ports.random.uint64();
     this.#count += 1;
-    const name = threePhaseName(realm, this.#id, this.#count);
+    const name = threePhaseName(coordinatorId, this.#id, this.#count);
     return {
       name,
       admit: (participant) => ctx.race(recordsOf(participant).ready(ctx.callOptions())),
@@ -53,8 +53,8 @@ export class ThreePhaseCoordinator {
     for (const { driver } of this.#runs) driver.stop();
   }
 
-  #commit(name: TransactionName, ballot: Ballot): Commit {
-    if (ballot.refused || ballot.parties.length === 1) return withoutVoting(ballot);
+  #commit(name: TransactionName, ballot: CommitRequest): Commit {
+    if (ballot.refused || ballot.participants.length === 1) return withoutVoting(ballot);
     const run = new CoordinatorRun(this.#ports, name, ballot, this.#deletions);
     this.#runs.add(run);
     void run.driver.ended.then(() => this.#runs.delete(run));
@@ -69,24 +69,24 @@ export class ThreePhaseCoordinator {
     const { outcome } = run.driver.run;
     if (outcome === null) return;
     const at = this.#ports.clock.wallClock();
-    this.#archive.add({ name, outcome, at, by: "coordinator", votes: run.votes, tookMs: null, note: "" });
+    this.#outcomeLog.add({ name, outcome, at, by: "coordinator", votes: run.votes, tookMs: null, note: "" });
   }
 }
 
 /** Failed work is already rolled back, and a sole participant commits in one phase. */
-function withoutVoting({ parties, refused, ctx, voteTimeoutMs }: Ballot): Commit {
-  const votes: Record<string, RecordedVote> = Object.fromEntries(parties.map(({ name }) => [name, "none"]));
-  const decide = async (): Promise<Ending> => {
-    const [party] = parties;
-    if (refused || party === undefined) return { outcome: "aborted", cause: null };
+function withoutVoting({ participants, refused, ctx, voteTimeoutMs }: CommitRequest): Commit {
+  const votes: Record<string, RecordedVote> = Object.fromEntries(participants.map(({ name }) => [name, "none"]));
+  const decide = async (): Promise<CommitResult> => {
+    const [adapter] = participants;
+    if (refused || adapter === undefined) return { outcome: "aborted", cause: null };
     try {
-      await party.commitAlone({ signal: ctx.signal, timeoutMs: voteTimeoutMs });
-      votes[party.name] = "yes";
+      await adapter.commitAlone({ signal: ctx.signal, timeoutMs: voteTimeoutMs });
+      votes[adapter.name] = "yes";
       return { outcome: "committed", cause: null };
     } catch (error) {
       if (hasCode(error, "OUTCOME_UNKNOWN")) return { outcome: "unknown", cause: error };
-      votes[party.name] = "no";
-      party.abort({ timeoutMs: CALL_TIMEOUT_MS }).catch(() => undefined);
+      votes[adapter.name] = "no";
+      adapter.abort({ timeoutMs: CALL_TIMEOUT_MS }).catch(() => undefined);
       return { outcome: "aborted", cause: voteFailure(error, ctx.signal) };
     }
   };

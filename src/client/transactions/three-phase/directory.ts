@@ -16,7 +16,7 @@ export interface RecoveryContext extends Ports {
   /** Whether the participant's name means a different resource in this transaction. */
   isForeign?(participant: string, name: TransactionName, call: CallOptions): Promise<boolean>;
   /** Whether this process is still coordinating the transaction. */
-  isUnderWay?(name: TransactionName): boolean;
+  isInFlight?(name: TransactionName): boolean;
   /** Called for each branch that recovery finishes. */
   ended?(name: TransactionName, outcome: Outcome): void;
 }

@@ -38,7 +38,9 @@ export function noMajority(
   participants: readonly string[],
   failures: ReadonlyMap<string, unknown>,
 ): QuorateError {
-  const reasons = [...failures].map(([one, error]) => `; ${one}: ${isError(error) ? error.message : String(error)}`);
+  const reasons = [...failures].map(
+    ([participant, error]) => `; ${participant}: ${isError(error) ? error.message : String(error)}`,
+  );
   return unavailable(
     `${name} needs a majority of ${participants.join(", ")}: run recovery when more of them respond${reasons.join("")}`,
     failures.values().next().value,

@@ -2,13 +2,13 @@
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import {
-  blank,
+  emptyView,
   oldestFirst,
   type ResolveOptions,
   type TransactionState,
   type TransactionView,
 } from "../coordinator/operations.ts";
-import { eachOf } from "../coordinator/recovery.ts";
+import { forEachConcurrently } from "../coordinator/recovery.ts";
 import { contradiction } from "../errors.ts";
 import { isThreePhase } from "../names.ts";
 import type { TransactionName } from "../participant.ts";
@@ -23,7 +23,7 @@ import { Termination } from "./termination.ts";
 export type AuditLookup = (name: TransactionName) => Promise<TransactionView | null>;
 
 /** What the registered participants report about one transaction. */
-interface Survey {
+interface ParticipantReports {
   readonly records: ReadonlyMap<string, ThreePhaseRecord | null>;
   readonly prepared: readonly string[];
   readonly failures: ReadonlyMap<string, unknown>;
@@ -45,15 +45,15 @@ export class ThreePhaseOperations {
     if (lists.every((list) => list.status === "rejected")) throw noResponse(names, lists[0]?.reason);
     const found = new Set(lists.flatMap((list) => (list.status === "fulfilled" ? list.value : [])));
     const views: TransactionView[] = [];
-    await eachOf([...found], async (name) => {
-      const survey = await this.#survey(name);
-      if (survey.prepared.length > 0) views.push(viewOf(name, survey));
+    await forEachConcurrently([...found], async (name) => {
+      const reports = await this.#queryParticipants(name);
+      if (reports.prepared.length > 0) views.push(viewOf(name, reports));
     });
     return views.sort(oldestFirst);
   }
 
   async show(name: TransactionName): Promise<TransactionView> {
-    return await this.#describe(name, await this.#survey(name));
+    return await this.#describe(name, await this.#queryParticipants(name));
   }
 
   /** Runs the termination protocol, provided that it leads to the requested outcome. */
@@ -65,7 +65,7 @@ export class ThreePhaseOperations {
     if (without.length > 0) {
       throw invalidArgument(`${name} uses three-phase commit, which always needs a majority: remove "without"`);
     }
-    const { prepared } = await this.#survey(name);
+    const { prepared } = await this.#queryParticipants(name);
     const runs: Termination[] = [];
     for (const foundAt of prepared) {
       if (runs.some((run) => run.covers(foundAt))) continue;
@@ -74,29 +74,29 @@ export class ThreePhaseOperations {
       await run.ended;
       if (run.outcome === null && run.errors.length > 0) throw run.errors[0];
     }
-    const survey = await this.#survey(name);
-    if (runs.some((run) => run.outcome === outcome)) return { ...viewOf(name, survey, outcome), by: "operator", note };
-    const view = await this.#describe(name, survey);
+    const reports = await this.#queryParticipants(name);
+    if (runs.some((run) => run.outcome === outcome)) return { ...viewOf(name, reports, outcome), by: "operator", note };
+    const view = await this.#describe(name, reports);
     const recorded = outcomeIn(view);
-    if (recorded === null) throw nothingFound(name, survey);
+    if (recorded === null) throw nothingFound(name, reports);
     if (recorded !== outcome) throw contradiction(name, recorded);
     return view;
   }
 
-  async #describe(name: TransactionName, survey: Survey): Promise<TransactionView> {
-    const exists = survey.prepared.length > 0 || [...survey.records.values()].some((record) => record !== null);
+  async #describe(name: TransactionName, reports: ParticipantReports): Promise<TransactionView> {
+    const exists = reports.prepared.length > 0 || [...reports.records.values()].some((record) => record !== null);
     const audited = await this.#audited?.(name).catch((error: unknown) => (exists ? null : Promise.reject(error)));
     if (!audited) {
-      if (!exists) throw nothingFound(name, survey);
-      return viewOf(name, survey);
+      if (!exists) throw nothingFound(name, reports);
+      return viewOf(name, reports);
     }
     const outcome = outcomeIn(audited);
-    if (!exists || (outcome !== null && survey.prepared.length === 0)) return { ...audited, protocol: "3pc" };
-    const view = viewOf(name, survey, outcome);
+    if (!exists || (outcome !== null && reports.prepared.length === 0)) return { ...audited, protocol: "3pc" };
+    const view = viewOf(name, reports, outcome);
     return outcome === null ? view : { ...view, by: audited.by, note: audited.note };
   }
 
-  async #survey(name: TransactionName): Promise<Survey> {
+  async #queryParticipants(name: TransactionName): Promise<ParticipantReports> {
     if (!isThreePhase(name)) {
       throw invalidArgument(
         `${JSON.stringify(name)} is not the name of a three-phase transaction: see \`quorate txn list\``,
@@ -106,17 +106,17 @@ export class ThreePhaseOperations {
     const access = new RecordAccess(name);
     const prepared: string[] = [];
     const failures = new Map<string, unknown>();
-    const askAll = (ask: (at: string) => Promise<unknown>): Promise<unknown> =>
-      Promise.all(directory.names.map((at) => ask(at).catch((error: unknown) => failures.set(at, error))));
-    await askAll((at) => directory.call(name, at, (participant, call) => access.read(participant, call)));
-    await askAll(async (at) => {
+    const queryAll = (query: (at: string) => Promise<unknown>): Promise<unknown> =>
+      Promise.all(directory.names.map((at) => query(at).catch((error: unknown) => failures.set(at, error))));
+    await queryAll((at) => directory.call(name, at, (participant, call) => access.read(participant, call)));
+    await queryAll(async (at) => {
       if (await directory.isPrepared(name, at)) prepared.push(at);
     });
     return { records: access.seen, prepared: prepared.sort(), failures };
   }
 }
 
-function nothingFound(name: TransactionName, { failures }: Survey): Error {
+function nothingFound(name: TransactionName, { failures }: ParticipantReports): Error {
   return failures.size === 0 ? alreadyFinished(name) : noResponse([...failures.keys()], failures.values().next().value);
 }
 
@@ -127,7 +127,7 @@ function outcomeIn({ state }: TransactionView): Outcome | null {
 
 function viewOf(
   name: TransactionName,
-  { records, prepared, failures }: Survey,
+  { records, prepared, failures }: ParticipantReports,
   known: Outcome | null = null,
 ): TransactionView {
   const header = [...records.values()].find((record) => record !== null && record.participants.length > 0);
@@ -140,7 +140,7 @@ function viewOf(
   const allAgreed = outcome === "committed" || found.some(({ state }) => state === "preCommitted");
   const undecided: TransactionState = prepared.length > 0 ? "prepared" : "unknown";
   return {
-    ...blank(name),
+    ...emptyView(name),
     protocol: "3pc",
     state: outcome === "committed" && waiting.length > 0 ? "committing" : (outcome ?? undecided),
     at: found[0]?.createdAt ?? null,

@@ -2,7 +2,7 @@
 
 import type { Scheduled } from "../../../environment.ts";
 import { type EndSignal, OperationContext } from "../../context/operation-context.ts";
-import { eachOf, type Recovered } from "../coordinator/recovery.ts";
+import { forEachConcurrently, type Recovered } from "../coordinator/recovery.ts";
 import type { TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
 import { decodeRecord, RECORD_RETENTION_MS } from "../protocol/three-phase/record.ts";
@@ -23,7 +23,7 @@ export interface Schedule {
   readonly onError?: ((error: unknown) => void) | undefined;
 }
 
-export interface Swept extends Recovered {
+export interface SweepResult extends Recovered {
   /** The errors of participants that could not list their branches. */
   readonly listErrors: readonly unknown[];
 }
@@ -44,16 +44,16 @@ export class Sweeper {
   start(schedule: Schedule): void {
     if (this.#timer !== null) return;
     this.#nextExpiryAt = this.#context.clock.now() + EXPIRY_INTERVAL_MS;
-    this.#plan(0, schedule);
+    this.#schedulePass(0, schedule);
     this.#lifetime.onEnd(() => this.#timer?.cancel());
   }
 
   /** Recovers every transaction in doubt now, and deletes expired records. Never rejects. */
-  pass(ctx: OperationContext): Promise<Swept> {
+  pass(ctx: OperationContext): Promise<SweepResult> {
     return this.#pass(ctx, () => true, true);
   }
 
-  #plan(delayMs: number, schedule: Schedule): void {
+  #schedulePass(delayMs: number, schedule: Schedule): void {
     this.#timer = this.#context.clock.after(delayMs, () => void this.#backgroundPass(schedule), schedule.held);
   }
 
@@ -74,14 +74,14 @@ export class Sweeper {
     const { errors, listErrors } = await this.#pass(ctx, isDue, expire);
     if (ctx.isDone) return;
     this.#firstSeen = seen;
-    this.#plan(Math.min(schedule.sweepMs, Math.max(1, nextDueAt - clock.now())), schedule);
+    this.#schedulePass(Math.min(schedule.sweepMs, Math.max(1, nextDueAt - clock.now())), schedule);
     for (const error of [...listErrors, ...errors]) {
       // A failing listener must not end the process that others rely on for recovery.
       (async () => schedule.onError?.(error))().catch(() => undefined);
     }
   }
 
-  async #pass(ctx: OperationContext, isDue: (name: TransactionName) => boolean, expire: boolean): Promise<Swept> {
+  async #pass(ctx: OperationContext, isDue: (name: TransactionName) => boolean, expire: boolean): Promise<SweepResult> {
     const directory = new Directory(this.#context, ctx);
     const runs: Termination[] = [];
     const latest = new Map<TransactionName, Termination>();
@@ -89,7 +89,7 @@ export class Sweeper {
     const listErrors: unknown[] = [];
     const recoverBranch = async (name: TransactionName, foundAt: string): Promise<void> => {
       inDoubt.add(name);
-      if (this.#context.isUnderWay?.(name) === true || !isDue(name)) return;
+      if (this.#context.isInFlight?.(name) === true || !isDue(name)) return;
       for (let earlier: Termination | undefined; earlier !== latest.get(name); ) {
         earlier = latest.get(name);
         await earlier?.decided;
@@ -104,7 +104,7 @@ export class Sweeper {
     await Promise.all(
       directory.names.map((at) =>
         directory.inDoubt(at).then(
-          (names) => eachOf(names, (name) => recoverBranch(name, at)),
+          (names) => forEachConcurrently(names, (name) => recoverBranch(name, at)),
           (error: unknown) => void listErrors.push(error),
         ),
       ),
@@ -131,6 +131,9 @@ export class Sweeper {
         for (const name of names) expired.set(name, at);
       }),
     );
-    await eachOf([...expired], ([name, foundAt]) => new Termination(directory, name, { foundAt, expired: true }).ended);
+    await forEachConcurrently(
+      [...expired],
+      ([name, foundAt]) => new Termination(directory, name, { foundAt, expired: true }).ended,
+    );
   }
 }

@@ -11,63 +11,64 @@ const SLOW_MS = 250;
 /** One handler more or less counts for one in so many. */
 const WEIGHT = 8;
 /** Messages held for quick handlers, at most. */
-const MOST_AHEAD = 512;
+const MAX_PREFETCH = 512;
 
 const COHORT_MS = 50;
 
 /** Handlers that start within `COHORT_MS` share one timer. */
 interface Cohort {
-  readonly began: number;
+  readonly startedAt: number;
   running: number;
 }
 
-export interface PaceOptions {
+export interface AdaptivePrefetchOptions {
   /** Handlers at once. */
   readonly concurrency: number;
   /** Held however slow they are. */
-  readonly least: number;
+  readonly minPrefetch: number;
 }
 
-export class Pace {
+export class AdaptivePrefetch {
   readonly #clock: Clock;
-  readonly #options: PaceOptions;
-  readonly #aim: (prefetch: number) => void;
+  readonly #options: AdaptivePrefetchOptions;
+  readonly #setPrefetch: (prefetch: number) => void;
   /** About how long a handler takes. Not known to be quick at first. */
   #handlerMs = 2 * AHEAD_MS;
   #cohort: Cohort | null = null;
 
   /** @param aim is told how many to hold */
-  constructor(clock: Clock, options: PaceOptions, aim: (prefetch: number) => void) {
+  constructor(clock: Clock, options: AdaptivePrefetchOptions, setPrefetch: (prefetch: number) => void) {
     this.#clock = clock;
     this.#options = options;
-    this.#aim = aim;
+    this.#setPrefetch = setPrefetch;
   }
 
   /** A handler begins; the result is to be called when it has ended. */
-  begin(): () => void {
-    const began = this.#clock.now();
-    if (this.#cohort === null || began - this.#cohort.began >= COHORT_MS) this.#cohort = this.#startCohort(began);
+  startHandler(): () => void {
+    const startedAt = this.#clock.now();
+    if (this.#cohort === null || startedAt - this.#cohort.startedAt >= COHORT_MS)
+      this.#cohort = this.#startCohort(startedAt);
     const cohort = this.#cohort;
     cohort.running += 1;
     return () => {
       cohort.running -= 1;
-      this.#took(this.#clock.now() - began);
+      this.#recordDuration(this.#clock.now() - startedAt);
     };
   }
 
   /** A slow handler must not hold prefetched messages that other workers could process. */
-  #startCohort(began: number): Cohort {
-    const cohort = { began, running: 0 };
+  #startCohort(startedAt: number): Cohort {
+    const cohort = { startedAt, running: 0 };
     this.#clock.after(SLOW_MS, () => {
-      if (cohort.running > 0) this.#took(SLOW_MS * WEIGHT);
+      if (cohort.running > 0) this.#recordDuration(SLOW_MS * WEIGHT);
     });
     return cohort;
   }
 
-  #took(ms: number): void {
+  #recordDuration(ms: number): void {
     this.#handlerMs += (ms - this.#handlerMs) / WEIGHT;
-    const { concurrency, least } = this.#options;
+    const { concurrency, minPrefetch } = this.#options;
     const ahead = Math.floor(AHEAD_MS / Math.max(this.#handlerMs, 0.1));
-    this.#aim(Math.max(least, Math.min(MOST_AHEAD, concurrency * (1 + ahead))));
+    this.#setPrefetch(Math.max(minPrefetch, Math.min(MAX_PREFETCH, concurrency * (1 + ahead))));
   }
 }

@@ -14,27 +14,27 @@ import { isRetryable, type OperationContext } from "../../context/operation-cont
 import { getOp, prefixRange } from "../../kv/requests.ts";
 import { queueFull } from "../errors.ts";
 
-const SHARE = 4;
+const ALLOWANCE_DIVISOR = 4;
 /** How long a count is trusted: other clients fill the queue meanwhile. */
-const FRESH_MS = 1_000;
+const COUNT_TTL_MS = 1_000;
 
-export class Room {
+export class Capacity {
   readonly #store: Store;
   readonly #prefixes: readonly ByteString[];
-  readonly #what: string;
+  readonly #description: string;
   readonly #maxLength: number;
-  #free = 0;
+  #allowance = 0;
   #countedAt = 0;
   /** Taken, and not known to be written or given up. */
-  #underWay = 0;
-  #arrived: PromiseWithResolvers<void> | null = null;
+  #inFlight = 0;
+  #drained: PromiseWithResolvers<void> | null = null;
   #counting: Promise<boolean> | null = null;
 
   /** @param what the queue, for people */
-  constructor(store: Store, prefixes: readonly ByteString[], what: string, maxLength: number) {
+  constructor(store: Store, prefixes: readonly ByteString[], description: string, maxLength: number) {
     this.#store = store;
     this.#prefixes = prefixes;
-    this.#what = what;
+    this.#description = description;
     this.#maxLength = maxLength;
   }
 
@@ -43,44 +43,44 @@ export class Room {
    * @param isPatient waits for room
    * @throws QuorateError `QUEUE_FULL`; what ends the wait
    */
-  async take(ctx: OperationContext, isPatient: boolean): Promise<void> {
+  async reserve(ctx: OperationContext, shouldWait: boolean): Promise<void> {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return;
-    if (this.#store.clock.now() - this.#countedAt > FRESH_MS) this.#free = 0;
+    if (this.#store.clock.now() - this.#countedAt > COUNT_TTL_MS) this.#allowance = 0;
     const backoff = new Backoff(this.#store.random, 10, 500);
-    while (this.#free === 0) {
-      const isFull = await this.#isFull(ctx, isPatient);
+    while (this.#allowance === 0) {
+      const isFull = await this.#isFull(ctx, shouldWait);
       // Others who waited for the count may have taken what it found: then there is more to be found.
       if (!isFull) continue;
-      if (!isPatient) throw queueFull(this.#what, this.#maxLength);
+      if (!shouldWait) throw queueFull(this.#description, this.#maxLength);
       ctx.beforeBlocking();
       await ctx.sleep(backoff.next());
     }
-    this.#free -= 1;
-    this.#underWay += 1;
+    this.#allowance -= 1;
+    this.#inFlight += 1;
   }
 
   /** Like `take`, but returns false instead of counting or waiting. */
-  tryTake(): boolean {
+  tryReserve(): boolean {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return true;
-    if (this.#free === 0) return false;
-    this.#free -= 1;
-    this.#underWay += 1;
+    if (this.#allowance === 0) return false;
+    this.#allowance -= 1;
+    this.#inFlight += 1;
     return true;
   }
 
   /** One that took room is in the queue, or is not going to be. */
-  arrived(count = 1): void {
+  finishSend(count = 1): void {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return;
-    this.#underWay -= count;
-    if (this.#underWay === 0) this.#arrived?.resolve();
+    this.#inFlight -= count;
+    if (this.#inFlight === 0) this.#drained?.resolve();
   }
 
   /** Who waits for room also waits for a store that cannot be reached. */
-  async #isFull(ctx: OperationContext, isPatient: boolean): Promise<boolean> {
+  async #isFull(ctx: OperationContext, shouldWait: boolean): Promise<boolean> {
     try {
       return await ctx.race(this.#count());
     } catch (error) {
-      if (!isPatient || ctx.isDone || !isRetryable(error)) throw error;
+      if (!shouldWait || ctx.isDone || !isRetryable(error)) throw error;
       return true;
     }
   }
@@ -94,18 +94,21 @@ export class Room {
   }
 
   async #countNow(): Promise<boolean> {
-    if (this.#underWay > 0) {
-      this.#arrived = Promise.withResolvers<void>();
-      await this.#arrived.promise;
+    if (this.#inFlight > 0) {
+      this.#drained = Promise.withResolvers<void>();
+      await this.#drained.promise;
     }
     const success = this.#prefixes.map((prefix) => {
       const { key, rangeEnd } = prefixRange(prefix);
       return getOp(key, { rangeEnd, countOnly: true });
     });
     const { responses } = await this.#store.txn({ compare: [], success, failure: [] });
-    const length = responses.reduce((sum, one) => sum + (one.type === "range" ? one.result.count : 0), 0);
-    this.#free = Math.max(0, Math.ceil((this.#maxLength - length) / SHARE));
+    const length = responses.reduce(
+      (sum, response) => sum + (response.type === "range" ? response.result.count : 0),
+      0,
+    );
+    this.#allowance = Math.max(0, Math.ceil((this.#maxLength - length) / ALLOWANCE_DIVISOR));
     this.#countedAt = this.#store.clock.now();
-    return this.#free === 0;
+    return this.#allowance === 0;
   }
 }

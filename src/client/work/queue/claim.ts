@@ -8,41 +8,41 @@ import { Listeners } from "../../context/listeners.ts";
 import type { EndSignal } from "../../context/operation-context.ts";
 import { deleteOp, isCreatedAt } from "../../kv/requests.ts";
 import type { Session } from "../../session/session.ts";
-import type { Combiner, Step, Stepped } from "../../session/txn-batcher.ts";
+import type { BatchedWrite, TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
 import { fenced } from "../errors.ts";
 
 export class Claim implements EndSignal {
   readonly key: ByteString;
   readonly fence: number;
   /** For people. */
-  readonly what: string;
-  readonly #combiner: Combiner;
-  readonly #forget: () => void;
-  readonly #handlers = new Listeners();
+  readonly description: string;
+  readonly #batcher: TxnBatcher;
+  readonly #unsubscribe: () => void;
+  readonly #listeners = new Listeners();
   #reason: (() => QuorateError) | null = null;
   #error: QuorateError | null = null;
 
-  constructor(combiner: Combiner, key: ByteString, fence: number, what: string) {
-    this.#combiner = combiner;
+  constructor(batcher: TxnBatcher, key: ByteString, fence: number, description: string) {
+    this.#batcher = batcher;
     this.key = key;
     this.fence = fence;
-    this.what = what;
-    this.#forget = combiner.session.onEnd((reason) => this.end(() => reason));
+    this.description = description;
+    this.#unsubscribe = batcher.session.onEnd((reason) => this.end(() => reason));
   }
 
   /** On whose lease it is. */
   get session(): Session {
-    return this.#combiner.session;
+    return this.#batcher.session;
   }
 
   get held(): boolean {
-    this.#combiner.session.check();
+    this.#batcher.session.check();
     return this.#reason === null;
   }
 
   /** Why it is held no longer. */
   get reason(): QuorateError {
-    this.#error ??= (this.#reason ?? (() => fenced(this.what)))();
+    this.#error ??= (this.#reason ?? (() => fenced(this.description)))();
     return this.#error;
   }
 
@@ -52,7 +52,7 @@ export class Claim implements EndSignal {
       handle(this.reason);
       return () => undefined;
     }
-    return this.#handlers.add(handle);
+    return this.#listeners.add(handle);
   }
 
   /** Holds as long as nobody else had it. */
@@ -61,50 +61,50 @@ export class Claim implements EndSignal {
   }
 
   /** Lets others have it, as part of a step. */
-  get release(): RequestOp {
+  get releaseOp(): RequestOp {
     return deleteOp(this.key);
   }
 
   /** It is over on this side. @param reason default: it is held no longer */
-  end(reason: () => QuorateError = () => fenced(this.what)): void {
+  end(reason: () => QuorateError = () => fenced(this.description)): void {
     if (this.#reason !== null) return;
     this.#reason = reason;
-    this.#forget();
-    for (const handle of this.#handlers.take()) handle(this.reason);
+    this.#unsubscribe();
+    for (const handle of this.#listeners.take()) handle(this.reason);
   }
 
   /** Reads, however long it takes while its session lives. */
   read(request: RangeRequest): Promise<readonly KeyValue[]> {
-    return this.#combiner.read(request);
+    return this.#batcher.read(request);
   }
 
   /** `read` of several ranges, all of one revision. */
   readAll(ranges: readonly RequestOp[]): Promise<readonly ResponseOp[]> {
-    return this.#combiner.readAll(ranges);
+    return this.#batcher.readAll(ranges);
   }
 
   /**
    * Writes as long as it is held. @throws QuorateError `FENCED` if it is not, or why the store refuses it: then nothing was
    * written
    */
-  async write(step: Step): Promise<Stepped> {
+  async write(write: BatchedWrite): Promise<WriteResult> {
     if (!this.held) throw this.reason;
-    const { compare, success, failure } = step.request;
+    const { compare, success, failure } = write.request;
     const request = { compare: [this.condition, ...compare], success, failure };
-    const stepped = await this.#combiner.settle({ ...step, request });
-    if (!stepped.succeeded && compare.length === 0) throw this.lost();
-    return stepped;
+    const result = await this.#batcher.settle({ ...write, request });
+    if (!result.succeeded && compare.length === 0) throw this.markLost();
+    return result;
   }
 
   /** Ends it on this side, and then lets others have it. Never rejects. */
-  async drop(marks: readonly ByteString[]): Promise<void> {
+  async drop(wakeKeys: readonly ByteString[]): Promise<void> {
     if (!this.held) return;
     this.end();
-    await this.#combiner.discard(this.key, this.fence, marks);
+    await this.#batcher.discard(this.key, this.fence, wakeKeys);
   }
 
   /** Ends it, because a write said that it is held no longer. */
-  lost(): QuorateError {
+  markLost(): QuorateError {
     this.end();
     return this.reason;
   }

@@ -1,39 +1,39 @@
 /** Claims the messages and message groups that a search has found, and counts delivery attempts. */
 import type { ByteString, Compare, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
-import { TOKEN_LENGTH } from "../../kv/ordered-ids.ts";
+import { ORDERED_ID_LENGTH } from "../../kv/ordered-ids.ts";
 import { getOp, isAbsent, isCreatedAt, putOp, putRequest, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
-import type { Combiner, Stepped } from "../../session/txn-batcher.ts";
+import type { TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
 import { Claim } from "./claim.ts";
-import type { Found } from "./delivery.ts";
-import { decodeAny } from "./envelope.ts";
-import { type Layout, tokenOf } from "./layout.ts";
+import type { StoredMessage } from "./delivery.ts";
+import { decodeLenient } from "./envelope.ts";
+import { type Layout, messageIdOf } from "./layout.ts";
 
 /** A message that was claimed. `begun`: how often before. */
 export interface ClaimedMessage {
   readonly type: "message";
   readonly claim: Claim;
-  readonly found: Found;
-  readonly begun: number;
+  readonly message: StoredMessage;
+  readonly priorAttempts: number;
   /** A number says so, and has to be written anew. */
-  readonly isWritten: boolean;
+  readonly hasExplicitCount: boolean;
   /** Who had it before has said nothing of it: it may have died of it. */
   readonly isSuspect: boolean;
 }
 
 /** A line that was claimed. */
-export interface ClaimedLine {
+export interface ClaimedGroup {
   readonly type: "line";
   readonly claim: Claim;
-  readonly lane: number;
-  readonly part: ByteString;
+  readonly partition: number;
+  readonly groupKey: ByteString;
 }
 
-export type Claimed = ClaimedMessage | ClaimedLine;
+export type Claimed = ClaimedMessage | ClaimedGroup;
 
 export interface MessageCandidate {
   readonly type: "message";
-  readonly lane: number;
+  readonly partition: number;
   readonly kv: Pick<KeyValue, "key" | "createRevision">;
   /** Priority and token, whatever the lane. */
   readonly order: ByteString;
@@ -41,7 +41,9 @@ export interface MessageCandidate {
   readonly position: number;
 }
 
-export type Candidate = MessageCandidate | { readonly type: "line"; readonly lane: number; readonly part: ByteString };
+export type Candidate =
+  | MessageCandidate
+  | { readonly type: "line"; readonly partition: number; readonly groupKey: ByteString };
 
 /** With two puts for each message, a run stays within the operations of one step. */
 const MAX_RUN = 24;
@@ -53,15 +55,15 @@ type Run = [MessageCandidate, ...MessageCandidate[]];
 type Results = Map<Candidate, Claimed>;
 
 export class Claimer {
-  readonly #combiner: Combiner;
+  readonly #batcher: TxnBatcher;
   readonly #layout: Layout;
-  readonly #self: ByteString;
+  readonly #consumerId: ByteString;
   readonly #notPaused: Compare;
 
-  constructor(combiner: Combiner, layout: Layout, self: ByteString) {
-    this.#combiner = combiner;
+  constructor(batcher: TxnBatcher, layout: Layout, consumerId: ByteString) {
+    this.#batcher = batcher;
     this.#layout = layout;
-    this.#self = self;
+    this.#consumerId = consumerId;
     this.#notPaused = isAbsent(layout.paused);
   }
 
@@ -70,8 +72,8 @@ export class Claimer {
     const results: Results = new Map();
     try {
       await allFinished([
-        ...candidates.filter((one) => one.type === "line").map((line) => this.#claimLine(line, results)),
-        ...runsOf(candidates).map((run) => this.#claimRun(run, results)),
+        ...candidates.filter((candidate) => candidate.type === "line").map((group) => this.#claimGroup(group, results)),
+        ...splitIntoRuns(candidates).map((run) => this.#claimRun(run, results)),
       ]);
     } catch (error) {
       if (results.size === 0) throw error;
@@ -81,87 +83,94 @@ export class Claimer {
 
   /** Claims all messages of a run or none, with one range comparison and one range read. */
   async #claimRun(run: Run, results: Results): Promise<void> {
-    const [combiner, layout] = [this.#combiner, this.#layout];
-    const { lane, kv: first } = run[0];
+    const [batcher, layout] = [this.#batcher, this.#layout];
+    const { partition, kv: first } = run[0];
     const last = run.length === 1 ? undefined : run.at(-1)?.kv.key;
     const rangeEnd = last === undefined ? "" : `${last}\0`;
-    const claimsFrom = layout.claim(lane, tokenOf(first.key));
-    const claimsEnd = last === undefined ? "" : `${layout.claim(lane, tokenOf(last))}\0`;
+    const claimsFrom = layout.claim(partition, messageIdOf(first.key));
+    const claimsEnd = last === undefined ? "" : `${layout.claim(partition, messageIdOf(last))}\0`;
     const compare = [isAbsent(claimsFrom, claimsEnd), this.#notPaused];
     // Other senders may have inserted messages since the listing.
     const success = [getOp(first.key, { rangeEnd, limit: 2 * run.length })];
     const entries = run.map((candidate) => {
-      const token = tokenOf(candidate.kv.key);
-      const claimKey = layout.claim(lane, token);
+      const messageId = messageIdOf(candidate.kv.key);
+      const claimKey = layout.claim(partition, messageId);
       compare.push(isCreatedAt(candidate.kv.key, candidate.kv.createRevision));
-      success.push(putOp(claimKey, this.#self, combiner.session.id), begin(layout.begun(token)));
-      return { candidate, token, claimKey };
+      success.push(putOp(claimKey, this.#consumerId, batcher.session.id), countAttemptOp(layout.attempts(messageId)));
+      return { candidate, messageId, claimKey };
     });
     const failure =
       last === undefined
         ? []
         : [getOp(first.key, { rangeEnd, keysOnly: true }), getOp(claimsFrom, { rangeEnd: claimsEnd, keysOnly: true })];
-    let stepped: Stepped;
+    let result: WriteResult;
     try {
-      stepped = await combiner.add({ request: { compare, success, failure }, weight: run.length });
+      result = await batcher.add({ request: { compare, success, failure }, weight: run.length });
     } catch (error) {
       if (run.length === 1 || !isRefusal(error)) throw error;
       // The server may have a low --max-txn-ops.
-      return await allFinished(run.map((one) => this.#claimRun([one], results)));
+      return await allFinished(run.map((candidate) => this.#claimRun([candidate], results)));
     }
-    const { responses, revision } = stepped;
-    if (!stepped.succeeded) {
-      if (run.length > 1) await allFinished(stillFree(run, responses).map((one) => this.#claimRun([one], results)));
+    const { responses, revision } = result;
+    if (!result.succeeded) {
+      if (run.length > 1)
+        await allFinished(stillUnclaimed(run, responses).map((candidate) => this.#claimRun([candidate], results)));
       return;
     }
     const values = responses === null ? [] : rangeAt(responses, 0).kvs;
-    for (const [at, { candidate, token, claimKey }] of entries.entries()) {
+    for (const [index, { candidate, messageId, claimKey }] of entries.entries()) {
       const { key, createRevision } = candidate.kv;
-      const listed = values[at]?.key === key ? values[at] : values.find((kv) => kv.key === key);
-      const read = listed ?? (await combiner.read(rangeRequest(key)))[0];
+      const listed = values[index]?.key === key ? values[index] : values.find((kv) => kv.key === key);
+      const read = listed ?? (await batcher.read(rangeRequest(key)))[0];
       // The claim expired before its response arrived, and another consumer has finished the message.
       if (read === undefined) continue;
-      const { begun, isWritten, countedAt } = await begunBefore(combiner, layout, token, stepped, 2 + 2 * at);
-      const claim = new Claim(combiner, claimKey, revision, `the message ${token}`);
-      const found = { key, createRevision, token, stored: decodeAny(key, read.value, lane) };
+      const { priorAttempts, hasExplicitCount, countRevision } = await readPriorAttempts(
+        batcher,
+        layout,
+        messageId,
+        result,
+        2 + 2 * index,
+      );
+      const claim = new Claim(batcher, claimKey, revision, `the message ${messageId}`);
+      const message = { key, createRevision, messageId, stored: decodeLenient(key, read.value, partition) };
       results.set(candidate, {
         type: "message",
         claim,
-        found,
-        begun,
-        isWritten,
-        isSuspect: countedAt >= createRevision,
+        message,
+        priorAttempts,
+        hasExplicitCount,
+        isSuspect: countRevision >= createRevision,
       });
     }
   }
 
-  async #claimLine(candidate: Extract<Candidate, { type: "line" }>, results: Results): Promise<void> {
-    const { lane, part } = candidate;
-    const combiner = this.#combiner;
-    const key = this.#layout.lineClaim(lane, part);
-    const stepped = await combiner.add({
+  async #claimGroup(candidate: Extract<Candidate, { type: "line" }>, results: Results): Promise<void> {
+    const { partition, groupKey } = candidate;
+    const batcher = this.#batcher;
+    const key = this.#layout.groupClaim(partition, groupKey);
+    const result = await batcher.add({
       request: {
         compare: [isAbsent(key), this.#notPaused],
-        success: [putOp(key, this.#self, combiner.session.id)],
+        success: [putOp(key, this.#consumerId, batcher.session.id)],
         failure: [],
       },
     });
-    if (!stepped.succeeded) return;
-    const claim = new Claim(combiner, key, stepped.revision, `the message group ${part}`);
-    results.set(candidate, { type: "line", claim, lane, part });
+    if (!result.succeeded) return;
+    const claim = new Claim(batcher, key, result.revision, `the message group ${groupKey}`);
+    results.set(candidate, { type: "line", claim, partition, groupKey });
   }
 }
 
-function runsOf(candidates: readonly Candidate[]): readonly Run[] {
+function splitIntoRuns(candidates: readonly Candidate[]): readonly Run[] {
   const runs: Run[] = [];
   const latest = new Map<number, Run>();
   for (const next of candidates) {
     if (next.type !== "message") continue;
-    const run = latest.get(next.lane);
-    if (run !== undefined && continues(run, next)) run.push(next);
+    const run = latest.get(next.partition);
+    if (run !== undefined && extendsRun(run, next)) run.push(next);
     else {
       const started: Run = [next];
-      latest.set(next.lane, started);
+      latest.set(next.partition, started);
       runs.push(started);
     }
   }
@@ -169,22 +178,22 @@ function runsOf(candidates: readonly Candidate[]): readonly Run[] {
 }
 
 /** Requires well-formed names (`<priority>/<message ID>`), because only then do claims sort as their messages do. */
-function continues(run: Run, { position, order }: MessageCandidate): boolean {
+function extendsRun(run: Run, { position, order }: MessageCandidate): boolean {
   const first = run[0];
   if (run.length === MAX_RUN || position !== first.position + run.length) return false;
   return (
-    order.length === TOKEN_LENGTH + 2 &&
+    order.length === ORDERED_ID_LENGTH + 2 &&
     first.order.length === order.length &&
     order.startsWith(first.order.slice(0, 2))
   );
 }
 
 /** The messages of a failed run that still exist and are unclaimed; all of them if the response was lost. */
-function stillFree(run: Run, responses: Stepped["responses"]): readonly MessageCandidate[] {
+function stillUnclaimed(run: Run, responses: WriteResult["responses"]): readonly MessageCandidate[] {
   if (responses === null) return run;
-  const free = new Set(rangeAt(responses, 0).kvs.map(({ key }) => tokenOf(key)));
-  for (const { key } of rangeAt(responses, 1).kvs) free.delete(tokenOf(key));
-  return run.filter(({ kv }) => free.has(tokenOf(kv.key)));
+  const free = new Set(rangeAt(responses, 0).kvs.map(({ key }) => messageIdOf(key)));
+  for (const { key } of rangeAt(responses, 1).kvs) free.delete(messageIdOf(key));
+  return run.filter(({ kv }) => free.has(messageIdOf(kv.key)));
 }
 
 /** As `Promise.all`, but rejects only when none is pending. */
@@ -196,12 +205,12 @@ async function allFinished(promises: readonly Promise<void>[]): Promise<void> {
  * Notes that a message is begun. The store counts: how often its key was put is how often it was begun; unless somebody
  * wrote a number, because a time did not count.
  */
-export function begin(key: ByteString): RequestOp {
+export function countAttemptOp(key: ByteString): RequestOp {
   return { type: "put", request: { ...putRequest(key, ""), prevKv: true } };
 }
 
 /** How often a message had been begun, by what `begin` left. */
-export function begunTimes(kv: Pick<KeyValue, "version" | "value"> | null | undefined): number {
+export function attemptCountOf(kv: Pick<KeyValue, "version" | "value"> | null | undefined): number {
   if (kv === null || kv === undefined) return 0;
   return kv.value === "" ? kv.version : Number(kv.value);
 }
@@ -210,21 +219,21 @@ export function begunTimes(kv: Pick<KeyValue, "version" | "value"> | null | unde
  * How often a message had been begun before `begin`, the operation `at` of a step, and whether a number says so. `countedAt`: the
  * revision that said it; 0: none is known.
  */
-export async function begunBefore(
-  combiner: Pick<Combiner, "read">,
+export async function readPriorAttempts(
+  batcher: Pick<TxnBatcher, "read">,
   layout: Layout,
-  token: ByteString,
-  { responses, revision }: Stepped,
-  at: number,
-): Promise<{ readonly begun: number; readonly isWritten: boolean; readonly countedAt: number }> {
-  const response = responses?.[at];
+  messageId: ByteString,
+  { responses, revision }: WriteResult,
+  opIndex: number,
+): Promise<{ readonly priorAttempts: number; readonly hasExplicitCount: boolean; readonly countRevision: number }> {
+  const response = responses?.[opIndex];
   if (response?.type === "put") {
     const { prevKv } = response.result;
-    const isWritten = prevKv !== null && prevKv.value !== "";
-    return { begun: begunTimes(prevKv), isWritten, countedAt: prevKv?.modRevision ?? 0 };
+    const hasExplicitCount = prevKv !== null && prevKv.value !== "";
+    return { priorAttempts: attemptCountOf(prevKv), hasExplicitCount, countRevision: prevKv?.modRevision ?? 0 };
   }
-  const [kv] = await combiner.read(rangeRequest(layout.begun(token)));
+  const [kv] = await batcher.read(rangeRequest(layout.attempts(messageId)));
   // That time is counted there; a number that was there is lost, which makes it more at most.
-  const begun = kv === undefined || kv.createRevision === revision ? 0 : begunTimes(kv) - 1;
-  return { begun, isWritten: false, countedAt: 0 };
+  const priorAttempts = kv === undefined || kv.createRevision === revision ? 0 : attemptCountOf(kv) - 1;
+  return { priorAttempts, hasExplicitCount: false, countRevision: 0 };
 }

@@ -35,14 +35,14 @@ export interface ReceiveOptions extends CallOptions {
 export interface ConsumerParts<T> {
   readonly sessions: SessionSource;
   readonly layout: Layout;
-  readonly what: string;
+  readonly description: string;
   readonly decode: (payload: ByteString) => T;
   /** A message that has used this many attempts without being settled is dead-lettered. */
   readonly attempts: number;
   /** The number of the last attempt, whether the consumer or its caller enforces the limit. */
   readonly lastAttempt: number;
   /** Checks that the queue's stored settings match this client's. */
-  readonly agree: (ctx: OperationContext) => Promise<void>;
+  readonly checkSettings: (ctx: OperationContext) => Promise<void>;
 }
 
 /** Whether an error stops the consumer, because neither a retry nor a new session can help. */

@@ -25,7 +25,7 @@ import { Deliverer } from "./deliverer.ts";
 import type { Delivery } from "./delivery.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { Fetcher } from "./fetcher.ts";
-import { Lanes } from "./partitions.ts";
+import { Partitions } from "./partitions.ts";
 import { PauseState } from "./pause.ts";
 import { PrefetchWindow } from "./prefetch-window.ts";
 
@@ -34,7 +34,7 @@ export type { ConsumerOptions, ReceiveOptions };
 /** Receives queue messages singly or in batches, and holds each until it is settled by `ack`, `retry` or `reject`. */
 export class Consumer<T> implements AsyncDisposable {
   readonly #queue: ConsumerParts<T>;
-  readonly #partitions: Lanes;
+  readonly #partitions: Partitions;
   readonly #buffer: ReceiveBuffer<Delivery<T>>;
   readonly #window: PrefetchWindow;
   readonly #deliverer: Deliverer<T>;
@@ -49,14 +49,14 @@ export class Consumer<T> implements AsyncDisposable {
     const { store } = queue.sessions;
     const { clock } = store;
     const pause = new PauseState(store, queue.layout.paused);
-    const partitions = new Lanes(queue.layout.lanes, clock.now());
+    const partitions = new Partitions(queue.layout.partitions, clock.now());
     const wakeFetcher = (): void => this.#fetcher.wake();
     const buffer = new ReceiveBuffer<Delivery<T>>(clock, {
       start: () => {
         this.#running = this.#run();
       },
       onPoll: () => this.#window.recordDemand(),
-      onTake: (delivery) => delivery.taken(),
+      onTake: (delivery) => delivery.markReceived(),
       onWait: wakeFetcher,
     });
     const onFatalError = (error: unknown): void => {
@@ -108,8 +108,8 @@ export class Consumer<T> implements AsyncDisposable {
   }
 
   /** @internal Returns how many known consumers rank before this one for `key`. Their views may differ briefly. */
-  turnOf(key: string): number {
-    return this.#partitions.turnOf(key);
+  rankFor(key: string): number {
+    return this.#partitions.rankFor(key);
   }
 
   /**
@@ -129,7 +129,7 @@ export class Consumer<T> implements AsyncDisposable {
 
   /** Runs the fetch loop in one session after another, until the consumer closes or fails. */
   async #run(): Promise<void> {
-    const { sessions, agree: checkSettings } = this.#queue;
+    const { sessions, checkSettings } = this.#queue;
     const buffer = this.#buffer;
     const backoff = new Backoff(sessions.store.random);
     const watching = this.#watch();

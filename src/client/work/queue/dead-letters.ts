@@ -12,13 +12,13 @@ import { entries } from "../../kv/pages.ts";
 import { deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
-import { Combiner } from "../../session/txn-batcher.ts";
+import { TxnBatcher } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
 import { withMessageId } from "../result-aliases.ts";
 import { decodeStored, encodeStored } from "./envelope.ts";
-import { type Layout, tokenOf } from "./layout.ts";
-import { inTheWay, isCrowded } from "./promotion.ts";
-import { entryOf, residueOps } from "./sender.ts";
+import { type Layout, messageIdOf } from "./layout.ts";
+import { advancePastConflict, conflictReads } from "./promotion.ts";
+import { cleanupOps, entryOf } from "./sender.ts";
 
 const letterId: Rule = is.matching(/^[ -~]*$/, "the messageId of a dead letter from list()");
 
@@ -65,7 +65,7 @@ export class DeadLetters<T> {
       { ...options, keysOnly: true },
     )) {
       const { kvs } = await store.range(rangeRequest(byteString(keyBytes)), options);
-      if (kvs[0] !== undefined) yield await this.#letter(kvs[0]);
+      if (kvs[0] !== undefined) yield await this.#decodeLetter(kvs[0]);
     }
   }
 
@@ -75,28 +75,28 @@ export class DeadLetters<T> {
     const { store } = this.#sessions;
     const key = this.#layout.dead(messageId);
     using ctx = clusterContext(store);
-    const combiner = new Combiner(store, await this.#sessions.current(ctx.callOptions()), this.#layout.writers, 1);
+    const batcher = new TxnBatcher(store, await this.#sessions.current(ctx.callOptions()), this.#layout.writers, 1);
     const orderedIds = new OrderedIds(store);
     for (;;) {
       const kv = (await store.range(rangeRequest(key))).kvs[0];
       if (kv === undefined) return false;
       const { envelope, payload } = decodeStored(kv.key, kv.value);
-      const { dead: _, ...alive } = envelope;
-      const part = alive.k === undefined ? null : keyPart(alive.k, "a message's key");
-      const entry = entryOf(this.#layout, alive, part, orderedIds.next(), messageId, 0);
-      const stepped = await combiner.add(
+      const { dead: _, ...replayedEnvelope } = envelope;
+      const groupKey = replayedEnvelope.k === undefined ? null : keyPart(replayedEnvelope.k, "a message's key");
+      const entry = entryOf(this.#layout, replayedEnvelope, groupKey, orderedIds.next(), messageId, 0);
+      const result = await batcher.add(
         {
           request: {
             compare: [isCreatedAt(key, kv.createRevision), ...entry.compare],
-            success: [deleteOp(key), putOp(entry.key, encodeStored({ envelope: alive, payload }))],
-            failure: inTheWay(key, entry),
+            success: [deleteOp(key), putOp(entry.key, encodeStored({ envelope: replayedEnvelope, payload }))],
+            failure: conflictReads(key, entry),
           },
-          marks: entry.marks,
+          marks: entry.wakeKeys,
         },
         ctx,
       );
-      if (stepped.succeeded) return true;
-      isCrowded(stepped, orderedIds);
+      if (result.succeeded) return true;
+      advancePastConflict(result, orderedIds);
     }
   }
 
@@ -108,13 +108,13 @@ export class DeadLetters<T> {
     const kv = (await store.range(rangeRequest(key))).kvs[0];
     if (kv === undefined) return false;
     using ctx = clusterContext(store);
-    const combiner = new Combiner(store, await this.#sessions.current(ctx.callOptions()), this.#layout.writers, 1);
+    const batcher = new TxnBatcher(store, await this.#sessions.current(ctx.callOptions()), this.#layout.writers, 1);
     const { envelope } = decodeStored(kv.key, kv.value);
-    const { succeeded } = await combiner.add(
+    const { succeeded } = await batcher.add(
       {
         request: {
           compare: [isCreatedAt(key, kv.createRevision)],
-          success: [deleteOp(key), ...residueOps(this.#layout, envelope, messageId)],
+          success: [deleteOp(key), ...cleanupOps(this.#layout, envelope, messageId)],
           failure: [],
         },
       },
@@ -126,8 +126,8 @@ export class DeadLetters<T> {
   readonly #read = async (request: RangeRequest): Promise<readonly KeyValue[]> =>
     (await this.#sessions.store.range(request)).kvs;
 
-  async #letter(kv: KeyValue): Promise<Required<DeadLetter<T>>> {
-    const messageId = tokenOf(kv.key);
+  async #decodeLetter(kv: KeyValue): Promise<Required<DeadLetter<T>>> {
+    const messageId = messageIdOf(kv.key);
     const { envelope, payload } = decodeStored(kv.key, kv.value);
     const { dead = { reason: "", at: 0, attempts: 0 }, c: chunks = 0 } = envelope;
     let value: T | null;

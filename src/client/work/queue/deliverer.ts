@@ -7,11 +7,11 @@ import { reasonOf } from "../../context/error-message.ts";
 import { readChunks } from "../chunks.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
 import { type ConsumerParts, isFatal } from "./consumer-options.ts";
-import { Delivery, type DeliveryParts, type Ended } from "./delivery.ts";
+import { Delivery, type DeliveryParts, type Settlement } from "./delivery.ts";
 import type { PauseState } from "./pause.ts";
 
 /** An attempt that the store has counted, under the claim of the message or of its group. */
-export type StartedAttempt = Pick<DeliveryParts, "claim" | "found" | "fence" | "condition" | "inLine" | "attempt">;
+export type StartedAttempt = Pick<DeliveryParts, "claim" | "message" | "fence" | "condition" | "inGroup" | "attempt">;
 
 export interface DelivererOptions<T> {
   readonly queue: Pick<ConsumerParts<T>, "sessions" | "layout" | "decode" | "attempts">;
@@ -39,14 +39,14 @@ export class Deliverer<T> {
    * Resolves when the message is buffered, dead-lettered or released. Never rejects.
    * @param onSettled called once, when the attempt ends in any way, including the loss of its claim
    */
-  async deliver(started: StartedAttempt, onSettled: (settlement: Ended) => void): Promise<void> {
+  async deliver(started: StartedAttempt, onSettled: (settlement: Settlement) => void): Promise<void> {
     const { queue, buffer, pause, visibilityMs, onFatalError } = this.#options;
     const { layout, sessions, decode, attempts: maxAttempts } = queue;
-    const { claim, found, fence, condition, inLine, attempt } = started;
+    const { claim, message, fence, condition, inGroup, attempt } = started;
     const id = this.#nextId++;
     let isSettled = false;
     let stopListening = (): void => undefined;
-    const onEnd = (settlement: Ended): void => {
+    const onEnd = (settlement: Settlement): void => {
       if (isSettled) return;
       isSettled = true;
       stopListening();
@@ -55,7 +55,7 @@ export class Deliverer<T> {
     };
     stopListening = claim.onEnd(() => onEnd("back"));
     const { store } = sessions;
-    const parts = { claim, found, fence, condition, inLine, store, layout, attempt, visibilityMs, onEnd };
+    const parts = { claim, message, fence, condition, inGroup, store, layout, attempt, visibilityMs, onEnd };
     try {
       if (attempt > maxAttempts) {
         await deadLetter(parts, `delivered ${attempt - 1} times and never acknowledged`);
@@ -63,11 +63,13 @@ export class Deliverer<T> {
       }
       let value: T;
       try {
-        const { fault, envelope, payload } = found.stored;
-        if (fault !== null) throw fault;
+        const { decodeError, envelope, payload } = message.stored;
+        if (decodeError !== null) throw decodeError;
         const { c: chunks = 0 } = envelope;
         value = decode(
-          chunks === 0 ? payload : await readChunks((range) => claim.read(range), layout.chunks(found.token), chunks),
+          chunks === 0
+            ? payload
+            : await readChunks((range) => claim.read(range), layout.chunks(message.messageId), chunks),
         );
       } catch (error) {
         if (!claim.held || isFatal(error)) throw error;
@@ -80,7 +82,7 @@ export class Deliverer<T> {
       if (!isSettled) this.#unsettled.set(id, delivery);
       buffer.push(delivery);
     } catch (error) {
-      await claim.drop([layout.wake(found.stored.envelope.l)]);
+      await claim.drop([layout.wake(message.stored.envelope.l)]);
       if (isFatal(error)) onFatalError(error);
     }
   }

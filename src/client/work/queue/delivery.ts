@@ -22,26 +22,26 @@ import { fenced } from "../errors.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
 import type { Claim } from "./claim.ts";
-import { encodeStored, type Readable } from "./envelope.ts";
+import { type DecodedMessage, encodeStored } from "./envelope.ts";
 import type { Layout } from "./layout.ts";
-import { type MessagePlace, residueOps } from "./sender.ts";
+import { cleanupOps, type MessageLocation } from "./sender.ts";
 
 /** What a message is, wherever it is. */
-export interface Found {
+export interface StoredMessage {
   readonly key: ByteString;
   readonly createRevision: number;
-  readonly token: ByteString;
-  readonly stored: Readable;
+  readonly messageId: ByteString;
+  readonly stored: DecodedMessage;
 }
 
 /** What becomes of it is told to who delivered it. */
-export type Ended = "gone" | "back" | { readonly againInMs: number };
+export type Settlement = "gone" | "back" | { readonly retryInMs: number };
 
 export interface DeliveryParts {
   readonly store: Store;
   readonly layout: Layout;
   readonly claim: Claim;
-  readonly found: Found;
+  readonly message: StoredMessage;
   /** Greater than that of each attempt before. */
   readonly fence: number;
   /** Holds as long as this attempt does. */
@@ -49,9 +49,9 @@ export interface DeliveryParts {
   /** How often it was begun, this time included. */
   readonly attempt: number;
   /** Its line is claimed, not the message alone: the claim outlives it. */
-  readonly inLine: boolean;
+  readonly inGroup: boolean;
   readonly visibilityMs: number;
-  readonly onEnd: (ended: Ended) => void;
+  readonly onEnd: (settlement: Settlement) => void;
 }
 
 /** A received queue message. Settle it with `ack`, `retry` or `reject`. */
@@ -59,28 +59,28 @@ export class Delivery<T = unknown> {
   readonly value: T;
   readonly attempt: number;
   readonly #parts: DeliveryParts;
-  #forget: () => void = () => undefined;
+  #unsubscribe: () => void = () => undefined;
   #controller: AbortController | null = null;
   /** Why it is held no longer; made when somebody asks. */
-  #over: (() => QuorateError) | null = null;
-  #lost: ((reason: QuorateError) => void) | null = null;
+  #endReason: (() => QuorateError) | null = null;
+  #onLost: ((reason: QuorateError) => void) | null = null;
   #settling = false;
   /** Somebody has it who may say what becomes of it. */
-  #isTaken = false;
-  #expiry: { cancel(): void } | null = null;
+  #isReceived = false;
+  #visibilityTimer: { cancel(): void } | null = null;
 
   /** @internal Consumers make them. */
   constructor(parts: DeliveryParts, value: T) {
     this.#parts = parts;
     this.value = value;
     this.attempt = parts.attempt;
-    this.#forget = parts.claim.onEnd((reason) => this.#lose(() => reason));
+    this.#unsubscribe = parts.claim.onEnd((reason) => this.#lose(() => reason));
     this.extend();
   }
 
   /** The message ID, as returned by `send`. */
   get messageId(): string {
-    return this.#parts.found.token;
+    return this.#parts.message.messageId;
   }
   /** Older name of `messageId`. */
   get token(): string {
@@ -88,22 +88,22 @@ export class Delivery<T = unknown> {
   }
   /** The deduplication ID passed to `send`, or null. */
   get id(): string | null {
-    return this.#parts.found.stored.envelope.i ?? null;
+    return this.#parts.message.stored.envelope.i ?? null;
   }
   /** The message group key passed to `send`, or null. */
   get key(): string | null {
-    return this.#parts.found.stored.envelope.k ?? null;
+    return this.#parts.message.stored.envelope.k ?? null;
   }
   /** @internal For relays. */
   get priority(): number {
-    return this.#parts.found.stored.envelope.p;
+    return this.#parts.message.stored.envelope.p;
   }
   get headers(): Readonly<Record<string, string>> {
-    return this.#parts.found.stored.envelope.h ?? {};
+    return this.#parts.message.stored.envelope.h ?? {};
   }
   /** When the message was sent, in Unix milliseconds by the sender's clock. */
   get sentAt(): number {
-    return this.#parts.found.stored.envelope.at;
+    return this.#parts.message.stored.envelope.at;
   }
   /** Fencing token, greater than that of every previous holder of the message. */
   get fence(): bigint {
@@ -116,7 +116,7 @@ export class Delivery<T = unknown> {
     return this.#controller.signal;
   }
   get held(): boolean {
-    return this.#parts.claim.held && this.#over === null;
+    return this.#parts.claim.held && this.#endReason === null;
   }
   /** A comparison for your own transactions that succeeds only while the message is held. */
   get condition(): Compare {
@@ -126,23 +126,23 @@ export class Delivery<T = unknown> {
   /** Restarts the visibility timeout. */
   extend(): void {
     const { store, visibilityMs } = this.#parts;
-    this.#expiry?.cancel();
-    if (visibilityMs === Number.POSITIVE_INFINITY || this.#over !== null) return;
-    this.#expiry = store.clock.after(visibilityMs, () => {
-      const givenBack = this.#isTaken ? this.#expire() : this.unused();
-      givenBack.catch(() => undefined);
+    this.#visibilityTimer?.cancel();
+    if (visibilityMs === Number.POSITIVE_INFINITY || this.#endReason !== null) return;
+    this.#visibilityTimer = store.clock.after(visibilityMs, () => {
+      const requeued = this.#isReceived ? this.#expire() : this.unused();
+      requeued.catch(() => undefined);
     });
   }
 
   /** @internal For the consumer: somebody receives it, and has all its visibility time. */
-  taken(): void {
-    this.#isTaken = true;
+  markReceived(): void {
+    this.#isReceived = true;
     this.extend();
   }
 
   /** Calls `handle` if the claim is lost before the message is settled, or immediately if it is no longer held. */
   onLost(handle: (reason: QuorateError) => void): void {
-    if (this.held) this.#lost = handle;
+    if (this.held) this.#onLost = handle;
     else handle(this.#reason);
   }
 
@@ -150,18 +150,18 @@ export class Delivery<T = unknown> {
   async write(operations: readonly MessageOperation[]): Promise<void> {
     const requests = toRequests(operations, "message.write", "operations");
     if (!this.held) throw this.#reason;
-    const { claim, condition, inLine } = this.#parts;
+    const { claim, condition, inGroup } = this.#parts;
     // A line's claim may outlive the attempt, also while the write is under way.
-    const compare = inLine ? [condition] : [];
+    const compare = inGroup ? [condition] : [];
     const { succeeded } = await claim.write({ request: { compare, success: requests, failure: [] } });
-    if (!succeeded) throw this.#over === null ? claim.lost() : fenced(this.#what);
+    if (!succeeded) throw this.#endReason === null ? claim.markLost() : fenced(this.#description);
   }
 
   /** Acknowledges and deletes the message. @param beside committed atomically with the ack: once, if still held */
   async ack(operations: readonly MessageOperation[] = []): Promise<void> {
     const requests = toRequests(operations, "message.ack", "operations");
-    const { layout, found } = this.#parts;
-    await this.#settle([...residueOps(layout, found.stored.envelope, found.token), ...requests]);
+    const { layout, message } = this.#parts;
+    await this.#settle([...cleanupOps(layout, message.stored.envelope, message.messageId), ...requests]);
   }
 
   /** Releases the message for redelivery. Later messages with the same key wait for it. */
@@ -174,10 +174,10 @@ export class Delivery<T = unknown> {
    * @internal `retry`, with writes in the same transaction by where it is until then. They are made only of one that is in no
    * line.
    */
-  async retryWith(delayMs: number, beside: (place: MessagePlace) => readonly RequestOp[]): Promise<void> {
+  async retryWith(delayMs: number, extraOps: (location: MessageLocation) => readonly RequestOp[]): Promise<void> {
     delayMs = delay(delayMs, "message.retryWith", "delayMs");
-    this.#begin();
-    await this.#giveBack(delayMs, beside);
+    this.#beginSettlement();
+    await this.#requeue(delayMs, extraOps);
   }
 
   /** Moves the message to the dead-letter queue without retrying. @param beside additional operations, as in `ack` */
@@ -185,104 +185,115 @@ export class Delivery<T = unknown> {
     const requests = toRequests(operations, "message.reject", "operations");
     // Callers often pass what they caught, and JSON would store an Error as {}.
     if (typeof reason !== "string") reason = reasonOf(reason);
-    const { layout, found, store } = this.#parts;
+    const { layout, message, store } = this.#parts;
     const dead = { reason, at: store.clock.wallClock(), attempts: this.attempt };
-    const value = encodeStored({ ...found.stored, envelope: { ...found.stored.envelope, dead } });
-    await this.#settle([deleteOp(layout.begun(found.token)), putOp(layout.dead(found.token), value), ...requests]);
+    const value = encodeStored({ ...message.stored, envelope: { ...message.stored.envelope, dead } });
+    await this.#settle([
+      deleteOp(layout.attempts(message.messageId)),
+      putOp(layout.dead(message.messageId), value),
+      ...requests,
+    ]);
   }
 
   /** Used by the consumer to release a prefetched message without counting an attempt. */
   async unused(): Promise<void> {
-    this.#begin();
+    this.#beginSettlement();
     this.#finish();
-    const begun = this.#parts.layout.begun(this.#parts.found.token);
-    await this.#end("back", [this.attempt === 1 ? deleteOp(begun) : putOp(begun, `${this.attempt - 1}`)]);
+    const attemptsKey = this.#parts.layout.attempts(this.#parts.message.messageId);
+    await this.#commitSettlement("back", [
+      this.attempt === 1 ? deleteOp(attemptsKey) : putOp(attemptsKey, `${this.attempt - 1}`),
+    ]);
   }
 
-  get #what(): string {
-    return `the message ${this.#parts.found.token}`;
+  get #description(): string {
+    return `the message ${this.#parts.message.messageId}`;
   }
 
   #settle(success: readonly RequestOp[]): Promise<void> {
-    this.#begin();
-    const { found, inLine } = this.#parts;
+    this.#beginSettlement();
+    const { message, inGroup } = this.#parts;
     // A claim of the message is deleted with it, and nobody deletes a message that is claimed; a line's claim stays.
-    const compare = inLine ? [isCreatedAt(found.key, found.createRevision)] : [];
-    return this.#end("gone", [deleteOp(found.key), ...success], compare);
+    const compare = inGroup ? [isCreatedAt(message.key, message.createRevision)] : [];
+    return this.#commitSettlement("gone", [deleteOp(message.key), ...success], compare);
   }
 
-  async #giveBack(delayMs: number, beside: (place: MessagePlace) => readonly RequestOp[]): Promise<void> {
-    const { store, layout, found, inLine, onEnd } = this.#parts;
-    const { stored, token } = found;
-    if (inLine) {
+  async #requeue(delayMs: number, extraOps: (location: MessageLocation) => readonly RequestOp[]): Promise<void> {
+    const { store, layout, message, inGroup, onEnd } = this.#parts;
+    const { stored, messageId } = message;
+    if (inGroup) {
       // Order: the line stands still until it is tried again, here or by who has the line then.
       this.#finish();
-      return onEnd({ againInMs: delayMs });
+      return onEnd({ retryInMs: delayMs });
     }
-    const { l: lane, p: priority } = stored.envelope;
-    if (delayMs === 0) return await this.#end("back", beside({ lane, priority, token }));
+    const { l: partition, p: priority } = stored.envelope;
+    if (delayMs === 0)
+      return await this.#commitSettlement("back", extraOps({ lane: partition, priority, token: messageId }));
     const dueMs = store.clock.wallClock() + delayMs;
-    const later = putOp(layout.delayed(dueMs, token), encodeStored(stored));
-    const place = { lane, priority, token, dueMs };
-    await this.#end("back", [deleteOp(found.key), later, ...beside(place)]);
+    const putDelayed = putOp(layout.delayed(dueMs, messageId), encodeStored(stored));
+    const location = { lane: partition, priority, token: messageId, dueMs };
+    await this.#commitSettlement("back", [deleteOp(message.key), putDelayed, ...extraOps(location)]);
   }
 
   /** Its time is over. */
   async #expire(): Promise<void> {
     this.#lose();
-    await this.#giveBack(0, () => []);
+    await this.#requeue(0, () => []);
   }
 
-  async #end(ended: Ended, success: readonly RequestOp[], compare: readonly Compare[] = []): Promise<void> {
-    const { claim, layout, found, inLine, onEnd } = this.#parts;
-    const marks = inLine || ended === "gone" ? [] : [layout.wake(found.stored.envelope.l)];
-    const request = { compare, success: inLine ? success : [claim.release, ...success], failure: [] };
+  async #commitSettlement(
+    settlement: Settlement,
+    success: readonly RequestOp[],
+    compare: readonly Compare[] = [],
+  ): Promise<void> {
+    const { claim, layout, message, inGroup, onEnd } = this.#parts;
+    const wakeKeys = inGroup || settlement === "gone" ? [] : [layout.wake(message.stored.envelope.l)];
+    const request = { compare, success: inGroup ? success : [claim.releaseOp, ...success], failure: [] };
     try {
-      const { succeeded } = await claim.write({ request, marks });
+      const { succeeded } = await claim.write({ request, marks: wakeKeys });
       // In a line it may be the message alone that is gone. If it is the line, its next write says so.
-      if (!succeeded) throw inLine ? fenced(this.#what) : claim.lost();
+      if (!succeeded) throw inGroup ? fenced(this.#description) : claim.markLost();
     } catch (error) {
       const isRefused = claim.held && !hasCode(error, "FENCED", "OUTCOME_UNKNOWN");
-      if (isRefused && this.#over === null) {
+      if (isRefused && this.#endReason === null) {
         this.#settling = false;
         this.extend();
       } else {
         // Nobody is left to say anything else of it: if it is still there, it comes again.
         this.#finish();
-        if (!inLine) await claim.drop([layout.wake(found.stored.envelope.l)]);
-        onEnd(hasCode(error, "FENCED") ? "gone" : { againInMs: 0 });
+        if (!inGroup) await claim.drop([layout.wake(message.stored.envelope.l)]);
+        onEnd(hasCode(error, "FENCED") ? "gone" : { retryInMs: 0 });
       }
       throw error;
     }
     // Nobody hears of the end of the claim then: it is no news to anybody.
     this.#finish();
-    onEnd(ended);
-    if (!inLine) claim.end();
+    onEnd(settlement);
+    if (!inGroup) claim.end();
   }
 
   /** @throws QuorateError if it is held no longer, or its end is under way */
-  #begin(): void {
+  #beginSettlement(): void {
     if (!this.held) throw this.#reason;
-    if (this.#settling) throw fenced(this.#what);
+    if (this.#settling) throw fenced(this.#description);
     this.#settling = true;
-    this.#expiry?.cancel();
+    this.#visibilityTimer?.cancel();
   }
 
   get #reason(): QuorateError {
-    return this.#over === null ? fenced(this.#what) : this.#over();
+    return this.#endReason === null ? fenced(this.#description) : this.#endReason();
   }
 
   #lose(reason?: () => QuorateError): void {
-    if (this.#over !== null) return;
+    if (this.#endReason !== null) return;
     this.#finish(reason);
-    this.#lost?.(this.#reason);
+    this.#onLost?.(this.#reason);
   }
 
-  #finish(reason: () => QuorateError = () => fenced(this.#what)): void {
-    if (this.#over !== null) return;
-    this.#over = reason;
-    this.#forget();
-    this.#expiry?.cancel();
+  #finish(reason: () => QuorateError = () => fenced(this.#description)): void {
+    if (this.#endReason !== null) return;
+    this.#endReason = reason;
+    this.#unsubscribe();
+    this.#visibilityTimer?.cancel();
     this.#controller?.abort(reason());
   }
 }

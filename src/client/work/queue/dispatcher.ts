@@ -9,11 +9,11 @@
 import { OperationContext } from "../../context/operation-context.ts";
 import { comparison, putOp } from "../../kv/requests.ts";
 import type { Claim } from "./claim.ts";
-import type { Claimed, ClaimedLine, ClaimedMessage } from "./claimer.ts";
+import type { Claimed, ClaimedGroup, ClaimedMessage } from "./claimer.ts";
 import type { ConsumerParts } from "./consumer-options.ts";
 import type { Deliverer } from "./deliverer.ts";
-import { turnIn } from "./last-attempts.ts";
-import { runLine, type Taker } from "./message-group.ts";
+import { acquireLastAttemptSlot } from "./last-attempts.ts";
+import { type GroupReceiver, runGroup } from "./message-group.ts";
 import type { PauseState } from "./pause.ts";
 import type { PrefetchWindow } from "./prefetch-window.ts";
 
@@ -40,7 +40,7 @@ export class Dispatcher {
     const starting: Promise<void>[] = [];
     for (const claimed of claims) {
       if (claimed.type === "line") this.#startGroup(claimed);
-      else if (claimed.isSuspect && this.#isLastAttempt(claimed.begun)) void this.#startMessage(claimed, true);
+      else if (claimed.isSuspect && this.#isLastAttempt(claimed.priorAttempts)) void this.#startMessage(claimed, true);
       else starting.push(this.#startMessage(claimed, false));
     }
     // A direct handoff can coincide with a claim for the last free slot.
@@ -50,14 +50,14 @@ export class Dispatcher {
 
   async #startMessage(claimed: ClaimedMessage, needsIsolation: boolean): Promise<void> {
     const { queue, window, deliverer } = this.#options;
-    const { claim, found, begun: priorAttempts, isWritten: hasExplicitCount } = claimed;
+    const { claim, message, priorAttempts, hasExplicitCount } = claimed;
     const attempt = priorAttempts + 1;
     let endIsolation = (): void => undefined;
     const onSettled = (): void => {
       endIsolation();
       window.release();
     };
-    const attemptsKey = queue.layout.begun(found.token);
+    const attemptsKey = queue.layout.attempts(message.messageId);
     const writeAttempts = (count: number): Promise<unknown> =>
       claim.write({ request: { compare: [], success: [putOp(attemptsKey, `${count}`)], failure: [] } });
     try {
@@ -69,35 +69,35 @@ export class Dispatcher {
       if (needsIsolation || hasExplicitCount) await writeAttempts(attempt);
     } catch {
       // Otherwise the claim would block the message until the session ends.
-      await claim.drop([queue.layout.wake(found.stored.envelope.l)]);
+      await claim.drop([queue.layout.wake(message.stored.envelope.l)]);
       return onSettled();
     }
     const { fence, condition } = claim;
-    await deliverer.deliver({ claim, found, attempt, fence, condition, inLine: false }, onSettled);
+    await deliverer.deliver({ claim, message, attempt, fence, condition, inGroup: false }, onSettled);
   }
 
-  #startGroup(group: ClaimedLine): void {
+  #startGroup(group: ClaimedGroup): void {
     const { queue, window, deliverer, pause, signal } = this.#options;
     const { claim } = group;
     let isParked = false;
-    const consumer: Taker = {
-      deliver: ({ found, begun: priorAttempts, fence }, onSettled) => {
+    const consumer: GroupReceiver = {
+      deliver: ({ message, priorAttempts, fence }, onSettled) => {
         // The group's claim outlives an attempt, so the attempt is fenced by the revision of its attempts key.
-        const condition = comparison(queue.layout.begun(found.token), { modRevision: fence });
+        const condition = comparison(queue.layout.attempts(message.messageId), { modRevision: fence });
         const attempt = priorAttempts + 1;
-        return deliverer.deliver({ claim, found, attempt, fence, condition, inLine: true }, onSettled);
+        return deliverer.deliver({ claim, message, attempt, fence, condition, inGroup: true }, onSettled);
       },
       isClosing: () => signal.aborted || window.isStalled || pause.isPaused,
-      rest: () => {
+      park: () => {
         isParked = window.tryPark();
       },
-      wakes: () => {
+      tryUnpark: () => {
         if (isParked) isParked = !window.tryUnpark();
         return !isParked;
       },
       isolate: async (priorAttempts) => (this.#isLastAttempt(priorAttempts) ? await this.#isolate(claim) : null),
     };
-    runLine(queue.sessions.store, queue.layout, group, consumer)
+    runGroup(queue.sessions.store, queue.layout, group, consumer)
       // The claim is lost or released, so another consumer takes the group. Its deliveries report the loss.
       .catch(() => undefined)
       .finally(() => (isParked ? window.removeParked() : window.release()));
@@ -112,6 +112,6 @@ export class Dispatcher {
     const { queue, signal } = this.#options;
     const { clock } = queue.sessions.store;
     using ctx = new OperationContext(clock, { signal }, claim);
-    return await turnIn(claim.session, clock, ctx);
+    return await acquireLastAttemptSlot(claim.session, clock, ctx);
   }
 }

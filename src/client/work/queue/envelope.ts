@@ -35,8 +35,8 @@ export interface Stored {
 }
 
 /** A message as it is, or what can be kept of something that is none, and why. */
-export interface Readable extends Stored {
-  readonly fault: QuorateError | null;
+export interface DecodedMessage extends Stored {
+  readonly decodeError: QuorateError | null;
 }
 
 export function encodeStored({ envelope, payload }: Stored): ByteString {
@@ -58,12 +58,12 @@ export function decodeStored(key: ByteString, value: ByteString): Stored {
 }
 
 /** For those who must get rid of whatever they find: what others wrote there is a payload without an envelope. */
-export function decodeAny(key: ByteString, value: ByteString, lane: number): Readable {
+export function decodeLenient(key: ByteString, value: ByteString, partition: number): DecodedMessage {
   try {
     const { envelope, payload } = decodeStored(key, value);
-    return { envelope, payload, fault: null };
+    return { envelope, payload, decodeError: null };
   } catch (error) {
     if (!hasCode(error, "MALFORMED")) throw error;
-    return { envelope: { l: lane, p: 0, at: 0 }, payload: value, fault: error as QuorateError };
+    return { envelope: { l: partition, p: 0, at: 0 }, payload: value, decodeError: error as QuorateError };
   }
 }

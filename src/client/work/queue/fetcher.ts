@@ -9,26 +9,26 @@
 import type { Clock } from "../../../environment.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import type { Session } from "../../session/session.ts";
-import { MAX_STEPS, sharedCombiner } from "../../session/txn-batcher.ts";
+import { MAX_BATCH_WRITES, sharedBatcher } from "../../session/txn-batcher.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
 import type { ConsumerParts } from "./consumer-options.ts";
 import type { Delivery } from "./delivery.ts";
 import type { Dispatcher } from "./dispatcher.ts";
 import { Inbox } from "./inbox.ts";
-import { followWakes } from "./notifications.ts";
-import type { Lanes } from "./partitions.ts";
+import { watchWakeUps } from "./notifications.ts";
+import type { Partitions } from "./partitions.ts";
 import type { PauseState } from "./pause.ts";
 import { Polling } from "./polling.ts";
 import type { PrefetchWindow } from "./prefetch-window.ts";
 import { promote } from "./promotion.ts";
-import { Search } from "./scanner.ts";
+import { Scanner } from "./scanner.ts";
 
 export interface FetcherOptions {
   readonly queue: Pick<ConsumerParts<unknown>, "sessions" | "layout" | "lastAttempt">;
   readonly buffer: Pick<ReceiveBuffer<Delivery>, "signal" | "hasWaitingReceivers" | "remove">;
   readonly window: Pick<PrefetchWindow, "capacity" | "claimable">;
   readonly dispatcher: Dispatcher;
-  readonly partitions: Lanes;
+  readonly partitions: Partitions;
   readonly pause: PauseState;
   readonly pollMs: number;
 }
@@ -61,8 +61,8 @@ export class Fetcher {
   /** Watches the queue for new messages and pauses until the consumer closes. The watch spans sessions. */
   watch(): Promise<void> {
     const { queue, buffer, partitions, pause } = this.#options;
-    const watched = { store: queue.sessions.store, layout: queue.layout, lanes: partitions, pause };
-    return followWakes(watched, buffer.signal, () => {
+    const watched = { store: queue.sessions.store, layout: queue.layout, partitions, pause };
+    return watchWakeUps(watched, buffer.signal, () => {
       this.#notifications += 1;
       this.wake();
     });
@@ -74,14 +74,14 @@ export class Fetcher {
     const { layout } = queue;
     const { store } = queue.sessions;
     const consumerId = `${session.id.toString(16)}.${session.nextNumber()}`;
-    const batcher = sharedCombiner(store, session, layout.writers);
-    const scanner = new Search(batcher, layout, partitions, consumerId, pause);
+    const batcher = sharedBatcher(store, session, layout.writers);
+    const scanner = new Scanner(batcher, layout, partitions, consumerId, pause);
     using ctx = new OperationContext(this.#clock, { signal: buffer.signal }, session);
     const inbox = new Inbox(batcher, layout, consumerId, (message) => {
       const dispatched = dispatcher.dispatch([message]);
       this.#handoffsDispatched = Promise.all([this.#handoffsDispatched, dispatched]).then(() => undefined);
     });
-    const registeredAt = await scanner.join(window.capacity);
+    const registeredAt = await scanner.register(window.capacity);
     partitions.wakeAll(this.#clock.now());
     try {
       while (!ctx.isDone) {
@@ -96,7 +96,7 @@ export class Fetcher {
           continue;
         }
         const notifications = this.#notifications;
-        const scan = scanner.claim(Math.min(count, MAX_STEPS), ctx);
+        const scan = scanner.claim(Math.min(count, MAX_BATCH_WRITES), ctx);
         // Claims that complete after `ctx` has ended are dispatched too, because they must be released.
         const dispatched = scan.then(({ claimed }) => dispatcher.dispatch(claimed));
         this.#scanDispatched = dispatched.catch(() => undefined);

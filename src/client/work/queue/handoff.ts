@@ -6,7 +6,7 @@ import type { ByteString, Compare, KeyValue, RequestOp } from "../../../shared/w
 import type { Store } from "../../connection/store.ts";
 import { comparison, isAbsent, prefixRange, putOp } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
-import { type Layout, tokenOf } from "./layout.ts";
+import { type Layout, messageIdOf } from "./layout.ts";
 
 /** How long an offer is used, and so how long after its crash a consumer can still be given a message. */
 export const OFFER_MS = 250;
@@ -16,13 +16,13 @@ const MIN_STREAK = 5;
 const MAX_HANDOFF_BYTES = 16_384;
 
 /** The partitions that a consumer owns, in ascending order. It has handled their wake-ups up to `revision`. */
-export interface IdleLanes {
+export interface IdlePartitions {
   readonly revision: number;
-  readonly lanes: readonly number[];
+  readonly partitions: readonly number[];
 }
 
-export function encodeOffer({ revision, lanes }: IdleLanes): ByteString {
-  return `${revision} ${lanes.join(" ")}`;
+export function encodeOffer({ revision, partitions }: IdlePartitions): ByteString {
+  return `${revision} ${partitions.join(" ")}`;
 }
 
 /** Detects a steady flow of single messages. */
@@ -77,25 +77,25 @@ export class Handoff {
    * wake-up key. Returns null if there is no offer.
    * @param isSingle whether no other send of this client is in flight
    */
-  operation(lane: number, key: ByteString, value: ByteString, isSingle: boolean): RequestOp | null {
+  operation(partition: number, key: ByteString, value: ByteString, isSingle: boolean): RequestOp | null {
     if (this.#isDisabled) return null;
     const now = this.#store.clock.now();
     this.#streak.record(now, isSingle);
     if (!this.#streak.isActive(now)) return null;
     if (!this.#isWatching) void this.#watch();
-    const offer = this.#offers.get(lane);
+    const offer = this.#offers.get(partition);
     if (offer === undefined || now >= offer.expiresAt || value.length > MAX_HANDOFF_BYTES) return null;
     offer.expiresAt = now;
     const layout = this.#layout;
     const { consumer, compare, kv } = offer;
-    const token = tokenOf(key);
-    const name = key.slice(layout.ready(lane).length);
+    const messageId = messageIdOf(key);
+    const name = key.slice(layout.ready(partition).length);
     const success = [
-      putOp(layout.claim(lane, token), consumer, kv.lease),
-      putOp(layout.begun(token), ""),
-      putOp(layout.inbox(consumer), `${lane} ${name} ${value}`, kv.lease),
+      putOp(layout.claim(partition, messageId), consumer, kv.lease),
+      putOp(layout.attempts(messageId), ""),
+      putOp(layout.inbox(consumer), `${partition} ${name} ${value}`, kv.lease),
     ];
-    return { type: "txn", request: { compare, success, failure: [putOp(layout.wake(lane), name)] } };
+    return { type: "txn", request: { compare, success, failure: [putOp(layout.wake(partition), name)] } };
   }
 
   /** For a sender that lacks the permission to use its consumers' leases. */
@@ -127,7 +127,7 @@ export class Handoff {
   #add(kv: KeyValue): void {
     if (kv.lease === 0n || !/^\d{1,15}( \d\d?){1,32}$/.test(kv.value)) return;
     const layout = this.#layout;
-    const [revision = 0, ...lanes] = kv.value.split(" ").map(Number);
+    const [revision = 0, ...partitions] = kv.value.split(" ").map(Number);
     const consumer = kv.key.slice(layout.offers.length);
     const compare = [
       comparison(kv.key, { modRevision: kv.modRevision }),
@@ -135,12 +135,12 @@ export class Handoff {
       isAbsent(layout.paused),
     ];
     // No other message is waiting for the consumer. One comparison covers adjacent partitions.
-    for (const first of lanes.filter((lane) => !lanes.includes(lane - 1))) {
+    for (const first of partitions.filter((partition) => !partitions.includes(partition - 1))) {
       let end = first + 1;
-      while (lanes.includes(end)) end++;
+      while (partitions.includes(end)) end++;
       compare.push(comparison(layout.wake(first), { modRevision: revision + 1 }, "<", layout.wake(end)));
     }
     const offer = { kv, consumer, compare, expiresAt: this.#store.clock.now() + OFFER_MS };
-    for (const lane of lanes) this.#offers.set(lane, offer);
+    for (const partition of partitions) this.#offers.set(partition, offer);
   }
 }

@@ -3,17 +3,17 @@
  * consumer deletes it only after reading it, so no claim goes unnoticed.
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
-import { follow } from "../../kv/list-and-watch.ts";
+import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import type { Combiner } from "../../session/txn-batcher.ts";
+import type { TxnBatcher } from "../../session/txn-batcher.ts";
 import { Claim } from "./claim.ts";
 import type { ClaimedMessage } from "./claimer.ts";
-import { decodeAny } from "./envelope.ts";
-import { encodeOffer, type IdleLanes, Streak } from "./handoff.ts";
-import { type Layout, tokenOf } from "./layout.ts";
+import { decodeLenient } from "./envelope.ts";
+import { encodeOffer, type IdlePartitions, Streak } from "./handoff.ts";
+import { type Layout, messageIdOf } from "./layout.ts";
 
 export class Inbox {
-  readonly #combiner: Combiner;
+  readonly #batcher: TxnBatcher;
   readonly #layout: Layout;
   readonly #key: ByteString;
   readonly #offerKey: ByteString;
@@ -26,36 +26,36 @@ export class Inbox {
   #needsOffer = false;
   #isDisabled = false;
   /** The revision of the last handoff that was read. */
-  #received = 0;
+  #receivedRevision = 0;
 
-  constructor(combiner: Combiner, layout: Layout, self: ByteString, accept: (message: ClaimedMessage) => void) {
-    this.#combiner = combiner;
+  constructor(batcher: TxnBatcher, layout: Layout, consumerId: ByteString, accept: (message: ClaimedMessage) => void) {
+    this.#batcher = batcher;
     this.#layout = layout;
-    this.#key = layout.inbox(self);
-    this.#offerKey = `${layout.offers}${self}`;
+    this.#key = layout.inbox(consumerId);
+    this.#offerKey = `${layout.offers}${consumerId}`;
     this.#accept = accept;
   }
 
   recordClaims(count: number): void {
     if (count === 0) return;
-    this.#streak.record(this.#combiner.session.store.clock.now(), count === 1);
+    this.#streak.record(this.#batcher.session.store.clock.now(), count === 1);
     this.#needsOffer = true;
   }
 
   /** Offers to take one message, if single messages have been arriving steadily. */
-  offer(idle: IdleLanes | null): void {
-    const { store, id } = this.#combiner.session;
+  offer(idle: IdlePartitions | null): void {
+    const { store, id } = this.#batcher.session;
     if (idle === null || !this.#needsOffer || this.#isDisabled || !this.#streak.isActive(store.clock.now())) return;
     this.#needsOffer = false;
     this.#stopWatching ??= this.#watch();
     const clear = {
-      compare: [isCreatedAt(this.#key, this.#received)],
+      compare: [isCreatedAt(this.#key, this.#receivedRevision)],
       success: [deleteOp(this.#key)],
       failure: [getOp(this.#key)],
     };
     const success = [putOp(this.#offerKey, encodeOffer(idle), id), { type: "txn", request: clear } as const];
     this.#write(async () => {
-      const { responses } = await this.#combiner.addLater({ request: { compare: [], success, failure: [] } });
+      const { responses } = await this.#batcher.addLater({ request: { compare: [], success, failure: [] } });
       const cleared = responses?.[1];
       // A handoff that the watch has not reported yet.
       if (cleared?.type === "txn" && !cleared.result.succeeded) {
@@ -70,9 +70,9 @@ export class Inbox {
       this.#stopWatching();
       this.#stopWatching = null;
       this.#write(async () => {
-        const { writes } = this.#combiner.session;
+        const { writes } = this.#batcher.session;
         await writes.deleteIf(this.#offerKey, comparison(this.#offerKey, { version: 0 }, ">"));
-        const [kv] = await this.#combiner.read(rangeRequest(this.#key));
+        const [kv] = await this.#batcher.read(rangeRequest(this.#key));
         if (kv === undefined) return;
         this.#receive(kv);
         await writes.discard(this.#key, kv.createRevision);
@@ -92,11 +92,11 @@ export class Inbox {
 
   /** Returns a function that stops the watch. If the watch stalls, the next offer or withdrawal reads the inbox. */
   #watch(): () => void {
-    const { store } = this.#combiner.session;
+    const { store } = this.#batcher.session;
     const stop = new AbortController();
     const cancel = this.#streak.onEnd(store, () => void this.withdraw());
     const run = async (): Promise<void> => {
-      for await (const { events } of follow(store, { key: this.#key, rangeEnd: "" }, { signal: stop.signal })) {
+      for await (const { events } of listAndWatch(store, { key: this.#key, rangeEnd: "" }, { signal: stop.signal })) {
         for (const { type, kv } of events) if (type === "put") this.#receive(kv);
       }
     };
@@ -108,16 +108,21 @@ export class Inbox {
   }
 
   #receive({ value, createRevision }: KeyValue): void {
-    if (createRevision <= this.#received || !this.#combiner.session.check()) return;
-    this.#received = createRevision;
+    if (createRevision <= this.#receivedRevision || !this.#batcher.session.check()) return;
+    this.#receivedRevision = createRevision;
     const [digits = "", name = ""] = value.split(" ", 2);
-    const lane = Number(digits);
-    const key = `${this.#layout.ready(lane)}${name}`;
-    const token = tokenOf(name);
-    const stored = decodeAny(key, value.slice(digits.length + name.length + 2), lane);
-    const claim = new Claim(this.#combiner, this.#layout.claim(lane, token), createRevision, `the message ${token}`);
+    const partition = Number(digits);
+    const key = `${this.#layout.ready(partition)}${name}`;
+    const messageId = messageIdOf(name);
+    const stored = decodeLenient(key, value.slice(digits.length + name.length + 2), partition);
+    const claim = new Claim(
+      this.#batcher,
+      this.#layout.claim(partition, messageId),
+      createRevision,
+      `the message ${messageId}`,
+    );
     this.recordClaims(1);
-    const found = { key, createRevision, token, stored };
-    this.#accept({ type: "message", claim, found, begun: 0, isWritten: false, isSuspect: false });
+    const message = { key, createRevision, messageId, stored };
+    this.#accept({ type: "message", claim, message, priorAttempts: 0, hasExplicitCount: false, isSuspect: false });
   }
 }

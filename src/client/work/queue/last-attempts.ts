@@ -7,23 +7,27 @@ import type { OperationContext } from "../../context/operation-context.ts";
 import type { Session } from "../../session/session.ts";
 
 /** One that its program has survived for so long lets the next one begin; ms. */
-const PROBATION_MS = 5_000;
+const ISOLATION_MS = 5_000;
 
 /** When the turn of the last one that came is over; a session is a program's. */
-const turns = new WeakMap<Session, Promise<void>>();
+const lastSlots = new WeakMap<Session, Promise<void>>();
 
 /** Resolves when it may begin; the result is to be called when it has ended. @throws QuorateError what ended the wait */
-export async function turnIn(session: Session, clock: Clock, ctx: OperationContext): Promise<() => void> {
-  const before = turns.get(session) ?? Promise.resolve();
-  const { promise: over, resolve: end } = Promise.withResolvers<void>();
-  turns.set(session, over);
+export async function acquireLastAttemptSlot(
+  session: Session,
+  clock: Clock,
+  ctx: OperationContext,
+): Promise<() => void> {
+  const previousSlot = lastSlots.get(session) ?? Promise.resolve();
+  const { promise: slotEnded, resolve: end } = Promise.withResolvers<void>();
+  lastSlots.set(session, slotEnded);
   try {
-    await ctx.race(before);
+    await ctx.race(previousSlot);
   } catch (error) {
-    void before.then(end);
+    void previousSlot.then(end);
     throw error;
   }
-  const timer = clock.after(PROBATION_MS, end);
+  const timer = clock.after(ISOLATION_MS, end);
   return () => {
     timer.cancel();
     end();

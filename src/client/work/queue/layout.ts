@@ -1,64 +1,64 @@
 /** Where a queue keeps what; `docs/internals/work.md` says why. All below `queue/<name>//`. */
 
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import { hex, moment, momentOf, TOKEN_LENGTH } from "../../kv/ordered-ids.ts";
+import { decodeKeyTime, encodeKeyTime, hex, ORDERED_ID_LENGTH } from "../../kv/ordered-ids.ts";
 import { murmur3 } from "../../placement/murmur3.ts";
 
 export const LOWEST_PRIORITY = 9;
 
 export class Layout {
   readonly prefix: ByteString;
-  readonly lanes: number;
+  readonly partitions: number;
   /** Cached prefixes, by partition. */
   readonly #ready: ByteString[] = [];
   readonly #claims: ByteString[] = [];
 
-  constructor(prefix: ByteString, lanes: number) {
+  constructor(prefix: ByteString, partitions: number) {
     this.prefix = prefix;
-    this.lanes = lanes;
+    this.partitions = partitions;
   }
 
   /** A message that is ready: smaller priorities first, then in the order of tokens. */
-  message(lane: number, priority: number, token: ByteString): ByteString {
-    return `${this.ready(lane)}${priority}/${token}`;
+  message(partition: number, priority: number, messageId: ByteString): ByteString {
+    return `${this.ready(partition)}${priority}/${messageId}`;
   }
-  ready(lane: number): ByteString {
-    this.#ready[lane] ??= `${this.prefix}m/${hex(lane, 2)}/`;
-    return this.#ready[lane];
+  ready(partition: number): ByteString {
+    this.#ready[partition] ??= `${this.prefix}m/${hex(partition, 2)}/`;
+    return this.#ready[partition];
   }
   /** Who has a message, on the holder's lease. */
-  claim(lane: number, token: ByteString): ByteString {
-    return `${this.claims(lane)}${token}`;
+  claim(partition: number, messageId: ByteString): ByteString {
+    return `${this.claims(partition)}${messageId}`;
   }
-  claims(lane: number): ByteString {
-    this.#claims[lane] ??= `${this.prefix}c/${hex(lane, 2)}/`;
-    return this.#claims[lane];
+  claims(partition: number): ByteString {
+    this.#claims[partition] ??= `${this.prefix}c/${hex(partition, 2)}/`;
+    return this.#claims[partition];
   }
   /** A line of messages with one key. */
-  line(lane: number, part: ByteString): ByteString {
-    return `${this.prefix}k/${hex(lane, 2)}/${part}/`;
+  group(partition: number, groupKey: ByteString): ByteString {
+    return `${this.prefix}k/${hex(partition, 2)}/${groupKey}/`;
   }
   /** Says that a line may have messages. */
-  lineMark(lane: number, part: ByteString): ByteString {
-    return `${this.lineMarks(lane)}${part}`;
+  groupMarker(partition: number, groupKey: ByteString): ByteString {
+    return `${this.groupMarkers(partition)}${groupKey}`;
   }
-  lineMarks(lane: number): ByteString {
-    return `${this.prefix}s/${hex(lane, 2)}/`;
+  groupMarkers(partition: number): ByteString {
+    return `${this.prefix}s/${hex(partition, 2)}/`;
   }
   /** Who has a line. No token begins with "@". */
-  lineClaim(lane: number, part: ByteString): ByteString {
-    return `${this.claims(lane)}@${part}`;
+  groupClaim(partition: number, groupKey: ByteString): ByteString {
+    return `${this.claims(partition)}@${groupKey}`;
   }
   /** How often a message was begun. */
-  begun(token: ByteString): ByteString {
-    return `${this.prefix}a/${token}`;
+  attempts(messageId: ByteString): ByteString {
+    return `${this.prefix}a/${messageId}`;
   }
-  delayed(dueMs: number, token: ByteString): ByteString {
-    return `${this.allDelayed}${moment(dueMs)}/${token}`;
+  delayed(dueMs: number, messageId: ByteString): ByteString {
+    return `${this.allDelayed}${encodeKeyTime(dueMs)}/${messageId}`;
   }
   /** When the delayed message at `key` is due, in Unix milliseconds. */
   dueOf(key: ByteString): number {
-    return momentOf(key.slice(this.allDelayed.length));
+    return decodeKeyTime(key.slice(this.allDelayed.length));
   }
   get allDelayed(): ByteString {
     return `${this.prefix}d/`;
@@ -67,25 +67,25 @@ export class Layout {
   get backlogPrefixes(): readonly ByteString[] {
     return [`${this.prefix}m/`, `${this.prefix}k/`, this.allDelayed];
   }
-  dead(token: ByteString): ByteString {
-    return `${this.allDead}${token}`;
+  dead(messageId: ByteString): ByteString {
+    return `${this.allDead}${messageId}`;
   }
   get allDead(): ByteString {
     return `${this.prefix}x/`;
   }
   /** An id that was used. */
-  id(part: ByteString): ByteString {
-    return `${this.prefix}i/${part}`;
+  dedupeKey(encodedId: ByteString): ByteString {
+    return `${this.prefix}i/${encodedId}`;
   }
-  chunk(token: ByteString, at: number): ByteString {
-    return `${this.chunks(token)}${hex(at, 4)}`;
+  chunk(messageId: ByteString, index: number): ByteString {
+    return `${this.chunks(messageId)}${hex(index, 4)}`;
   }
-  chunks(token: ByteString): ByteString {
-    return `${this.prefix}b/${token}/`;
+  chunks(messageId: ByteString): ByteString {
+    return `${this.prefix}b/${messageId}/`;
   }
   /** Put whenever something came into a lane: what consumers watch. */
-  wake(lane: number): ByteString {
-    return `${this.wakes}${hex(lane, 2)}`;
+  wake(partition: number): ByteString {
+    return `${this.wakes}${hex(partition, 2)}`;
   }
   get wakes(): ByteString {
     return `${this.prefix}w/`;
@@ -110,7 +110,7 @@ export class Layout {
     return `${this.prefix}f/m/${consumer}`;
   }
   /** How many lanes all who use it have. */
-  get terms(): ByteString {
+  get partitionCount(): ByteString {
     return `${this.prefix}t`;
   }
 
@@ -119,17 +119,17 @@ export class Layout {
     return `${this.prefix}o/`;
   }
 
-  laneOf(key: ByteString): number {
-    return murmur3(key, 0) % this.lanes;
+  partitionOf(key: ByteString): number {
+    return murmur3(key, 0) % this.partitions;
   }
 }
 
 /** The token at the end of a key. */
-export function tokenOf(key: ByteString): ByteString {
-  return key.slice(-TOKEN_LENGTH);
+export function messageIdOf(key: ByteString): ByteString {
+  return key.slice(-ORDERED_ID_LENGTH);
 }
 
 /** The place of a message in its line: `…/<place>.<token>`. */
-export function placeOf(key: ByteString): ByteString {
-  return key.slice(-(2 * TOKEN_LENGTH + 1), -(TOKEN_LENGTH + 1));
+export function sequenceOf(key: ByteString): ByteString {
+  return key.slice(-(2 * ORDERED_ID_LENGTH + 1), -(ORDERED_ID_LENGTH + 1));
 }

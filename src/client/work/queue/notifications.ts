@@ -1,35 +1,35 @@
 /** A consumer's watch of its queue's wake-up keys and pause key. */
 import type { Store } from "../../connection/store.ts";
-import { follow } from "../../kv/list-and-watch.ts";
+import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { prefixRange } from "../../kv/requests.ts";
 import type { Layout } from "./layout.ts";
-import type { Lanes } from "./partitions.ts";
+import type { Partitions } from "./partitions.ts";
 import type { PauseState } from "./pause.ts";
 
 interface Watched {
   readonly store: Store;
   readonly layout: Layout;
-  readonly lanes: Lanes;
+  readonly partitions: Partitions;
   readonly pause: PauseState;
 }
 
 /** Updates `lanes` and `pause` until the signal is aborted. The watch moves to the leader, which sees commits first. */
-export async function followWakes(
-  { store, layout, lanes, pause }: Watched,
+export async function watchWakeUps(
+  { store, layout, partitions, pause }: Watched,
   signal: AbortSignal,
   onChange: () => void,
 ): Promise<void> {
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false;
     const route = store.preferLeader?.();
-    for await (const { events } of follow(store, prefixRange(layout.wakes), { signal })) {
+    for await (const { events } of listAndWatch(store, prefixRange(layout.wakes), { signal })) {
       const now = store.clock.now();
       for (const { kv, type } of events) {
         if (kv.key === layout.paused) {
           pause.observe(type === "put");
-          lanes.wakeAll(now);
+          partitions.wakeAll(now);
         } else {
-          lanes.wake(Number.parseInt(kv.key.slice(layout.wakes.length), 16), kv.modRevision, now, kv.value);
+          partitions.wake(Number.parseInt(kv.key.slice(layout.wakes.length), 16), kv.modRevision, now, kv.value);
         }
       }
       onChange();

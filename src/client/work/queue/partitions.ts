@@ -14,9 +14,9 @@
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Placement, PlacementNode } from "../../placement/placement.ts";
 import { rendezvous } from "../../placement/rendezvous.ts";
-import type { IdleLanes } from "./handoff.ts";
+import type { IdlePartitions } from "./handoff.ts";
 
-interface Lane {
+interface PartitionState {
   dirtySince: number | null;
   /** Of the wake that made it dirty; 0: it was no wake. */
   firstRevision: number;
@@ -24,12 +24,12 @@ interface Lane {
   revision: number;
   own: boolean;
   /** Another's, to be helped with before all others. */
-  helped: boolean;
+  assisted: boolean;
 }
 
 /** A message that has just come into a lane. */
 export interface Arrival {
-  readonly lane: number;
+  readonly partition: number;
   /** Its key after that of the lane's messages. */
   readonly name: ByteString;
   /** Its create revision. */
@@ -39,116 +39,116 @@ export interface Arrival {
 /** How long the owner of a lane has for itself, ms. */
 const GRACE_MS = 30;
 
-export class Lanes {
-  readonly #lanes: readonly Lane[];
-  #members = "";
-  #placed: Placement | null = null;
-  #self = "";
-  #isInDoubt = true;
+export class Partitions {
+  readonly #partitions: readonly PartitionState[];
+  #membersSignature = "";
+  #placement: Placement | null = null;
+  #consumerId = "";
+  #needsLinearizableScan = true;
   /** Of one revision. */
   #arrivals: Arrival[] = [];
 
   constructor(count: number, now: number) {
-    this.#lanes = Array.from({ length: count }, () => ({
+    this.#partitions = Array.from({ length: count }, () => ({
       dirtySince: now - GRACE_MS,
       firstRevision: 0,
       revision: 0,
       own: true,
-      helped: false,
+      assisted: false,
     }));
   }
 
   /** Divides them among all who consume, in proportion to their weights: how many messages they hold at once. */
-  share(members: readonly PlacementNode[], self: string, now: number): void {
+  assign(members: readonly PlacementNode[], consumerId: string, now: number): void {
     const signature = members.map(({ id, weight }) => `${id}*${weight}`).join();
-    if (signature === this.#members) return;
-    this.#members = signature;
-    const placed = rendezvous(members);
-    this.#placed = placed;
-    this.#self = self;
-    const turns = this.#lanes.map((_, at) => this.turnOf(`${at}`));
-    const nearest = Math.min(...turns);
-    for (const [at, lane] of this.#lanes.entries()) {
-      const wasNear = lane.own || lane.helped;
-      lane.own = turns[at] === 0;
-      lane.helped = nearest > 0 && at === turns.indexOf(nearest);
+    if (signature === this.#membersSignature) return;
+    this.#membersSignature = signature;
+    const placement = rendezvous(members);
+    this.#placement = placement;
+    this.#consumerId = consumerId;
+    const ranks = this.#partitions.map((_, index) => this.rankFor(`${index}`));
+    const bestRank = Math.min(...ranks);
+    for (const [index, partition] of this.#partitions.entries()) {
+      const wasAssigned = partition.own || partition.assisted;
+      partition.own = ranks[index] === 0;
+      partition.assisted = bestRank > 0 && index === ranks.indexOf(bestRank);
       // Whoever had it is gone, perhaps, and with it the claims there.
-      if (!wasNear && (lane.own || lane.helped)) this.#doubt(lane, now);
+      if (!wasAssigned && (partition.own || partition.assisted)) this.#forceScan(partition, now);
     }
   }
 
   /** Returns the consumer's own partitions, or null if it has none or one may have unclaimed messages. */
-  idle(): IdleLanes | null {
-    const lanes: number[] = [];
+  idle(): IdlePartitions | null {
+    const partitions: number[] = [];
     let revision = 0;
-    for (const [at, lane] of this.#lanes.entries()) {
-      if (!lane.own) continue;
-      if (lane.dirtySince !== null) return null;
-      lanes.push(at);
-      revision = Math.max(revision, lane.revision);
+    for (const [index, partition] of this.#partitions.entries()) {
+      if (!partition.own) continue;
+      if (partition.dirtySince !== null) return null;
+      partitions.push(index);
+      revision = Math.max(revision, partition.revision);
     }
-    return lanes.length === 0 ? null : { revision, lanes };
+    return partitions.length === 0 ? null : { revision, partitions };
   }
 
-  isOwn(at: number): boolean {
-    return this.#lanes[at]?.own === true;
+  isOwn(index: number): boolean {
+    return this.#partitions[index]?.own === true;
   }
 
   /** How many others come before this one for a key. */
-  turnOf(key: string): number {
-    let turn = 0;
-    for (const { id } of this.#placed?.preference(key) ?? []) {
-      if (id === this.#self) break;
-      turn += 1;
+  rankFor(key: string): number {
+    let rank = 0;
+    for (const { id } of this.#placement?.preference(key) ?? []) {
+      if (id === this.#consumerId) break;
+      rank += 1;
     }
-    return turn;
+    return rank;
   }
 
   /** @param names of messages that came into it at this revision, with spaces between; not all that came need be named */
-  wake(at: number, revision: number, now: number, names: ByteString): void {
-    const lane = this.#lanes[at];
-    if (lane === undefined) return;
-    if (names !== "" && lane.own && lane.dirtySince === null && this.#isIdleBut(revision)) {
-      for (const name of names.split(" ")) this.#arrivals.push({ lane: at, name, revision });
+  wake(index: number, revision: number, now: number, names: ByteString): void {
+    const partition = this.#partitions[index];
+    if (partition === undefined) return;
+    if (names !== "" && partition.own && partition.dirtySince === null && this.#isIdleExceptAt(revision)) {
+      for (const name of names.split(" ")) this.#arrivals.push({ partition: index, name, revision });
     }
     // Not the maximum: revisions can go back after a restore.
-    lane.revision = revision;
-    if (lane.dirtySince !== null) return;
-    lane.dirtySince = now;
-    lane.firstRevision = revision;
+    partition.revision = revision;
+    if (partition.dirtySince !== null) return;
+    partition.dirtySince = now;
+    partition.firstRevision = revision;
   }
 
   /** Something may be there that no wake told of. */
   wakeAll(now: number): void {
-    for (const lane of this.#lanes) this.#doubt(lane, now);
+    for (const partition of this.#partitions) this.#forceScan(partition, now);
   }
 
   /** `wakeAll` for those lanes alone that others leave to this consumer. */
-  wakeNear(now: number): void {
-    for (const lane of this.#lanes) if (lane.own || lane.helped) this.#doubt(lane, now);
+  wakeAssigned(now: number): void {
+    for (const partition of this.#partitions) if (partition.own || partition.assisted) this.#forceScan(partition, now);
   }
 
-  #doubt(lane: Lane, now: number): void {
-    this.#isInDoubt = true;
-    if (lane.dirtySince !== null) return;
-    lane.dirtySince = now - GRACE_MS;
-    lane.firstRevision = 0;
+  #forceScan(partition: PartitionState, now: number): void {
+    this.#needsLinearizableScan = true;
+    if (partition.dirtySince !== null) return;
+    partition.dirtySince = now - GRACE_MS;
+    partition.firstRevision = 0;
   }
 
   /** Whether the next look must find all that there is: what wakes told of, the member that told it knows, too. */
-  get isInDoubt(): boolean {
-    return this.#isInDoubt;
+  get needsLinearizableScan(): boolean {
+    return this.#needsLinearizableScan;
   }
 
   /** Somebody has looked, and found all that there is. */
-  assured(): void {
-    this.#isInDoubt = false;
+  recordLinearizableScan(): void {
+    this.#needsLinearizableScan = false;
   }
 
   /** Everything that was there at a revision has been seen. */
-  seen(at: number, revision: number): void {
-    const lane = this.#lanes[at];
-    if (lane !== undefined && lane.revision <= revision) lane.dirtySince = null;
+  markScanned(index: number, revision: number): void {
+    const partition = this.#partitions[index];
+    if (partition !== undefined && partition.revision <= revision) partition.dirtySince = null;
   }
 
   /** What came while nothing else was to be looked for; once. Its lanes are still to be looked into. */
@@ -157,23 +157,26 @@ export class Lanes {
   }
 
   /** Own ones; if none of these is dirty, others' that have waited, that which it helps with first. */
-  toLookInto(now: number): readonly number[] {
+  selectForScan(now: number): readonly number[] {
     this.#arrivals = [];
-    const dirty = [...this.#lanes.entries()].filter(([, lane]) => lane.dirtySince !== null);
-    const own = dirty.filter(([, lane]) => lane.own);
-    const open = own.length > 0 ? own : dirty.filter(([, lane]) => now - (lane.dirtySince ?? now) >= GRACE_MS);
-    const helped = open.filter(([, lane]) => lane.helped);
-    return (helped.length > 0 ? helped : open).map(([at]) => at);
+    const dirty = [...this.#partitions.entries()].filter(([, partition]) => partition.dirtySince !== null);
+    const own = dirty.filter(([, partition]) => partition.own);
+    const eligible =
+      own.length > 0 ? own : dirty.filter(([, partition]) => now - (partition.dirtySince ?? now) >= GRACE_MS);
+    const assisted = eligible.filter(([, partition]) => partition.assisted);
+    return (assisted.length > 0 ? assisted : eligible).map(([index]) => index);
   }
 
   /** Whether all own lanes are clean, but for what came at a revision: what waits comes first. */
-  #isIdleBut(revision: number): boolean {
-    return this.#lanes.every((lane) => !lane.own || lane.dirtySince === null || lane.firstRevision === revision);
+  #isIdleExceptAt(revision: number): boolean {
+    return this.#partitions.every(
+      (partition) => !partition.own || partition.dirtySince === null || partition.firstRevision === revision,
+    );
   }
 
   /** When others' lanes may be looked into; ms from now; null: there is nothing to wait for. */
   graceLeftMs(now: number): number | null {
-    const left = this.#lanes
+    const left = this.#partitions
       .filter(({ dirtySince }) => dirtySince !== null)
       .map(({ dirtySince }) => Math.max(0, GRACE_MS - (now - (dirtySince ?? now))));
     return left.length === 0 ? null : Math.min(...left);

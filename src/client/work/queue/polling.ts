@@ -1,22 +1,22 @@
 /** Decides when an idle consumer searches without a wake-up: for delayed messages, expired claims and work to steal. */
 import type { Store } from "../../connection/store.ts";
-import type { Lanes } from "./partitions.ts";
+import type { Partitions } from "./partitions.ts";
 
 const PROMOTION_SLACK_MS = 2;
 /** Every fifth poll covers all partitions, because their owners may be busy. */
-const POLLS_OF_ALL = 5;
+const POLLS_PER_FULL_SCAN = 5;
 
 export class Polling {
   readonly intervalMs: number;
   readonly #store: Store;
-  readonly #lanes: Lanes;
+  readonly #partitions: Partitions;
   #jitteredMs = 0;
   #polledAt = 0;
   #polls = 0;
 
-  constructor(store: Store, lanes: Lanes, intervalMs: number) {
+  constructor(store: Store, partitions: Partitions, intervalMs: number) {
     this.#store = store;
-    this.#lanes = lanes;
+    this.#partitions = partitions;
     this.intervalMs = intervalMs;
   }
 
@@ -25,7 +25,7 @@ export class Polling {
     const { clock, random } = this.#store;
     const poll = this.intervalMs * (0.75 + random.uint32() / 2 ** 33);
     const due = nextDue === null ? poll : nextDue - clock.wallClock() + PROMOTION_SLACK_MS;
-    const grace = this.#lanes.graceLeftMs(clock.now()) ?? poll;
+    const grace = this.#partitions.graceLeftMs(clock.now()) ?? poll;
     this.#jitteredMs = poll;
     return Math.max(1, Math.min(poll, due, Math.max(grace, PROMOTION_SLACK_MS)));
   }
@@ -36,7 +36,7 @@ export class Polling {
     if (now - this.#polledAt < this.#jitteredMs) return;
     this.#polledAt = now;
     this.#polls += 1;
-    if (this.#polls % POLLS_OF_ALL === 0) this.#lanes.wakeAll(now);
-    else this.#lanes.wakeNear(now);
+    if (this.#polls % POLLS_PER_FULL_SCAN === 0) this.#partitions.wakeAll(now);
+    else this.#partitions.wakeAssigned(now);
   }
 }

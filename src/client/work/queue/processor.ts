@@ -8,7 +8,7 @@ import { type BackgroundHost, endedPromise } from "../../context/background.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { endsDelivery } from "../errors.ts";
-import { Pace } from "./adaptive-prefetch.ts";
+import { AdaptivePrefetch } from "./adaptive-prefetch.ts";
 import type { ConsumerOptions } from "./consumer.ts";
 import type { Delivery } from "./delivery.ts";
 
@@ -49,7 +49,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   readonly #handle: (message: Message) => Promise<unknown>;
   readonly #options: ProcessorOptions & { readonly attempts: number };
   /** Null if the prefetch count is fixed. */
-  readonly #pace: Pace | null;
+  readonly #adaptivePrefetch: AdaptivePrefetch | null;
   /** Resolves when the processor has stopped. @throws QuorateError the error that stopped it */
   readonly ended: Promise<void>;
 
@@ -65,8 +65,11 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     this.#consumer = consumer;
     this.#handle = handle;
     this.#options = options;
-    const aim = options.prefetch === undefined ? consumer.aim?.bind(consumer) : undefined;
-    this.#pace = aim === undefined ? null : new Pace(host.clock, { concurrency, least: 2 * concurrency }, aim);
+    const setPrefetch = options.prefetch === undefined ? consumer.aim?.bind(consumer) : undefined;
+    this.#adaptivePrefetch =
+      setPrefetch === undefined
+        ? null
+        : new AdaptivePrefetch(host.clock, { concurrency, minPrefetch: 2 * concurrency }, setPrefetch);
     const runs = Array.from({ length: concurrency }, () => this.#run());
     this.ended = endedPromise(host, Promise.all(runs));
   }
@@ -98,14 +101,14 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     };
     for await (const first of this.#consumer) {
       for (let message: Message | undefined = first; message !== undefined; message = this.#consumer.poll?.()) {
-        const handled = this.#pace?.begin();
+        const onHandlerDone = this.#adaptivePrefetch?.startHandler();
         let failure: { readonly error: unknown } | undefined;
         try {
           await this.#handle(message);
         } catch (error) {
           failure = { error };
         }
-        handled?.();
+        onHandlerDone?.();
         if (!message.held) continue;
         // The next handler does not wait, so settlements are batched. The consumer's prefetch count bounds them.
         pending++;

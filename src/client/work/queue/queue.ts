@@ -24,7 +24,7 @@ import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../../connection/store.ts";
 import { type OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { bytes, type Codec, decodeWith, encodeWith } from "../../kv/codec.ts";
-import { described, namePrefix } from "../../kv/names.ts";
+import { describeNamed, namePrefix } from "../../kv/names.ts";
 import { getOp, prefixRange, putRequest, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
@@ -34,7 +34,7 @@ import { needsSendSpan, tracedHandler, traceSend } from "../../telemetry/tracing
 import { type MessageCapabilities, STORE_QUEUE } from "../capabilities.ts";
 import { mismatch } from "../errors.ts";
 import type { MessageQueue } from "../interfaces.ts";
-import { type Agreement, sharedAgreement, type Terms } from "../partition-count.ts";
+import { type PartitionCount, type PartitionCountOptions, sharedPartitionCount } from "../partition-count.ts";
 import { delayedPages } from "../relay/delayed.ts";
 import type { RelaySource } from "../relay/source.ts";
 import { withAlias } from "../result-aliases.ts";
@@ -44,7 +44,7 @@ import { DeadLetters } from "./dead-letters.ts";
 import type { Delivery } from "./delivery.ts";
 import { Layout } from "./layout.ts";
 import { PROCESSING, Processor, type ProcessorOptions } from "./processor.ts";
-import { type Beside, type MessagePlace, SEND, Sender, type SendOptions, type Sent } from "./sender.ts";
+import { type ExtraOps, type MessageLocation, SEND, Sender, type SendOptions, type Sent } from "./sender.ts";
 
 /** Queue settings. Use the same values in every client of the queue. */
 export interface QueueOptions {
@@ -101,15 +101,15 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   readonly deadLetters: DeadLetters<Out>;
   readonly #destination: Destination;
   readonly #sessions: SessionSource;
-  readonly #writers: SessionSource;
+  readonly #senderSessions: SessionSource;
   readonly #options: QueueOptions;
   readonly #codec: Codec<In, Out>;
   readonly #sender: Sender;
   readonly #attempts: number;
   readonly #lastAttempt: number;
-  readonly #what: string;
+  readonly #description: string;
   /** Null: those who use it can't give another number of partitions. */
-  readonly #agreement: Agreement | null;
+  readonly #partitionCount: PartitionCount | null;
 
   /**
    * @internal `q.queue()` makes them.
@@ -119,7 +119,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    */
   constructor(
     sessions: SessionSource,
-    writers: SessionSource,
+    senderSessions: SessionSource,
     name: string,
     codec: Codec<In, Out>,
     options: QueueOptions = {},
@@ -130,27 +130,28 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     const { kind = "queue", lastAttempt = attempts, backlogPrefixes = [] } = owner ?? {};
     this.name = name;
     this.#destination = { system: "quorate", kind: "queue", name };
-    this.#what = described(kind, name);
+    this.#description = describeNamed(kind, name);
     this.#sessions = sessions;
-    this.#writers = writers;
+    this.#senderSessions = senderSessions;
     this.#options = options;
     this.#codec = codec;
     this.#attempts = attempts;
     this.#lastAttempt = lastAttempt;
     this.layout = new Layout(namePrefix(kind, name), partitions);
-    this.#sender = new Sender(this.layout, writers, this.#what, { maxLength, dedupeMs, backlogPrefixes });
-    this.#agreement = owner === undefined ? sharedAgreement(sessions.store, this.#terms()) : null;
-    this.deadLetters = new DeadLetters(this.layout, writers, (payload) => decodeWith(codec, payload));
+    this.#sender = new Sender(this.layout, senderSessions, this.#description, { maxLength, dedupeMs, backlogPrefixes });
+    this.#partitionCount =
+      owner === undefined ? sharedPartitionCount(sessions.store, this.#partitionCountOptions()) : null;
+    this.deadLetters = new DeadLetters(this.layout, senderSessions, (payload) => decodeWith(codec, payload));
     if (owner === undefined) observeDepth(sessions.store, this.#destination, this);
   }
 
-  #terms(): Terms {
-    const { terms, lanes: partitions } = this.layout;
-    const wrong = (found: string): QuorateError =>
+  #partitionCountOptions(): PartitionCountOptions {
+    const { partitionCount, partitions } = this.layout;
+    const mismatchError = (stored: string): QuorateError =>
       mismatch(
-        `${this.#what} has ${found} partitions, not ${partitions}: set partitions to ${found} everywhere, or use another name`,
+        `${this.#description} has ${stored} partitions, not ${partitions}: set partitions to ${stored} everywhere, or use another name`,
       );
-    return { key: terms, own: partitions, mismatch: wrong };
+    return { key: partitionCount, expected: partitions, mismatch: mismatchError };
   }
 
   /** Sends a message. @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `INVALID_ARGUMENT`, `MISMATCH` */
@@ -161,7 +162,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     }
     const payload = encodeWith(this.#codec, value);
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
-    if (this.#agreement?.isReached === false) await this.#agreement.reach(ctx);
+    if (this.#partitionCount?.isVerified === false) await this.#partitionCount.verify(ctx);
     return await this.#sender.send(payload, options, ctx);
   }
 
@@ -185,14 +186,18 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     }
     const payloads = values.map((value) => encodeWith(this.#codec, value));
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
-    await this.#agreement?.reach(ctx);
+    await this.#partitionCount?.verify(ctx);
     return await this.#sender.sendInOrder(payloads, options.key, options, ctx);
   }
 
   /** @internal `send`, with writes in the same transaction. */
-  async sendWith(value: In, options: SendOptions, beside: (place: MessagePlace) => Beside): Promise<Required<Sent>> {
+  async sendWith(
+    value: In,
+    options: SendOptions,
+    extraOps: (location: MessageLocation) => ExtraOps,
+  ): Promise<Required<Sent>> {
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
-    return await this.#sender.send(encodeWith(this.#codec, value), options, ctx, beside);
+    return await this.#sender.send(encodeWith(this.#codec, value), options, ctx, extraOps);
   }
 
   /** Creates a consumer, for receiving messages singly or in batches and settling them explicitly. */
@@ -200,8 +205,16 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     const { layout } = this;
     const [attempts, lastAttempt] = [this.#attempts, this.#lastAttempt];
     const decode = (payload: string): Out => decodeWith(this.#codec, payload);
-    const agree = async (ctx: OperationContext): Promise<void> => await this.#agreement?.reach(ctx);
-    const parts = { sessions: this.#sessions, layout, what: this.#what, decode, attempts, lastAttempt, agree };
+    const checkSettings = async (ctx: OperationContext): Promise<void> => await this.#partitionCount?.verify(ctx);
+    const parts = {
+      sessions: this.#sessions,
+      layout,
+      description: this.#description,
+      decode,
+      attempts,
+      lastAttempt,
+      checkSettings,
+    };
     return new Consumer(parts, options);
   }
 
@@ -238,7 +251,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
 
   /** Returns the same queue, with the same settings, without its codec. */
   raw(): Queue<Uint8Array> {
-    return new Queue(this.#sessions, this.#writers, this.name, bytes, this.#options);
+    return new Queue(this.#sessions, this.#senderSessions, this.name, bytes, this.#options);
   }
 
   /** @internal For `relay`. */
@@ -249,7 +262,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       store,
       prefix: this.layout.prefix,
       consumer: (prefetch) =>
-        new Queue(this.#sessions, this.#writers, this.name, bytes, options).consumer({ prefetch }),
+        new Queue(this.#sessions, this.#senderSessions, this.name, bytes, options).consumer({ prefetch }),
       isEmpty: async (call) => {
         const { ready, grouped, delayed } = await this.length(call);
         return ready + grouped + delayed === 0;
@@ -265,8 +278,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       return getOp(key, { rangeEnd, countOnly: true });
     });
     const { responses } = await this.#sessions.store.txn({ compare: [], success, failure: [] }, options);
-    const [ready = 0, grouped = 0, delayed = 0, held = 0, dead = 0] = responses.map((one) =>
-      one.type === "range" ? one.result.count : 0,
+    const [ready = 0, grouped = 0, delayed = 0, held = 0, dead = 0] = responses.map((response) =>
+      response.type === "range" ? response.result.count : 0,
     );
     return withAlias({ ready, inLines: grouped, delayed, held, dead }, "grouped", grouped);
   }

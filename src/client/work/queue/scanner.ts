@@ -9,113 +9,113 @@
 import type { ByteString, KeyValue, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
-import { momentOf } from "../../kv/ordered-ids.ts";
+import { decodeKeyTime } from "../../kv/ordered-ids.ts";
 import { getOp, prefixRange, putOp, rangeAt } from "../../kv/requests.ts";
 import { MAX_WEIGHT } from "../../placement/placement.ts";
-import type { Combiner } from "../../session/txn-batcher.ts";
+import type { TxnBatcher } from "../../session/txn-batcher.ts";
 import { type Candidate, type Claimed, Claimer, type MessageCandidate } from "./claimer.ts";
-import { type Layout, LOWEST_PRIORITY, tokenOf } from "./layout.ts";
-import type { Lanes } from "./partitions.ts";
+import { type Layout, LOWEST_PRIORITY, messageIdOf } from "./layout.ts";
+import type { Partitions } from "./partitions.ts";
 import type { PauseState } from "./pause.ts";
-import { type Backlog, Stealing } from "./stealing.ts";
+import { type Backlog, WorkStealing } from "./stealing.ts";
 
-export interface SearchResult {
+export interface ScanResult {
   readonly claimed: readonly Claimed[];
   /** When the next delayed message is due, ms of Unix time; null: none is known. */
   readonly nextDue: number | null;
 }
 
 /** What was found by the last look, and not tried to be claimed. */
-interface Finds {
-  readonly at: number;
+interface Listing {
+  readonly scannedAt: number;
   readonly revision: number;
   /** The last comes first. */
   readonly messages: Candidate[];
-  readonly lines: Candidate[];
+  readonly groups: Candidate[];
   /** Of each lane: how many are left of it, and whether that is all there was. */
-  readonly lanes: ReadonlyMap<number, { left: number; readonly isWhole: boolean }>;
+  readonly partitions: ReadonlyMap<number, { remaining: number; readonly isComplete: boolean }>;
 }
 
 /** Names read of a lane beyond those that are wanted, because others may have them. */
-const SPARE = 16;
-const MOST_LINES = 32;
-const MOST_READ = 2_048;
+const EXTRA_KEYS = 16;
+const MAX_GROUPS = 32;
+const MAX_KEYS = 2_048;
 /** Names read of a lane, at least: those that are not wanted now are soon. */
-const LEAST_READ = 64;
+const MIN_KEYS = 64;
 /** How long what was found is good for. Others claim meanwhile, and what comes first may come meanwhile; ms. */
-const FRESH_MS = 100;
+const LISTING_TTL_MS = 100;
 
-export class Search {
+export class Scanner {
   readonly #store: Store;
   readonly #layout: Layout;
-  readonly #lanes: Lanes;
-  readonly #self: ByteString;
+  readonly #partitions: Partitions;
+  readonly #consumerId: ByteString;
   readonly #pause: PauseState;
-  readonly #combiner: Combiner;
+  readonly #batcher: TxnBatcher;
   readonly #claimer: Claimer;
-  readonly #stealing: Stealing;
+  readonly #stealing: WorkStealing;
   /** The number of claims in each partition when it was last read. A read has to get past their messages. */
   readonly #claimCounts = new Map<number, number>();
-  #claimedSinceLook = 0;
+  #claimedSinceScan = 0;
   #isStealing = false;
   #nextDue: number | null = null;
-  #depth = SPARE;
-  #finds: Finds | null = null;
+  #extraKeys = EXTRA_KEYS;
+  #listing: Listing | null = null;
   /** After which line the next look goes on, where there are more than it reads: each gets its turn. */
-  readonly #lineFrom = new Map<number, ByteString>();
+  readonly #groupCursors = new Map<number, ByteString>();
 
-  constructor(combiner: Combiner, layout: Layout, lanes: Lanes, self: ByteString, pause: PauseState) {
-    this.#store = combiner.session.store;
-    this.#combiner = combiner;
+  constructor(batcher: TxnBatcher, layout: Layout, partitions: Partitions, consumerId: ByteString, pause: PauseState) {
+    this.#store = batcher.session.store;
+    this.#batcher = batcher;
     this.#layout = layout;
-    this.#lanes = lanes;
-    this.#self = self;
+    this.#partitions = partitions;
+    this.#consumerId = consumerId;
     this.#pause = pause;
-    this.#claimer = new Claimer(combiner, layout, self);
-    this.#stealing = new Stealing(this.#store.random);
+    this.#claimer = new Claimer(batcher, layout, consumerId);
+    this.#stealing = new WorkStealing(this.#store.random);
   }
 
   /** Registers the consumer and finds its partitions. Returns the revision of the registration. */
-  async join(capacity: number): Promise<number> {
+  async register(capacity: number): Promise<number> {
     const success = [
-      putOp(this.#layout.consumer(this.#self), `${capacity}`, this.#combiner.session.id),
-      under(this.#layout.consumers, { keysOnly: false }),
+      putOp(this.#layout.consumer(this.#consumerId), `${capacity}`, this.#batcher.session.id),
+      getPrefixOp(this.#layout.consumers, { keysOnly: false }),
     ];
-    const { responses, revision } = await this.#combiner.add({ request: { compare: [], success, failure: [] } });
-    if (responses !== null) this.#share(rangeAt(responses, 1).kvs);
+    const { responses, revision } = await this.#batcher.add({ request: { compare: [], success, failure: [] } });
+    if (responses !== null) this.#assignPartitions(rangeAt(responses, 1).kvs);
     return revision;
   }
 
   /** Claims up to so many. */
-  async claim(want: number, ctx: OperationContext): Promise<SearchResult> {
-    const finds = this.#fresh(want) ?? this.#arrived() ?? (await this.#look(want, ctx));
+  async claim(want: number, ctx: OperationContext): Promise<ScanResult> {
+    const listing = this.#reusableListing(want) ?? this.#announcedListing() ?? (await this.#scan(want, ctx));
     if (this.#pause.isPaused) return { claimed: [], nextDue: null };
-    const chosen = this.#choose(finds, this.#isStealing ? Math.min(want, this.#stealing.batchLimit) : want);
+    const chosen = this.#choose(listing, this.#isStealing ? Math.min(want, this.#stealing.batchLimit) : want);
     const claimed = chosen.length === 0 ? [] : await this.#claimer.claim(chosen);
-    this.#claimedSinceLook += claimed.length;
+    this.#claimedSinceScan += claimed.length;
     const lost = chosen.length - claimed.length;
     if (this.#isStealing) this.#stealing.record(claimed.length, lost);
     // Another consumer is working through the same messages.
-    if (lost > claimed.length) this.#finds = null;
+    if (lost > claimed.length) this.#listing = null;
     return { claimed, nextDue: this.#nextDue };
   }
 
-  #fresh(want: number): Finds | null {
-    const finds = this.#finds;
-    if (finds === null || finds.messages.length + finds.lines.length < want / 2) return null;
-    return this.#store.clock.now() - finds.at < FRESH_MS ? finds : null;
+  #reusableListing(want: number): Listing | null {
+    const listing = this.#listing;
+    if (listing === null || listing.messages.length + listing.groups.length < want / 2) return null;
+    return this.#store.clock.now() - listing.scannedAt < LISTING_TTL_MS ? listing : null;
   }
 
   /** What wakes have named. Lanes are seen only when somebody looks. */
-  #arrived(): Finds | null {
-    const arrivals = this.#lanes.takeArrivals();
+  #announcedListing(): Listing | null {
+    const arrivals = this.#partitions.takeArrivals();
     if (arrivals.length === 0) return null;
     this.#isStealing = false;
-    const messages = arrivals.map(({ lane, name, revision }): MessageCandidate => {
-      const kv = { key: `${this.#layout.ready(lane)}${name}`, createRevision: revision };
-      return { type: "message", lane, kv, order: name, position: Number.NaN };
+    const messages = arrivals.map(({ partition, name, revision }): MessageCandidate => {
+      const kv = { key: `${this.#layout.ready(partition)}${name}`, createRevision: revision };
+      return { type: "message", partition, kv, order: name, position: Number.NaN };
     });
-    return { at: 0, revision: 0, messages: messages.sort(lastFirst), lines: [], lanes: new Map() };
+    return { scannedAt: 0, revision: 0, messages: messages.sort(byDescendingOrder), groups: [], partitions: new Map() };
   }
 
   /** Reads `ranges` together with the consumers, the first delayed message and the pause key. */
@@ -126,151 +126,156 @@ export class Search {
     const layout = this.#layout;
     const success = [
       ...ranges,
-      under(layout.consumers, { keysOnly: false }),
-      under(layout.allDelayed, { keysOnly: true, limit: 1 }),
+      getPrefixOp(layout.consumers, { keysOnly: false }),
+      getPrefixOp(layout.allDelayed, { keysOnly: true, limit: 1 }),
       getOp(layout.paused),
     ];
     // Claims decide, so that what a member knows will do, unless something may be missing.
-    const { isInDoubt } = this.#lanes;
-    const call = { ...ctx.callOptions(), consistency: isInDoubt ? "linearizable" : "session" } as const;
+    const { needsLinearizableScan } = this.#partitions;
+    const call = { ...ctx.callOptions(), consistency: needsLinearizableScan ? "linearizable" : "session" } as const;
     const { responses, header } = await ctx.race(this.#store.txn({ compare: [], success, failure: [] }, call));
-    if (isInDoubt) this.#lanes.assured();
-    this.#share(rangeAt(responses, -3).kvs);
+    if (needsLinearizableScan) this.#partitions.recordLinearizableScan();
+    this.#assignPartitions(rangeAt(responses, -3).kvs);
     const due = rangeAt(responses, -2).kvs[0]?.key;
-    this.#nextDue = due === undefined ? null : momentOf(due.slice(layout.allDelayed.length).split("/")[0] ?? "");
+    this.#nextDue = due === undefined ? null : decodeKeyTime(due.slice(layout.allDelayed.length).split("/")[0] ?? "");
     if (rangeAt(responses, -1).count > 0) this.#pause.observe(true);
     return { responses, revision: header.revision };
   }
 
-  #share(registrations: readonly KeyValue[]): void {
+  #assignPartitions(registrations: readonly KeyValue[]): void {
     const from = this.#layout.consumers.length;
-    const consumers = registrations.map(({ key, value }) => ({ id: key.slice(from), weight: capacityIn(value) }));
-    this.#lanes.share(consumers, this.#self, this.#store.clock.now());
+    const consumers = registrations.map(({ key, value }) => ({ id: key.slice(from), weight: parseCapacity(value) }));
+    this.#partitions.assign(consumers, this.#consumerId, this.#store.clock.now());
   }
 
   /** Finds the partitions with unclaimed work by counting keys, which is much cheaper than listing them. */
-  async #backlogs(lanes: readonly number[], ctx: OperationContext): Promise<readonly Backlog[]> {
+  async #backlogs(partitions: readonly number[], ctx: OperationContext): Promise<readonly Backlog[]> {
     const layout = this.#layout;
-    const ranges = lanes.flatMap((lane) => [
-      under(layout.ready(lane), { keysOnly: true, limit: 1 }),
-      under(layout.claims(lane), { countOnly: true }),
-      under(layout.lineMarks(lane), { countOnly: true }),
+    const ranges = partitions.flatMap((partition) => [
+      getPrefixOp(layout.ready(partition), { keysOnly: true, limit: 1 }),
+      getPrefixOp(layout.claims(partition), { countOnly: true }),
+      getPrefixOp(layout.groupMarkers(partition), { countOnly: true }),
     ]);
     const { responses, revision } = await this.#read(ranges, ctx);
     const backlogs: Backlog[] = [];
-    for (const [nth, lane] of lanes.entries()) {
-      const ready = rangeAt(responses, 3 * nth);
-      const claims = rangeAt(responses, 3 * nth + 1).count;
-      const unclaimed = ready.count + rangeAt(responses, 3 * nth + 2).count - claims;
-      const first = Number(ready.kvs[0]?.key[layout.ready(lane).length]);
-      this.#claimCounts.set(lane, claims);
-      if (unclaimed > 0) backlogs.push({ lane, unclaimed, priority: Number.isNaN(first) ? LOWEST_PRIORITY : first });
-      else this.#lanes.seen(lane, revision);
+    for (const [index, partition] of partitions.entries()) {
+      const ready = rangeAt(responses, 3 * index);
+      const claims = rangeAt(responses, 3 * index + 1).count;
+      const unclaimed = ready.count + rangeAt(responses, 3 * index + 2).count - claims;
+      const first = Number(ready.kvs[0]?.key[layout.ready(partition).length]);
+      this.#claimCounts.set(partition, claims);
+      if (unclaimed > 0)
+        backlogs.push({ partition, unclaimed, priority: Number.isNaN(first) ? LOWEST_PRIORITY : first });
+      else this.#partitions.markScanned(partition, revision);
     }
     return backlogs;
   }
 
-  async #look(want: number, ctx: OperationContext): Promise<Finds> {
+  async #scan(want: number, ctx: OperationContext): Promise<Listing> {
     const layout = this.#layout;
-    const at = this.#store.clock.now();
-    this.#finds = null;
-    let lanes = this.#lanes.toLookInto(at);
+    const scannedAt = this.#store.clock.now();
+    this.#listing = null;
+    let partitions = this.#partitions.selectForScan(scannedAt);
     const isDue = this.#nextDue !== null && this.#nextDue <= this.#store.clock.wallClock();
-    if (lanes.length === 0 && !isDue) return nothing();
-    const isStealing = lanes.some((lane) => !this.#lanes.isOwn(lane));
+    if (partitions.length === 0 && !isDue) return emptyListing();
+    const isStealing = partitions.some((partition) => !this.#partitions.isOwn(partition));
     this.#isStealing = isStealing;
     if (isStealing) want = Math.min(want, this.#stealing.batchLimit);
-    if (isStealing && lanes.length > 1) {
-      lanes = this.#stealing.choose(await this.#backlogs(lanes, ctx), want);
-      if (lanes.length === 0) return nothing();
+    if (isStealing && partitions.length > 1) {
+      partitions = this.#stealing.choose(await this.#backlogs(partitions, ctx), want);
+      if (partitions.length === 0) return emptyListing();
     }
     const skip = isStealing ? this.#stealing.nextSkip() : 0;
-    const expected = Math.min(MOST_READ, Math.max(want, 1.25 * this.#claimedSinceLook));
-    const share = Math.ceil(expected / lanes.length);
-    const limit = Math.max(LEAST_READ, share) + this.#depth + skip;
-    this.#claimedSinceLook = 0;
-    const ranges = lanes.flatMap((lane) => [
-      under(layout.ready(lane), { keysOnly: true, limit: limit + (this.#claimCounts.get(lane) ?? 0) }),
-      under(layout.claims(lane), { keysOnly: true }),
-      this.#someLines(lane),
+    const expected = Math.min(MAX_KEYS, Math.max(want, 1.25 * this.#claimedSinceScan));
+    const perPartition = Math.ceil(expected / partitions.length);
+    const limit = Math.max(MIN_KEYS, perPartition) + this.#extraKeys + skip;
+    this.#claimedSinceScan = 0;
+    const ranges = partitions.flatMap((partition) => [
+      getPrefixOp(layout.ready(partition), { keysOnly: true, limit: limit + (this.#claimCounts.get(partition) ?? 0) }),
+      getPrefixOp(layout.claims(partition), { keysOnly: true }),
+      this.#listGroupsOp(partition),
     ]);
     const { responses, revision } = await this.#read(ranges, ctx);
 
     const messages: MessageCandidate[] = [];
-    const lines: Candidate[] = [];
-    let isCut = false;
+    const groups: Candidate[] = [];
+    let needsDeeperScan = false;
     // Unlisted messages may have this priority, so lower priorities have to wait for the next search.
-    let horizon = "\xff";
-    const found = lanes.map((lane, nth) => {
+    let priorityCutoff = "\xff";
+    const progress = partitions.map((partition, index) => {
       // The read showed that the partition now belongs to a new consumer.
-      if (!isStealing && !this.#lanes.isOwn(lane)) return [lane, { left: 0, isWhole: false }] as const;
-      const ready = rangeAt(responses, 3 * nth);
-      const claims = new Set(namesAt(responses, 3 * nth + 1, layout.claims(lane)));
-      const marks = rangeAt(responses, 3 * nth + 2);
-      this.#claimCounts.set(lane, claims.size);
-      const from = layout.ready(lane).length;
-      let open = 0;
+      if (!isStealing && !this.#partitions.isOwn(partition))
+        return [partition, { remaining: 0, isComplete: false }] as const;
+      const ready = rangeAt(responses, 3 * index);
+      const claims = new Set(namesAt(responses, 3 * index + 1, layout.claims(partition)));
+      const markers = rangeAt(responses, 3 * index + 2);
+      this.#claimCounts.set(partition, claims.size);
+      const from = layout.ready(partition).length;
+      let unclaimed = 0;
       for (const [position, kv] of ready.kvs.entries()) {
-        if (claims.size > 0 && claims.has(tokenOf(kv.key))) continue;
-        messages.push({ type: "message", lane, kv, order: kv.key.slice(from), position });
-        open += 1;
+        if (claims.size > 0 && claims.has(messageIdOf(kv.key))) continue;
+        messages.push({ type: "message", partition, kv, order: kv.key.slice(from), position });
+        unclaimed += 1;
       }
       const lastPriority = ready.more ? ready.kvs.at(-1)?.key[from] : undefined;
-      if (lastPriority !== undefined && lastPriority < horizon) horizon = lastPriority;
-      const markFrom = layout.lineMarks(lane).length;
-      const parts = marks.kvs.map(({ key }) => key.slice(markFrom)).filter((part) => !claims.has(`@${part}`));
-      for (const part of parts) lines.push({ type: "line", lane, part });
-      isCut ||= (ready.more && open < Math.min(want, share)) || (marks.more && parts.length === 0);
-      const isWhole = !ready.more && !marks.more && !this.#lineFrom.has(lane);
-      const lastLine = marks.kvs.at(-1)?.key;
-      if (marks.more && lastLine !== undefined) this.#lineFrom.set(lane, `${lastLine}\0`);
-      else this.#lineFrom.delete(lane);
-      return [lane, { left: open + parts.length, isWhole }] as const;
+      if (lastPriority !== undefined && lastPriority < priorityCutoff) priorityCutoff = lastPriority;
+      const markerPrefixLength = layout.groupMarkers(partition).length;
+      const groupKeys = markers.kvs
+        .map(({ key }) => key.slice(markerPrefixLength))
+        .filter((groupKey) => !claims.has(`@${groupKey}`));
+      for (const groupKey of groupKeys) groups.push({ type: "line", partition, groupKey });
+      needsDeeperScan ||=
+        (ready.more && unclaimed < Math.min(want, perPartition)) || (markers.more && groupKeys.length === 0);
+      const isComplete = !ready.more && !markers.more && !this.#groupCursors.has(partition);
+      const lastMarker = markers.kvs.at(-1)?.key;
+      if (markers.more && lastMarker !== undefined) this.#groupCursors.set(partition, `${lastMarker}\0`);
+      else this.#groupCursors.delete(partition);
+      return [partition, { remaining: unclaimed + groupKeys.length, isComplete }] as const;
     });
     // Many at the head that others have: look further next time.
-    this.#depth = isCut ? Math.min(MOST_READ, 2 * this.#depth) : SPARE;
-    messages.sort(lastFirst);
-    messages.splice(0, messages.findLastIndex(({ order }) => order.charAt(0) > horizon) + 1);
+    this.#extraKeys = needsDeeperScan ? Math.min(MAX_KEYS, 2 * this.#extraKeys) : EXTRA_KEYS;
+    messages.sort(byDescendingOrder);
+    messages.splice(0, messages.findLastIndex(({ order }) => order.charAt(0) > priorityCutoff) + 1);
     skipHead(messages, skip, want);
-    for (const [lane, { left, isWhole }] of found) {
-      if (isWhole && left === 0) this.#lanes.seen(lane, revision);
+    for (const [partition, { remaining, isComplete }] of progress) {
+      if (isComplete && remaining === 0) this.#partitions.markScanned(partition, revision);
     }
-    this.#finds = { at, revision, messages, lines, lanes: new Map(found) };
-    return this.#finds;
+    this.#listing = { scannedAt, revision, messages, groups, partitions: new Map(progress) };
+    return this.#listing;
   }
 
-  #someLines(lane: number): RequestOp {
-    const { key, rangeEnd } = prefixRange(this.#layout.lineMarks(lane));
-    const limit = MOST_LINES + this.#depth;
-    return getOp(this.#lineFrom.get(lane) ?? key, { rangeEnd, keysOnly: true, limit });
+  #listGroupsOp(partition: number): RequestOp {
+    const { key, rangeEnd } = prefixRange(this.#layout.groupMarkers(partition));
+    const limit = MAX_GROUPS + this.#extraKeys;
+    return getOp(this.#groupCursors.get(partition) ?? key, { rangeEnd, keysOnly: true, limit });
   }
 
   /** Messages by priority, then by time; lines from anywhere, so that none is always the last. Half of each. */
-  #choose({ messages, lines, lanes, revision }: Finds, want: number): readonly Candidate[] {
+  #choose({ messages, groups, partitions, revision }: Listing, want: number): readonly Candidate[] {
     // Of an odd number, the one more is for either: who claims one at a time must not always claim a line.
     const half = Math.floor((want + (this.#store.random.uint32() & 1)) / 2);
-    const lineCount = Math.min(lines.length, Math.max(half, want - messages.length));
+    const groupCount = Math.min(groups.length, Math.max(half, want - messages.length));
     const chosen: Candidate[] = [];
-    while (chosen.length < lineCount) {
-      chosen.push(...lines.splice(this.#store.random.uint32() % lines.length, 1));
+    while (chosen.length < groupCount) {
+      chosen.push(...groups.splice(this.#store.random.uint32() % groups.length, 1));
     }
     while (chosen.length < want) {
       const next = messages.pop();
       if (next === undefined) break;
       chosen.push(next);
     }
-    for (const { lane } of chosen) {
-      const state = lanes.get(lane);
+    for (const { partition } of chosen) {
+      const state = partitions.get(partition);
       if (state === undefined) continue;
-      state.left -= 1;
-      if (state.left === 0 && state.isWhole) this.#lanes.seen(lane, revision);
+      state.remaining -= 1;
+      if (state.remaining === 0 && state.isComplete) this.#partitions.markScanned(partition, revision);
     }
     return chosen;
   }
 }
 
-function nothing(): Finds {
-  return { at: 0, revision: 0, messages: [], lines: [], lanes: new Map() };
+function emptyListing(): Listing {
+  return { scannedAt: 0, revision: 0, messages: [], groups: [], partitions: new Map() };
 }
 
 /** Drops up to `skip` of the first messages, but keeps `want` of the highest priority. */
@@ -280,21 +285,21 @@ function skipHead(messages: MessageCandidate[], skip: number, want: number): voi
   if (spare > 0) messages.length -= skip % (spare + 1);
 }
 
-function lastFirst(a: MessageCandidate, b: MessageCandidate): number {
+function byDescendingOrder(a: MessageCandidate, b: MessageCandidate): number {
   return a.order < b.order ? 1 : -1;
 }
 
 /** How many a consumer registered that it holds at once; who said nothing is like who holds one. */
-function capacityIn(value: ByteString): number {
+function parseCapacity(value: ByteString): number {
   const capacity = Number(value);
   return Number.isSafeInteger(capacity) && capacity >= 1 && capacity <= MAX_WEIGHT ? capacity : 1;
 }
 
-function under(prefix: ByteString, options: Parameters<typeof getOp>[1]): RequestOp {
+function getPrefixOp(prefix: ByteString, options: Parameters<typeof getOp>[1]): RequestOp {
   const { key, rangeEnd } = prefixRange(prefix);
   return getOp(key, { rangeEnd, ...options });
 }
 
-function namesAt(responses: readonly ResponseOp[], at: number, prefix: ByteString): readonly ByteString[] {
-  return rangeAt(responses, at).kvs.map(({ key }) => key.slice(prefix.length));
+function namesAt(responses: readonly ResponseOp[], index: number, prefix: ByteString): readonly ByteString[] {
+  return rangeAt(responses, index).kvs.map(({ key }) => key.slice(prefix.length));
 }

@@ -21,14 +21,14 @@ import { isRefusal } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { sharedLeases, type TtlLeases } from "../../session/ttl-leases.ts";
-import { Combiner, MOST_OPS, type News, type Stepped } from "../../session/txn-batcher.ts";
+import { MAX_OPS_PER_WRITE, TxnBatcher, type WakeHint, type WriteResult } from "../../session/txn-batcher.ts";
 import { type Chunks, isChunked, putChunks } from "../chunks.ts";
 import { messageHeaders } from "../option-rules.ts";
 import { withMessageId } from "../result-aliases.ts";
-import { Room } from "./capacity.ts";
+import { Capacity } from "./capacity.ts";
 import { type Envelope, encodeStored } from "./envelope.ts";
 import { Handoff } from "./handoff.ts";
-import { type Layout, LOWEST_PRIORITY, placeOf } from "./layout.ts";
+import { type Layout, LOWEST_PRIORITY, sequenceOf } from "./layout.ts";
 
 /** Options of `Queue.send` and `Queue.sendAll`. */
 export interface SendOptions extends CallOptions {
@@ -71,17 +71,17 @@ export interface Sent {
 }
 
 /** Writes that are made with the message, if it is taken, and what they depend on. */
-export interface Beside {
+export interface ExtraOps {
   readonly compare?: readonly Compare[];
   readonly success: readonly RequestOp[];
   /** Prevents a direct handoff, which could spend the only attempt on a consumer that has just crashed. */
   readonly hasOneAttempt?: boolean;
   /** The message is not in the queue yet, but kept at this key, by who then puts it there. */
-  readonly apart?: { readonly key: ByteString; readonly marks: readonly ByteString[] };
+  readonly deferred?: { readonly key: ByteString; readonly wakeKeys: readonly ByteString[] };
 }
 
 /** Where a message is going to be when it is ready. */
-export interface MessagePlace {
+export interface MessageLocation {
   readonly lane: number;
   readonly priority: number;
   readonly token: ByteString;
@@ -97,7 +97,7 @@ export interface SenderOptions {
 
 export const DEFAULT_PRIORITY = 5;
 /** Longer than a writer's session, so that no write meets a lease that ended while its outcome was found out. */
-const ID_MARGIN_MS = 900_000;
+const DEDUPE_MARGIN_MS = 900_000;
 
 /** Limits the payloads and headers of a batch from `sendInOrder`. */
 const BATCH_BYTES = 700_000;
@@ -105,43 +105,43 @@ const BATCH_BYTES = 700_000;
 /** What a client's handles of one queue share, whatever their options. */
 interface Writer {
   readonly orderedIds: OrderedIds;
-  combiner: Combiner | null;
-  nextLane: number;
+  batcher: TxnBatcher | null;
+  nextPartition: number;
   readonly handoff: Handoff;
   /** Sends in progress. */
   sending: number;
 }
 
 const writers = new SharedState<Writer>();
-const rooms = new SharedState<Room>();
+const capacities = new SharedState<Capacity>();
 
 export class Sender {
   readonly #layout: Layout;
   readonly #sessions: SessionSource;
   readonly #orderedIds: OrderedIds;
   readonly #writer: Writer;
-  readonly #ids: TtlLeases;
-  readonly #room: Room;
+  readonly #dedupeLeases: TtlLeases;
+  readonly #capacity: Capacity;
 
-  constructor(layout: Layout, sessions: SessionSource, what: string, options: SenderOptions) {
+  constructor(layout: Layout, sessions: SessionSource, description: string, options: SenderOptions) {
     this.#layout = layout;
     this.#sessions = sessions;
     const { store } = sessions;
     const { maxLength, dedupeMs, backlogPrefixes } = options;
-    this.#room = rooms.get(
+    this.#capacity = capacities.get(
       sessions,
       `${maxLength} ${layout.prefix}`,
-      () => new Room(store, [...layout.backlogPrefixes, ...backlogPrefixes], what, maxLength),
+      () => new Capacity(store, [...layout.backlogPrefixes, ...backlogPrefixes], description, maxLength),
     );
     this.#writer = writers.get(sessions, layout.prefix, () => ({
       orderedIds: new OrderedIds(store),
-      combiner: null,
-      nextLane: store.random.uint32(),
+      batcher: null,
+      nextPartition: store.random.uint32(),
       handoff: new Handoff(store, layout),
       sending: 0,
     }));
     this.#orderedIds = this.#writer.orderedIds;
-    this.#ids = sharedLeases(store, layout.prefix, dedupeMs, ID_MARGIN_MS);
+    this.#dedupeLeases = sharedLeases(store, layout.prefix, dedupeMs, DEDUPE_MARGIN_MS);
   }
 
   /**
@@ -152,21 +152,31 @@ export class Sender {
     payload: ByteString,
     options: SendOptions,
     ctx: OperationContext,
-    beside: (place: MessagePlace) => Beside = nothingBeside,
+    extraOps: (location: MessageLocation) => ExtraOps = noExtraOps,
   ): Promise<Required<Sent>> {
     const { key, id } = options;
     const priority = checkedPriority(options);
-    const idKey = id === undefined ? null : this.#layout.id(keyPart(id, "a message's id"));
-    const part = key === undefined ? null : keyPart(key, "a message's key");
-    await this.#room.take(ctx, waitsForCapacity(options));
+    const dedupeKey = id === undefined ? null : this.#layout.dedupeKey(keyPart(id, "a message's id"));
+    const groupKey = key === undefined ? null : keyPart(key, "a message's key");
+    await this.#capacity.reserve(ctx, waitsForCapacity(options));
     this.#writer.sending += 1;
     try {
       // Not before: a session may end while its sender waits for room.
-      const combiner = this.#combinerOf(await this.#sessions.current(ctx.callOptions()));
-      return await this.#put({ combiner, ctx, payload, options, priority, idKey, part, beside, followers: [] });
+      const batcher = this.#batcherFor(await this.#sessions.current(ctx.callOptions()));
+      return await this.#put({
+        batcher,
+        ctx,
+        payload,
+        options,
+        priority,
+        dedupeKey,
+        groupKey,
+        extraOps,
+        followers: [],
+      });
     } finally {
       this.#writer.sending -= 1;
-      this.#room.arrived();
+      this.#capacity.finishSend();
     }
   }
 
@@ -181,38 +191,45 @@ export class Sender {
     options: SendOptions,
     ctx: OperationContext,
   ): Promise<Required<Sent>[]> {
-    const part = keyPart(key, "a message's key");
-    const common = { ctx, options, priority: checkedPriority(options), idKey: null, part, beside: nothingBeside };
+    const groupKey = keyPart(key, "a message's key");
+    const common = {
+      ctx,
+      options,
+      priority: checkedPriority(options),
+      dedupeKey: null,
+      groupKey,
+      extraOps: noExtraOps,
+    };
     // At most 3 bytes of UTF-8 per character.
-    const overhead = 3 * JSON.stringify([this.#layout.prefix, key, part, options.headers]).length;
+    const overhead = 3 * JSON.stringify([this.#layout.prefix, key, groupKey, options.headers]).length;
     const sent: Required<Sent>[] = [];
     while (sent.length < payloads.length) {
-      const [payload = "", ...rest] = payloads.slice(sent.length, sent.length + MOST_OPS);
-      await this.#room.take(ctx, waitsForCapacity(options));
+      const [payload = "", ...rest] = payloads.slice(sent.length, sent.length + MAX_OPS_PER_WRITE);
+      await this.#capacity.reserve(ctx, waitsForCapacity(options));
       const followers: Follower[] = [];
       let bytes = payload.length + overhead;
       for (const next of isChunked(payload) ? [] : rest) {
         bytes += next.length + overhead;
-        if (isChunked(next) || bytes > BATCH_BYTES || !this.#room.tryTake()) break;
-        followers.push({ payload: next, token: "" });
+        if (isChunked(next) || bytes > BATCH_BYTES || !this.#capacity.tryReserve()) break;
+        followers.push({ payload: next, messageId: "" });
       }
       try {
-        const combiner = this.#combinerOf(await this.#sessions.current(ctx.callOptions()));
-        sent.push(await this.#put({ ...common, combiner, payload, followers }));
-        for (const { token } of followers) sent.push(withMessageId({ token, duplicate: false }));
+        const batcher = this.#batcherFor(await this.#sessions.current(ctx.callOptions()));
+        sent.push(await this.#put({ ...common, batcher, payload, followers }));
+        for (const { messageId } of followers) sent.push(withMessageId({ token: messageId, duplicate: false }));
       } finally {
-        this.#room.arrived(1 + followers.length);
+        this.#capacity.finishSend(1 + followers.length);
       }
     }
     return sent;
   }
 
-  async #put(sending: Sending): Promise<Required<Sent>> {
-    const { combiner, ctx, payload } = sending;
-    const token = this.#orderedIds.next();
-    const chunks = await putChunks(combiner.session, (n) => this.#layout.chunk(token, n), payload, ctx);
+  async #put(send: PendingSend): Promise<Required<Sent>> {
+    const { batcher, ctx, payload } = send;
+    const messageId = this.#orderedIds.next();
+    const chunks = await putChunks(batcher.session, (n) => this.#layout.chunk(messageId, n), payload, ctx);
     try {
-      return await this.#enter(sending, token, chunks);
+      return await this.#enqueue(send, messageId, chunks);
     } catch (error) {
       // Of a message that may be there its chunks must be, too.
       if (!hasCode(error, "OUTCOME_UNKNOWN")) void chunks.discard();
@@ -220,18 +237,18 @@ export class Sender {
     }
   }
 
-  async #enter(
-    { combiner, ctx, payload, options, priority, idKey, part, beside, followers }: Sending,
-    token: ByteString,
+  async #enqueue(
+    { batcher, ctx, payload, options, priority, dedupeKey, groupKey, extraOps, followers }: PendingSend,
+    messageId: ByteString,
     chunks: Chunks,
   ): Promise<Required<Sent>> {
     const { key, id, delayMs = 0, headers, affinity } = options;
-    const lane = this.#lane(part ?? affinity ?? null);
+    const partition = this.#choosePartition(groupKey ?? affinity ?? null);
     const at = this.#sessions.store.clock.wallClock();
     const dueMs = delayMs > 0 ? at + delayMs : 0;
-    const more = beside({ lane, priority, token, ...(dueMs === 0 ? {} : { dueMs }) });
+    const extra = extraOps({ lane: partition, priority, token: messageId, ...(dueMs === 0 ? {} : { dueMs }) });
     const envelope: Envelope = {
-      l: lane,
+      l: partition,
       p: priority,
       at,
       ...(key === undefined ? {} : { k: key }),
@@ -240,111 +257,122 @@ export class Sender {
       ...(headers === undefined ? {} : { h: headers }),
     };
     const value = encodeStored({ envelope, payload: chunks.count === 0 ? payload : "" });
-    let idOps = await this.#idOps(idKey, token, ctx);
-    for (let place = token; ; place = this.#orderedIds.next()) {
+    let dedupeOps = await this.#dedupeOps(dedupeKey, messageId, ctx);
+    for (let sequence = messageId; ; sequence = this.#orderedIds.next()) {
       const entry =
-        more.apart === undefined
-          ? entryOf(this.#layout, envelope, part, place, token, dueMs)
-          : { ...more.apart, compare: [], last: null, news: null };
+        extra.deferred === undefined
+          ? entryOf(this.#layout, envelope, groupKey, sequence, messageId, dueMs)
+          : { ...extra.deferred, compare: [], readLast: null, news: null };
       const compare = [
-        ...(idKey === null ? [] : [isAbsent(idKey)]),
+        ...(dedupeKey === null ? [] : [isAbsent(dedupeKey)]),
         ...entry.compare,
         ...chunks.compare,
-        ...(more.compare ?? []),
+        ...(extra.compare ?? []),
       ];
-      const success = [putOp(entry.key, value), ...idOps, ...chunks.release, ...more.success];
+      const success = [putOp(entry.key, value), ...dedupeOps, ...chunks.detach, ...extra.success];
       for (const follower of followers) {
-        follower.token = this.#orderedIds.next();
-        const behind = entryOf(this.#layout, envelope, part, follower.token, follower.token, dueMs);
-        success.push(putOp(behind.key, encodeStored({ envelope, payload: follower.payload })));
+        follower.messageId = this.#orderedIds.next();
+        const followerEntry = entryOf(this.#layout, envelope, groupKey, follower.messageId, follower.messageId, dueMs);
+        success.push(putOp(followerEntry.key, encodeStored({ envelope, payload: follower.payload })));
       }
-      const failure = [...(idKey === null ? [] : [getOp(idKey)]), ...(entry.last === null ? [] : [entry.last])];
+      const failure = [
+        ...(dedupeKey === null ? [] : [getOp(dedupeKey)]),
+        ...(entry.readLast === null ? [] : [entry.readLast]),
+      ];
       ctx.throwIfDone();
       const writer = this.#writer;
-      const mayHandOff = entry.news !== null && chunks.count === 0 && more.hasOneAttempt !== true;
-      const handoff = mayHandOff ? writer.handoff.operation(lane, entry.key, value, writer.sending === 1) : null;
+      const mayHandOff = entry.news !== null && chunks.count === 0 && extra.hasOneAttempt !== true;
+      const handoff = mayHandOff ? writer.handoff.operation(partition, entry.key, value, writer.sending === 1) : null;
       if (handoff !== null) success.push(handoff);
       const request = { compare, success, failure };
-      const step = handoff === null ? { request, marks: entry.marks, news: entry.news } : { request };
-      let stepped: Stepped;
+      const write = handoff === null ? { request, marks: entry.wakeKeys, news: entry.news } : { request };
+      let result: WriteResult;
       try {
-        stepped = await combiner.add(step, ctx);
+        result = await batcher.add(write, ctx);
       } catch (error) {
         if (handoff !== null && isRefusal(error)) {
           writer.handoff.disable();
           continue;
         }
-        if (idKey === null || !hasCode(error, "LEASE_NOT_FOUND")) throw error;
-        this.#ids.retire();
-        idOps = await this.#idOps(idKey, token, ctx);
+        if (dedupeKey === null || !hasCode(error, "LEASE_NOT_FOUND")) throw error;
+        this.#dedupeLeases.retire();
+        dedupeOps = await this.#dedupeOps(dedupeKey, messageId, ctx);
         continue;
       }
-      if (stepped.succeeded) return withMessageId({ token, duplicate: false });
-      if (!(await this.#isCrowded(stepped, idKey, entry.last))) {
+      if (result.succeeded) return withMessageId({ token: messageId, duplicate: false });
+      if (!(await this.#advancePastConflict(result, dedupeKey, entry.readLast))) {
         void chunks.discard();
-        return withMessageId({ token: await this.#firstToken(stepped, idKey), duplicate: true });
+        return withMessageId({ token: await this.#originalMessageId(result, dedupeKey), duplicate: true });
       }
     }
   }
 
-  async #idOps(idKey: ByteString | null, token: ByteString, ctx: OperationContext): Promise<readonly RequestOp[]> {
-    return idKey === null ? [] : [putOp(idKey, token, await this.#ids.lease(ctx))];
+  async #dedupeOps(
+    dedupeKey: ByteString | null,
+    messageId: ByteString,
+    ctx: OperationContext,
+  ): Promise<readonly RequestOp[]> {
+    return dedupeKey === null ? [] : [putOp(dedupeKey, messageId, await this.#dedupeLeases.lease(ctx))];
   }
 
   /** Whether only the line had a later message: the next token is greater than it. */
-  async #isCrowded(stepped: Stepped, idKey: ByteString | null, last: RequestOp | null): Promise<boolean> {
-    if (last?.type !== "range") return false;
-    const { kvs } = await this.#sessions.store.range(last.request);
-    const found = kvs[0];
-    if (found !== undefined) this.#orderedIds.seen(placeOf(found.key));
-    if (idKey === null) return true;
-    return (await this.#firstToken(stepped, idKey)) === "";
+  async #advancePastConflict(
+    result: WriteResult,
+    dedupeKey: ByteString | null,
+    readLast: RequestOp | null,
+  ): Promise<boolean> {
+    if (readLast?.type !== "range") return false;
+    const { kvs } = await this.#sessions.store.range(readLast.request);
+    const lastInGroup = kvs[0];
+    if (lastInGroup !== undefined) this.#orderedIds.seen(sequenceOf(lastInGroup.key));
+    if (dedupeKey === null) return true;
+    return (await this.#originalMessageId(result, dedupeKey)) === "";
   }
 
   /** Of the message that was sent with the id before. */
-  async #firstToken(stepped: Stepped, idKey: ByteString | null): Promise<string> {
-    if (idKey === null) return "";
-    const answered = stepped.responses?.[0];
-    if (answered?.type === "range") return answered.result.kvs[0]?.value ?? "";
-    return (await this.#sessions.store.range(rangeRequest(idKey))).kvs[0]?.value ?? "";
+  async #originalMessageId(result: WriteResult, dedupeKey: ByteString | null): Promise<string> {
+    if (dedupeKey === null) return "";
+    const response = result.responses?.[0];
+    if (response?.type === "range") return response.result.kvs[0]?.value ?? "";
+    return (await this.#sessions.store.range(rangeRequest(dedupeKey))).kvs[0]?.value ?? "";
   }
 
-  #combinerOf(session: Session): Combiner {
+  #batcherFor(session: Session): TxnBatcher {
     session.store.preferLeader?.();
-    if (this.#writer.combiner?.session !== session) {
+    if (this.#writer.batcher?.session !== session) {
       // One transaction at a time: what this program sends first is there first.
-      this.#writer.combiner = new Combiner(this.#sessions.store, session, this.#layout.writers, 1);
+      this.#writer.batcher = new TxnBatcher(this.#sessions.store, session, this.#layout.writers, 1);
     }
-    return this.#writer.combiner;
+    return this.#writer.batcher;
   }
 
-  #lane(key: ByteString | null): number {
-    if (key !== null) return this.#layout.laneOf(key);
-    this.#writer.nextLane = (this.#writer.nextLane + 1) % this.#layout.lanes;
-    return this.#writer.nextLane;
+  #choosePartition(key: ByteString | null): number {
+    if (key !== null) return this.#layout.partitionOf(key);
+    this.#writer.nextPartition = (this.#writer.nextPartition + 1) % this.#layout.partitions;
+    return this.#writer.nextPartition;
   }
 }
 
 /** A message on its way, with what was checked of its options. */
-interface Sending {
-  readonly combiner: Combiner;
+interface PendingSend {
+  readonly batcher: TxnBatcher;
   readonly ctx: OperationContext;
   readonly payload: ByteString;
   readonly options: SendOptions;
   readonly priority: number;
-  readonly idKey: ByteString | null;
-  readonly part: ByteString | null;
-  readonly beside: (place: MessagePlace) => Beside;
+  readonly dedupeKey: ByteString | null;
+  readonly groupKey: ByteString | null;
+  readonly extraOps: (location: MessageLocation) => ExtraOps;
   readonly followers: readonly Follower[];
 }
 
 /** A message that is written behind another in the same step. Each attempt to write assigns it a new token. */
 interface Follower {
   readonly payload: ByteString;
-  token: ByteString;
+  messageId: ByteString;
 }
 
-function nothingBeside(): Beside {
+function noExtraOps(): ExtraOps {
   return { success: [] };
 }
 
@@ -354,14 +382,14 @@ function waitsForCapacity({ timeoutMs, signal }: CallOptions): boolean {
 }
 
 /** Where a message is put. */
-export interface EntryPlace {
+export interface QueueEntry {
   readonly key: ByteString;
   readonly compare: readonly Compare[];
-  readonly marks: readonly ByteString[];
+  readonly wakeKeys: readonly ByteString[];
   /** Tells consumers its name, so that they need not look for it. */
-  readonly news: News | null;
+  readonly news: WakeHint | null;
   /** Reads what stands in the way, if `compare` did not hold. */
-  readonly last: RequestOp | null;
+  readonly readLast: RequestOp | null;
 }
 
 /**
@@ -371,36 +399,42 @@ export interface EntryPlace {
  */
 export function entryOf(
   layout: Layout,
-  { l: lane, p: priority }: Envelope,
-  part: ByteString | null,
-  place: ByteString,
-  token: ByteString,
+  { l: partition, p: priority }: Envelope,
+  groupKey: ByteString | null,
+  sequence: ByteString,
+  messageId: ByteString,
   dueMs: number,
-): EntryPlace {
+): QueueEntry {
   if (dueMs > 0) {
-    return { key: layout.delayed(dueMs, token), compare: [], marks: [layout.wake(lane)], news: null, last: null };
+    return {
+      key: layout.delayed(dueMs, messageId),
+      compare: [],
+      wakeKeys: [layout.wake(partition)],
+      news: null,
+      readLast: null,
+    };
   }
-  if (part === null) {
-    const key = layout.message(lane, priority, token);
-    const mark = layout.wake(lane);
-    const news = { mark, word: key.slice(layout.ready(lane).length) };
-    return { key, compare: [], marks: [mark], news, last: null };
+  if (groupKey === null) {
+    const key = layout.message(partition, priority, messageId);
+    const wakeKey = layout.wake(partition);
+    const wakeHint = { mark: wakeKey, word: key.slice(layout.ready(partition).length) };
+    return { key, compare: [], wakeKeys: [wakeKey], news: wakeHint, readLast: null };
   }
-  const line = layout.line(lane, part);
-  const end = prefixEnd(line);
+  const groupPrefix = layout.group(partition, groupKey);
+  const end = prefixEnd(groupPrefix);
   return {
-    key: `${line}${place}.${token}`,
-    compare: [isAbsent(`${line}${place}`, end)],
-    marks: [layout.wake(lane), layout.lineMark(lane, part)],
+    key: `${groupPrefix}${sequence}.${messageId}`,
+    compare: [isAbsent(`${groupPrefix}${sequence}`, end)],
+    wakeKeys: [layout.wake(partition), layout.groupMarker(partition, groupKey)],
     news: null,
-    last: getOp(`${line}${place}`, { rangeEnd: end, limit: 1, sortOrder: 2, keysOnly: true }),
+    readLast: getOp(`${groupPrefix}${sequence}`, { rangeEnd: end, limit: 1, sortOrder: 2, keysOnly: true }),
   };
 }
 
 /** Takes all that belongs to a message away, but not the message. */
-export function residueOps(layout: Layout, { c: chunks = 0 }: Envelope, token: ByteString): readonly RequestOp[] {
-  const prefix = layout.chunks(token);
-  return [deleteOp(layout.begun(token)), ...(chunks === 0 ? [] : [deleteOp(prefix, prefixEnd(prefix))])];
+export function cleanupOps(layout: Layout, { c: chunks = 0 }: Envelope, messageId: ByteString): readonly RequestOp[] {
+  const prefix = layout.chunks(messageId);
+  return [deleteOp(layout.attempts(messageId)), ...(chunks === 0 ? [] : [deleteOp(prefix, prefixEnd(prefix))])];
 }
 
 function checkedPriority({ priority = DEFAULT_PRIORITY, key }: SendOptions): number {

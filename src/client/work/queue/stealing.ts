@@ -12,13 +12,13 @@ const MIN_BATCH = 32;
 
 /** A partition with unclaimed messages or message groups. */
 export interface Backlog {
-  readonly lane: number;
+  readonly partition: number;
   readonly unclaimed: number;
   /** Of its first message. */
   readonly priority: number;
 }
 
-export class Stealing {
+export class WorkStealing {
   readonly #random: Random;
   #spread = 0;
   #batchLimit = MIN_BATCH;
@@ -37,7 +37,7 @@ export class Stealing {
       chosen.push(next);
       want -= next.unclaimed;
     }
-    return chosen.map(({ lane }) => lane);
+    return chosen.map(({ partition }) => partition);
   }
 
   /** Returns how many messages to leave to other consumers. It returns to 0 while no claim is lost. */

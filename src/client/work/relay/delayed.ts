@@ -6,8 +6,8 @@ import { hasCode } from "../../context/operation-context.ts";
 import { deleteOp, isCreatedAt, prefixEnd, rangeRequest } from "../../kv/requests.ts";
 import { readChunks } from "../chunks.ts";
 import { decodeStored } from "../queue/envelope.ts";
-import { type Layout, tokenOf } from "../queue/layout.ts";
-import { residueOps } from "../queue/sender.ts";
+import { type Layout, messageIdOf } from "../queue/layout.ts";
+import { cleanupOps } from "../queue/sender.ts";
 import type { DelayedMessage } from "./source.ts";
 
 /** Messages due sooner are left to the consumer: racing with it would duplicate them. */
@@ -34,18 +34,18 @@ export async function* delayedPages(
   }
 
   async function load({ key, value, createRevision }: KeyValue): Promise<DelayedMessage> {
-    const token = tokenOf(key);
+    const messageId = messageIdOf(key);
     const { envelope, payload } = decodeStored(key, value);
     const { c: chunks = 0 } = envelope;
     return {
-      value: bytesOf(chunks === 0 ? payload : await readChunks(read, layout.chunks(token), chunks)),
+      value: bytesOf(chunks === 0 ? payload : await readChunks(read, layout.chunks(messageId), chunks)),
       headers: envelope.h ?? {},
       key: envelope.k ?? null,
       id: envelope.i ?? null,
       priority: envelope.p,
       dueAt: layout.dueOf(key),
       async remove() {
-        const success = [deleteOp(key), ...residueOps(layout, envelope, token)];
+        const success = [deleteOp(key), ...cleanupOps(layout, envelope, messageId)];
         await store.txn({ compare: [isCreatedAt(key, createRevision)], success, failure: [] });
       },
     };

@@ -12,8 +12,8 @@ import { reasonOf } from "../../context/error-message.ts";
 import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
 import { endsDelivery } from "../errors.ts";
 import type { MessageProcessor } from "../interfaces.ts";
-import type { DelayedMessage, Relayed, RelaySource, SourceMessage } from "./source.ts";
-import { type RelayTarget, type Send, senderTo } from "./target.ts";
+import type { DelayedMessage, RelayedMessage, RelaySource, SourceMessage } from "./source.ts";
+import { createSender, type RelayTarget, type Send } from "./target.ts";
 
 /** Options of `relay`. */
 export interface RelayOptions {
@@ -39,7 +39,7 @@ const SEND_TIMEOUT_MS = 30_000;
 /** How long a stopping relay waits for confirmations. An abandoned send may become a duplicate. */
 const STOP_GRACE_MS = 5_000;
 const FIRST_RETRY_MS = 100;
-const LONGEST_RETRY_MS = 5_000;
+const MAX_RETRY_MS = 5_000;
 const EMPTY_POLL_MS = 200;
 const DELAYED_POLL_MS = 1_000;
 /** Replaces `DELAYED_POLL_MS` while the source has delayed messages that the target refuses. */
@@ -66,7 +66,7 @@ export class RelayRun implements Relay {
     const { store } = source;
     this.#source = source;
     this.#store = store;
-    this.#send = senderTo(target, store.clock);
+    this.#send = createSender(target, store.clock);
     this.#options = options;
     this.#runCtx = new OperationContext(store.clock, { signal: this.#stop.signal });
     this.#sendCtx = new OperationContext(store.clock, { signal: this.#abandon.signal });
@@ -131,7 +131,7 @@ export class RelayRun implements Relay {
   }
 
   /** Returns null once the target has the message, or the reason why it never will. */
-  #deliver(message: Relayed, call: CallOptions): Promise<string | null> {
+  #deliver(message: RelayedMessage, call: CallOptions): Promise<string | null> {
     return this.#retrying(call, async (ctx) => {
       try {
         await this.#send(message, { signal: ctx.signal, timeoutMs: SEND_TIMEOUT_MS });
@@ -147,7 +147,7 @@ export class RelayRun implements Relay {
   /** Repeats `attempt` after transient errors, until the relay stops or `call` is aborted. */
   async #retrying<T>(call: CallOptions, attempt: (ctx: OperationContext) => Promise<T>): Promise<T> {
     const { clock, random } = this.#store;
-    const backoff = new Backoff(random, FIRST_RETRY_MS, LONGEST_RETRY_MS);
+    const backoff = new Backoff(random, FIRST_RETRY_MS, MAX_RETRY_MS);
     using ctx = new OperationContext(clock, call, this.#sendCtx);
     for (;;) {
       try {

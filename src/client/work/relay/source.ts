@@ -5,7 +5,7 @@ import type { ReceiveOptions } from "../queue/consumer.ts";
 import type { Handled } from "../queue/processor.ts";
 
 /** The parts of a message that are copied to the target. */
-export interface Relayed {
+export interface RelayedMessage {
   readonly value: Uint8Array;
   readonly headers: Readonly<Record<string, string>>;
   readonly key: string | null;
@@ -15,14 +15,14 @@ export interface Relayed {
   readonly dueAt?: number;
 }
 
-export interface SourceMessage extends Relayed, Handled {
+export interface SourceMessage extends RelayedMessage, Handled {
   readonly signal: AbortSignal;
   /** Releases the message without counting an attempt. */
   unused(): Promise<void> | void;
 }
 
 /** A message that is not due yet. It is not claimed, so a consumer can receive it until it is removed. */
-export interface DelayedMessage extends Relayed {
+export interface DelayedMessage extends RelayedMessage {
   remove(): Promise<void>;
 }
 

@@ -4,14 +4,14 @@ import type { CallOptions } from "../../connection/store.ts";
 import { outsideTrace } from "../../telemetry/tracing.ts";
 import type { MessageQueue, MessageTopic } from "../interfaces.ts";
 import { DEFAULT_PRIORITY } from "../queue/sender.ts";
-import type { Relayed } from "./source.ts";
+import type { RelayedMessage } from "./source.ts";
 
 /** A queue or topic of any backend. Its codec is not used. */
 export type RelayTarget = MessageQueue<never, unknown> | MessageTopic<never, unknown>;
 
-export type Send = (message: Relayed, call: CallOptions) => Promise<unknown>;
+export type Send = (message: RelayedMessage, call: CallOptions) => Promise<unknown>;
 
-export function senderTo(target: RelayTarget, clock: Clock): Send {
+export function createSender(target: RelayTarget, clock: Clock): Send {
   const raw = target.raw();
   const { keyOrder, priorities } = target.capabilities;
   return ({ value, headers: original, key, id = null, priority = DEFAULT_PRIORITY, dueAt }, call) => {

@@ -24,22 +24,24 @@ export function nextTime(when: When, afterMs: number): number | null {
   const { cron, timeZone = "UTC" } = when;
   try {
     const options = { timezone: timeZone, paused: true, fixedTimeRule: "no-wildcard" } as const;
-    return new Cron(withStepsListed(cron), options).nextRun(new Date(afterMs))?.getTime() ?? null;
+    return new Cron(expandSteppedRanges(cron), options).nextRun(new Date(afterMs))?.getTime() ?? null;
   } catch (error) {
-    const why = isError(error) ? error.message : String(error);
-    throw invalidArgument(`invalid schedule ${JSON.stringify(cron)} in ${JSON.stringify(timeZone)}: ${why}`);
+    const reason = isError(error) ? error.message : String(error);
+    throw invalidArgument(`invalid schedule ${JSON.stringify(cron)} in ${JSON.stringify(timeZone)}: ${reason}`);
   }
 }
 
 /** Rewrites `2-14/6` in the time fields as `2,8,14`: croner takes every step for an interval. Invalid ranges are left for it to reject. */
-function withStepsListed(cron: string): string {
+function expandSteppedRanges(cron: string): string {
   const fields = cron.trim().split(/\s+/);
   const timeFields = fields.length > 5 ? 3 : 2;
-  return fields.map((field, at) => (at < timeFields ? field.replace(/[^,]+/g, listed) : field)).join(" ");
+  return fields
+    .map((field, index) => (index < timeFields ? field.replace(/[^,]+/g, expandSteppedRange) : field))
+    .join(" ");
 }
 
-function listed(item: string): string {
+function expandSteppedRange(item: string): string {
   const [, from = 0, to = 0, step = 0] = /^(\d\d?)-(\d\d?)\/(\d\d?)$/.exec(item)?.map(Number) ?? [];
   if (step === 0 || from + step > to) return item;
-  return Array.from({ length: Math.floor((to - from) / step) + 1 }, (_, at) => from + at * step).join(",");
+  return Array.from({ length: Math.floor((to - from) / step) + 1 }, (_, index) => from + index * step).join(",");
 }

@@ -32,8 +32,8 @@ export function checkSchedule<T extends object>(given: T): T {
   const isPlain = typeof given === "object" && given !== null && isPlainObject(given);
   const fields = isPlain ? Object.entries(given) : [];
   const extra = fields.filter(([key, value]) => isExtra(given, key, value));
-  const known = isPlain ? Object.fromEntries(fields.filter((field) => !extra.includes(field))) : given;
-  const options = checkOptions(CALL, known, SCHEDULE);
+  const cache = isPlain ? Object.fromEntries(fields.filter((field) => !extra.includes(field))) : given;
+  const options = checkOptions(CALL, cache, SCHEDULE);
   if ("cron" in options === "everyMs" in options)
     throw invalidArgument(`${CALL}: give exactly one of cron and everyMs`);
   if ("everyMs" in options && "timeZone" in options)

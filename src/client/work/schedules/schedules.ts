@@ -22,7 +22,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
-import { follow } from "../../kv/list-and-watch.ts";
+import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { identifier, keyPart, textOfPart } from "../../kv/names.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { comparison, deleteRequest, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
@@ -30,7 +30,7 @@ import { clusterContext } from "../../session/cluster-context.ts";
 import { isRefusal } from "../../session/errors.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { outsideTrace } from "../../telemetry/tracing.ts";
-import { isLasting } from "../tasks/errors.ts";
+import { isPermanentError } from "../tasks/errors.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import { checkSize, encodeJson } from "../tasks/record.ts";
 import type { TaskType } from "../tasks/tasks.ts";
@@ -53,40 +53,40 @@ export type ScheduleOptions = When & {
 export type Schedule = ScheduleOptions & { readonly name: string; readonly next: number | null };
 
 /** `madeUp`: so many times that were missed have been fired in a row. */
-type Kept = ScheduleOptions & { readonly next: number | null; readonly madeUp?: number };
+type StoredSchedule = ScheduleOptions & { readonly next: number | null; readonly madeUp?: number };
 
 /** A schedule that this program knows. */
-interface Known {
+interface CachedSchedule {
   readonly kv: KeyValue;
-  readonly kept: Kept;
+  readonly stored: StoredSchedule;
   /** Since when it is as it is, or when its next time was looked at last; ms of the clock that never jumps. */
-  since: number;
+  checkedAt: number;
 }
 
 const PREFIX = "schedule//s/";
 /** The id of a task says the schedule and the time, or the token of who triggered it. */
-const LONGEST_NAME = 480;
+const MAX_NAME_LENGTH = 480;
 /** Later than this is missed. */
 const GRACE_MS = 60_000;
 /** So that not all programs fire at the same moment. */
 const JITTER_MS = 25;
-const LONGEST_SLEEP_MS = 30_000;
-const MOST_MADE_UP = 1_000;
+const MAX_SLEEP_MS = 30_000;
+const MAX_CATCH_UP_RUNS = 1_000;
 /** A next time that cannot be is left for so long: who put it there may be right, and move it on soon. */
-const DOUBT_MS = 60_000;
+const SKEW_CHECK_MS = 60_000;
 /** Schedules handled per event-loop iteration. Evaluating a cron pattern in a time zone is slow. */
-const BATCH = 100;
+const BATCH_SIZE = 100;
 
 /** Cron and interval schedules. Each run submits one task, however many processes run the scheduler. */
 export class Schedules {
   readonly #sessions: SessionSource;
-  readonly #type: (name: string) => TaskType<unknown, unknown>;
+  readonly #taskType: (name: string) => TaskType<unknown, unknown>;
   readonly #orderedIds: OrderedIds;
 
   /** @internal `q.schedules` is one. */
-  constructor(sessions: SessionSource, type: (name: string) => TaskType<unknown, unknown>) {
+  constructor(sessions: SessionSource, taskType: (name: string) => TaskType<unknown, unknown>) {
     this.#sessions = sessions;
-    this.#type = type;
+    this.#taskType = taskType;
     this.#orderedIds = new OrderedIds(sessions.store);
   }
 
@@ -102,27 +102,27 @@ export class Schedules {
     options = checkSchedule(options);
     const { missed = "once" } = options;
     const key = keyOf(name);
-    if (name.length > LONGEST_NAME) {
+    if (name.length > MAX_NAME_LENGTH) {
       throw invalidArgument(
-        `schedule name has ${name.length} characters, limit is ${LONGEST_NAME} because task IDs include it; use a shorter name`,
+        `schedule name has ${name.length} characters, limit is ${MAX_NAME_LENGTH} because task IDs include it; use a shorter name`,
       );
     }
     // A name that cannot be one must not be found out by who fires it.
-    this.#type(options.task);
+    this.#taskType(options.task);
     const { store } = this.#sessions;
     const first = nextTime(options, store.clock.wallClock());
     using ctx = clusterContext(store, call);
     for (;;) {
-      const before = (await ctx.race(store.range(rangeRequest(key), ctx.callOptions()))).kvs[0];
-      const standing = before === undefined ? null : standingOf(before, options);
+      const existing = (await ctx.race(store.range(rangeRequest(key), ctx.callOptions()))).kvs[0];
+      const progress = existing === undefined ? null : progressOf(existing, options);
       // Not later than by this clock: another's may have been ahead.
-      const next = standing === null ? first : Math.min(standing.next, first ?? Number.POSITIVE_INFINITY);
-      const madeUp = standing?.madeUp ?? 0;
+      const next = progress === null ? first : Math.min(progress.next, first ?? Number.POSITIVE_INFINITY);
+      const madeUp = progress?.madeUp ?? 0;
       // Smaller than what a store takes, since who fires it writes more beside it.
-      const value = encodeJson({ ...options, missed, next, madeUp } satisfies Kept);
+      const value = encodeJson({ ...options, missed, next, madeUp } satisfies StoredSchedule);
       checkSize(value.length, "a schedule");
       const put = putOp(key, value);
-      const compare = [comparison(key, { modRevision: before?.modRevision ?? 0 })];
+      const compare = [comparison(key, { modRevision: existing?.modRevision ?? 0 })];
       const { succeeded } = await ctx.raceWrite("schedules.put", () =>
         store.txn({ compare, success: [put], failure: [] }, ctx.callOptions()),
       );
@@ -144,9 +144,9 @@ export class Schedules {
     const { key, rangeEnd } = prefixRange(PREFIX);
     const { kvs } = await this.#sessions.store.range(rangeRequest(key, { rangeEnd }), call);
     return kvs.flatMap((kv) => {
-      const kept = readable(kv);
-      if (kept === null) return [];
-      const { madeUp: _, ...schedule } = kept;
+      const stored = tryDecodeSchedule(kv);
+      if (stored === null) return [];
+      const { madeUp: _, ...schedule } = stored;
       return [{ ...schedule, name: nameOf(kv.key) }];
     });
   }
@@ -161,24 +161,24 @@ export class Schedules {
     const { store } = this.#sessions;
     const kv = (await store.range(rangeRequest(keyOf(name)), call)).kvs[0];
     if (kv === undefined) return null;
-    const { task, input = null } = keptIn(kv);
-    return await this.#type(task).submit(input, { ...call, id: `${name}@now-${this.#orderedIds.next()}` });
+    const { task, input = null } = decodeSchedule(kv);
+    return await this.#taskType(task).submit(input, { ...call, id: `${name}@now-${this.#orderedIds.next()}` });
   }
 
   /** Submits due tasks until the signal is aborted. @throws QuorateError the error that stopped the scheduler */
   async run(options: Pick<CallOptions, "signal"> = {}): Promise<void> {
     const { signal } = checkOptions("schedules.run", options, is.SIGNAL);
     const { store } = this.#sessions;
-    const ending = new AbortController();
-    using ctx = new OperationContext(store.clock, { signal: ending.signal });
-    const end = (): void => ending.abort();
+    const stop = new AbortController();
+    using ctx = new OperationContext(store.clock, { signal: stop.signal });
+    const end = (): void => stop.abort();
     if (signal?.aborted === true) return;
     signal?.addEventListener("abort", end, { once: true });
-    const known = new Map<ByteString, Known>();
+    const cache = new Map<ByteString, CachedSchedule>();
     let wake = (): void => undefined;
     const watching = (async () => {
-      for await (const { kvs, events } of follow(store, prefixRange(PREFIX), { signal: ctx.signal })) {
-        await inBatches(events, ctx, async ({ kv }) => this.#know(known, kv.key, kvs.get(kv.key)));
+      for await (const { kvs, events } of listAndWatch(store, prefixRange(PREFIX), { signal: ctx.signal })) {
+        await inBatches(events, ctx, async ({ kv }) => this.#updateCache(cache, kv.key, kvs.get(kv.key)));
         wake();
       }
     })();
@@ -188,7 +188,7 @@ export class Schedules {
         const { promise, resolve } = Promise.withResolvers<void>();
         wake = resolve;
         try {
-          await this.#pass(known, ctx);
+          await this.#tick(cache, ctx);
           backoff.reset();
         } catch (error) {
           if (ctx.isDone) return;
@@ -196,7 +196,7 @@ export class Schedules {
           if (!isRetryable(error) && !hasCode(error, "OUTCOME_UNKNOWN", "NO_SPACE")) throw error;
           await ctx.sleep(backoff.next()).catch(() => undefined);
         }
-        const ms = msToNext(known, store.clock.wallClock()) + (store.random.uint32() % JITTER_MS);
+        const ms = msToNext(cache, store.clock.wallClock()) + (store.random.uint32() % JITTER_MS);
         const timer = store.clock.after(ms, resolve);
         await ctx.race(promise).catch(() => undefined);
         timer.cancel();
@@ -210,77 +210,80 @@ export class Schedules {
     }
   }
 
-  #know(known: Map<ByteString, Known>, key: ByteString, kv: KeyValue | undefined): void {
-    const before = known.get(key);
-    if (before !== undefined && before.kv.modRevision === kv?.modRevision) return;
-    known.delete(key);
+  #updateCache(cache: Map<ByteString, CachedSchedule>, key: ByteString, kv: KeyValue | undefined): void {
+    const cached = cache.get(key);
+    if (cached !== undefined && cached.kv.modRevision === kv?.modRevision) return;
+    cache.delete(key);
     if (kv === undefined) return;
     const { clock } = this.#sessions.store;
     try {
-      const kept = keptIn(kv);
+      const stored = decodeSchedule(kv);
       // A time zone may be newer than this program.
-      nextTime(kept, clock.wallClock());
-      this.#type(kept.task);
-      known.set(key, { kv, kept, since: clock.now() });
+      nextTime(stored, clock.wallClock());
+      this.#taskType(stored.task);
+      cache.set(key, { kv, stored, checkedAt: clock.now() });
     } catch (error) {
       // Others know it, or somebody spoiled it: all other schedules are fired all the same.
       if (!hasCode(error, "MALFORMED", "INVALID_ARGUMENT")) throw error;
     }
   }
 
-  async #pass(known: Map<ByteString, Known>, ctx: OperationContext): Promise<void> {
+  async #tick(cache: Map<ByteString, CachedSchedule>, ctx: OperationContext): Promise<void> {
     const { clock } = this.#sessions.store;
     const [wall, now] = [clock.wallClock(), clock.now()];
-    const all = [...known.values()];
-    const due = all.filter(({ kept }) => kept.next !== null && kept.next <= wall);
-    await inBatches(due, ctx, async (one) => {
+    const all = [...cache.values()];
+    const due = all.filter(({ stored }) => stored.next !== null && stored.next <= wall);
+    await inBatches(due, ctx, async (schedule) => {
       // The schedule may have changed during an earlier batch.
-      if (known.get(one.kv.key) === one) await this.#fire(one, known);
+      if (cache.get(schedule.kv.key) === schedule) await this.#fire(schedule, cache);
     });
-    const unchecked = all.filter(({ since }) => now - since >= DOUBT_MS);
-    await inBatches(unchecked, ctx, async (one) => {
-      one.since = now;
-      if (isTooFar(one.kept, wall)) await this.#moveBack(one.kv, one.kept, wall);
+    const unchecked = all.filter(({ checkedAt }) => now - checkedAt >= SKEW_CHECK_MS);
+    await inBatches(unchecked, ctx, async (schedule) => {
+      schedule.checkedAt = now;
+      if (isTooFarAhead(schedule.stored, wall)) await this.#resetNextRun(schedule.kv, schedule.stored, wall);
     });
   }
 
-  async #fire(one: Known, known: Map<ByteString, Known>): Promise<void> {
-    const { kv, kept } = one;
+  async #fire(schedule: CachedSchedule, cache: Map<ByteString, CachedSchedule>): Promise<void> {
+    const { kv, stored } = schedule;
     const { store } = this.#sessions;
     const now = store.clock.wallClock();
-    const at = kept.next ?? now;
+    const at = stored.next ?? now;
     const isMissed = now - at > GRACE_MS;
-    const madeUp = isMissed && kept.missed === "all" ? (kept.madeUp ?? 0) + 1 : 0;
+    const madeUp = isMissed && stored.missed === "all" ? (stored.madeUp ?? 0) + 1 : 0;
     // All: one after the other. Else times in between are passed over.
-    const next = nextTime(kept, isMissed && (madeUp === 0 || madeUp >= MOST_MADE_UP) ? now : at);
-    const moved = putOp(kv.key, encodeJson({ ...kept, next, madeUp } satisfies Kept));
-    const asSeen = comparison(kv.key, { modRevision: kv.modRevision });
+    const next = nextTime(stored, isMissed && (madeUp === 0 || madeUp >= MAX_CATCH_UP_RUNS) ? now : at);
+    const putSchedule = putOp(kv.key, encodeJson({ ...stored, next, madeUp } satisfies StoredSchedule));
+    const isUnchanged = comparison(kv.key, { modRevision: kv.modRevision });
     // What comes of it is told by the watch; until then it is not fired again.
-    known.delete(kv.key);
+    cache.delete(kv.key);
     try {
-      const isSkipped = isMissed && kept.missed === "skip";
+      const isSkipped = isMissed && stored.missed === "skip";
       if (!isSkipped) {
         const id = `${nameOf(kv.key)}@${at}`;
-        const beside = { compare: [asSeen], success: [moved] };
-        const type = this.#type(kept.task);
-        const { duplicate } = await outsideTrace(() => type.submitWith(kept.input ?? null, { id }, beside));
+        const extraOps = { compare: [isUnchanged], success: [putSchedule] };
+        const taskType = this.#taskType(stored.task);
+        const { duplicate } = await outsideTrace(() => taskType.submitWith(stored.input ?? null, { id }, extraOps));
         if (!duplicate) return;
       }
       // Passed over, or fired before the schedule was replaced. Where another was quicker, nothing is written.
-      await store.txn({ compare: [asSeen], success: [moved], failure: [] });
+      await store.txn({ compare: [isUnchanged], success: [putSchedule], failure: [] });
     } catch (error) {
       // The same would be refused again: it is left alone until somebody puts it anew, and holds up no others.
-      if (isRefusal(error) && !isLasting(error)) return;
-      if (!known.has(kv.key)) known.set(kv.key, one);
+      if (isRefusal(error) && !isPermanentError(error)) return;
+      if (!cache.has(kv.key)) cache.set(kv.key, schedule);
       throw error;
     }
   }
 
   /** Somebody's clock was ahead: its next time is the one after now again. */
-  async #moveBack(kv: KeyValue, kept: Kept, wall: number): Promise<void> {
-    const moved = putOp(kv.key, encodeJson({ ...kept, next: nextTime(kept, wall), madeUp: 0 } satisfies Kept));
-    const asSeen = comparison(kv.key, { modRevision: kv.modRevision });
-    await this.#sessions.store.txn({ compare: [asSeen], success: [moved], failure: [] });
+  async #resetNextRun(kv: KeyValue, stored: StoredSchedule, wall: number): Promise<void> {
+    const putSchedule = putOp(
+      kv.key,
+      encodeJson({ ...stored, next: nextTime(stored, wall), madeUp: 0 } satisfies StoredSchedule),
+    );
+    const isUnchanged = comparison(kv.key, { modRevision: kv.modRevision });
+    await this.#sessions.store.txn({ compare: [isUnchanged], success: [putSchedule], failure: [] });
   }
 }
 
@@ -290,17 +293,17 @@ async function inBatches<T>(
   ctx: OperationContext,
   handle: (item: T) => Promise<void>,
 ): Promise<void> {
-  for (let from = 0; from < items.length && !ctx.isDone; from += BATCH) {
-    await Promise.all(items.slice(from, from + BATCH).map(handle));
-    if (from + BATCH < items.length) await ctx.sleep(1).catch(() => undefined);
+  for (let from = 0; from < items.length && !ctx.isDone; from += BATCH_SIZE) {
+    await Promise.all(items.slice(from, from + BATCH_SIZE).map(handle));
+    if (from + BATCH_SIZE < items.length) await ctx.sleep(1).catch(() => undefined);
   }
 }
 
 /** Whether the stored next run skips an earlier one. */
-function isTooFar(kept: Kept, wall: number): boolean {
-  if (kept.next === null) return false;
-  const expected = nextTime(kept, wall);
-  return expected !== null && kept.next - expected > GRACE_MS;
+function isTooFarAhead(stored: StoredSchedule, wall: number): boolean {
+  if (stored.next === null) return false;
+  const expected = nextTime(stored, wall);
+  return expected !== null && stored.next - expected > GRACE_MS;
 }
 
 function keyOf(name: string): ByteString {
@@ -312,21 +315,21 @@ function nameOf(key: ByteString): string {
 }
 
 /** How far a schedule is; null: it has other times, or no more. */
-function standingOf(kv: KeyValue, when: When): { readonly next: number; readonly madeUp: number } | null {
-  const kept = readable(kv);
-  if (kept === null) return null;
-  const { next, madeUp = 0, ...before } = kept;
-  return next !== null && timesOf(before) === timesOf(when) ? { next, madeUp } : null;
+function progressOf(kv: KeyValue, when: When): { readonly next: number; readonly madeUp: number } | null {
+  const stored = tryDecodeSchedule(kv);
+  if (stored === null) return null;
+  const { next, madeUp = 0, ...before } = stored;
+  return next !== null && describeTiming(before) === describeTiming(when) ? { next, madeUp } : null;
 }
 
-function timesOf(when: When): string {
+function describeTiming(when: When): string {
   return when.cron === undefined ? `every ${when.everyMs}` : `${when.cron} in ${when.timeZone ?? "UTC"}`;
 }
 
 /** Null: somebody spoiled it. */
-function readable(kv: KeyValue): Kept | null {
+function tryDecodeSchedule(kv: KeyValue): StoredSchedule | null {
   try {
-    return keptIn(kv);
+    return decodeSchedule(kv);
   } catch (error) {
     if (!hasCode(error, "MALFORMED")) throw error;
     return null;
@@ -334,14 +337,14 @@ function readable(kv: KeyValue): Kept | null {
 }
 
 /** @throws QuorateError `MALFORMED` */
-function keptIn(kv: KeyValue): Kept {
-  const kept = decodeJson(kv.key, kv.value) as Kept | null;
-  if (typeof kept?.task !== "string") throw malformed(`the schedule at ${kv.key}`);
-  return kept;
+function decodeSchedule(kv: KeyValue): StoredSchedule {
+  const stored = decodeJson(kv.key, kv.value) as StoredSchedule | null;
+  if (typeof stored?.task !== "string") throw malformed(`the schedule at ${kv.key}`);
+  return stored;
 }
 
-function msToNext(known: ReadonlyMap<ByteString, Known>, now: number): number {
-  let ms = LONGEST_SLEEP_MS;
-  for (const { kept } of known.values()) ms = Math.min(ms, (kept.next ?? Number.POSITIVE_INFINITY) - now);
+function msToNext(cache: ReadonlyMap<ByteString, CachedSchedule>, now: number): number {
+  let ms = MAX_SLEEP_MS;
+  for (const { stored } of cache.values()) ms = Math.min(ms, (stored.next ?? Number.POSITIVE_INFINITY) - now);
   return Math.max(1, ms);
 }

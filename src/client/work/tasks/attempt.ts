@@ -61,12 +61,12 @@ export interface AttemptLimits {
   readonly heartbeatMs: number;
 }
 
-const MOST_EFFECTS = 48;
+const MAX_EFFECTS = 48;
 
 /** What an attempt is made of. */
 export interface AttemptParts<State> {
   /** Names the task type in warnings. */
-  readonly what: string;
+  readonly description: string;
   readonly delivery: Delivery<Job>;
   readonly keys: TaskKeys;
   readonly clock: Clock;
@@ -81,7 +81,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   readonly attempt: number;
   readonly fence: bigint;
   readonly guard: TaskGuard;
-  readonly #what: string;
+  readonly #description: string;
   readonly #delivery: Delivery<Job>;
   readonly #keys: TaskKeys;
   readonly #clock: Clock;
@@ -93,14 +93,14 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   readonly #effects: Extract<RequestOp, { type: "put" }>[] = [];
   #effectBytes = 0;
   #state: State | null;
-  #keeps = false;
-  #last: Promise<void> = Promise.resolve();
-  #run: Scheduled | null = null;
-  #beat: Scheduled | null = null;
+  #hasSavedState = false;
+  #lastWrite: Promise<void> = Promise.resolve();
+  #runTimer: Scheduled | null = null;
+  #heartbeatTimer: Scheduled | null = null;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
 
-  constructor({ what, delivery, keys, clock, limits, state, dependencies }: AttemptParts<State>) {
-    this.#what = what;
+  constructor({ description, delivery, keys, clock, limits, state, dependencies }: AttemptParts<State>) {
+    this.#description = description;
     this.#delivery = delivery;
     this.#keys = keys;
     this.#clock = clock;
@@ -117,11 +117,11 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     delivery.onLost((reason) => this.abort(reason));
     const { runMs } = limits;
     if (runMs !== Number.POSITIVE_INFINITY) {
-      this.#run = clock.after(runMs, () => this.abort(taskTimeout("run", runMs)));
+      this.#runTimer = clock.after(runMs, () => this.abort(taskTimeout("run", runMs)));
     }
     const { startMs } = limits;
     if (startMs === null) this.heartbeat();
-    else this.#beat = clock.after(startMs, () => this.abort(taskTimeout("start", startMs)));
+    else this.#heartbeatTimer = clock.after(startMs, () => this.abort(taskTimeout("start", startMs)));
   }
 
   get signal(): AbortSignal {
@@ -155,17 +155,20 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the effects are too large */
   encodeResult(value: unknown): ByteString {
-    return encodeResult(value, `${this.#what}: the result`, this.#effectBytes);
+    return encodeResult(value, `${this.#description}: the result`, this.#effectBytes);
   }
 
   /** There may be a checkpoint of it, or what it told of its progress. */
-  get keeps(): boolean {
-    return this.#keeps;
+  get hasSavedState(): boolean {
+    return this.#hasSavedState;
   }
 
   readonly checkpoint = (state: State): Promise<void> => {
-    const put = this.#keep(this.#keys.checkpoint(this.id), encodeCheckpoint(state, `${this.#what}: a checkpoint`));
-    return unheard(
+    const put = this.#save(
+      this.#keys.checkpoint(this.id),
+      encodeCheckpoint(state, `${this.#description}: a checkpoint`),
+    );
+    return suppressUnhandledRejection(
       put.then(() => {
         this.#state = state;
       }),
@@ -173,48 +176,50 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   };
 
   readonly progress = (value: unknown): Promise<void> =>
-    unheard(this.#keep(this.#keys.progress(this.id), encodeResult(value, `${this.#what}: a progress value`)));
+    suppressUnhandledRejection(
+      this.#save(this.#keys.progress(this.id), encodeResult(value, `${this.#description}: a progress value`)),
+    );
 
-  async #keep(key: ByteString, value: ByteString | null): Promise<void> {
+  async #save(key: ByteString, value: ByteString | null): Promise<void> {
     this.heartbeat();
     if (value === null) return;
-    this.#keeps = true;
-    await this.#inOrder(putOp(key, value));
+    this.#hasSavedState = true;
+    await this.#writeInOrder(putOp(key, value));
   }
 
   /** One after the other, also when the handler does not wait: a checkpoint never goes back. */
-  #inOrder(operation: RequestOp): Promise<void> {
-    const before = this.#last;
+  #writeInOrder(operation: RequestOp): Promise<void> {
+    const previous = this.#lastWrite;
     const write = (async () => {
-      await before.catch(() => undefined);
+      await previous.catch(() => undefined);
       if (this.#reason !== null) throw this.#reason;
       await this.#delivery.write([operation]);
     })();
-    this.#last = write;
+    this.#lastWrite = write;
     return write;
   }
 
   readonly heartbeat = (): void => {
     const { heartbeatMs } = this.#limits;
-    this.#beat?.cancel();
+    this.#heartbeatTimer?.cancel();
     if (heartbeatMs === Number.POSITIVE_INFINITY || this.#reason !== null || !this.#delivery.held) return;
-    this.#beat = this.#clock.after(heartbeatMs, () => this.abort(taskTimeout("heartbeat", heartbeatMs)));
+    this.#heartbeatTimer = this.#clock.after(heartbeatMs, () => this.abort(taskTimeout("heartbeat", heartbeatMs)));
   };
 
   readonly effect = (key: string, value: Encoded): void => {
-    if (this.#effects.length === MOST_EFFECTS) {
+    if (this.#effects.length === MAX_EFFECTS) {
       throw invalidArgument(
-        `a task has more than ${MOST_EFFECTS} effects: combine them, or write some earlier with context.guard`,
+        `a task has more than ${MAX_EFFECTS} effects: combine them, or write some earlier with context.guard`,
       );
     }
-    const [at, bytes] = [byteStringOf(key, "a key"), byteStringOf(value, "a value")];
-    if (this.#effects.some((effect) => effect.request.key === at)) {
+    const [keyBytes, valueBytes] = [byteStringOf(key, "a key"), byteStringOf(value, "a value")];
+    if (this.#effects.some((effect) => effect.request.key === keyBytes)) {
       throw invalidArgument(
         `a task has two effects on ${JSON.stringify(key)}: effects commit together, so pass only the final value`,
       );
     }
-    this.#effects.push({ type: "put", request: putRequest(at, bytes) });
-    this.#effectBytes += at.length + bytes.length;
+    this.#effects.push({ type: "put", request: putRequest(keyBytes, valueBytes) });
+    this.#effectBytes += keyBytes.length + valueBytes.length;
   };
 
   cancel(): void {
@@ -231,13 +236,13 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#run?.cancel();
-    this.#beat?.cancel();
+    this.#runTimer?.cancel();
+    this.#heartbeatTimer?.cancel();
   }
 }
 
 /** A handler that does not wait for it may have ended when it fails: nobody is left to hear that, and no process must end of it. */
-function unheard<T>(promise: Promise<T>): Promise<T> {
+function suppressUnhandledRejection<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => undefined);
   return promise;
 }

@@ -4,15 +4,15 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { deleteOp, putOp, rangeRequest } from "../../kv/requests.ts";
 import type { Delivery } from "../queue/delivery.ts";
-import type { EndedRecord } from "./completion-watcher.ts";
+import type { FinishedRecord } from "./completion-watcher.ts";
 import type { TaskReference } from "./dependencies.ts";
 import { finishWrites, historyOfJob } from "./history.ts";
-import { encodeOpen, type History, type Job, limitPart, type OpenRecord } from "./record.ts";
+import { encodeLimitKey, encodeOpen, type History, type Job, type OpenRecord } from "./record.ts";
 import { toTaskError, withFailure } from "./task-error.ts";
-import type { TaskPlace } from "./type-context.ts";
+import type { TaskTypeContext } from "./type-context.ts";
 
 /** Additional writes that are committed with a task's final record. */
-export interface Ending {
+export interface FinishOptions {
   readonly effects?: readonly RequestOp[];
   /** The task has neither a checkpoint nor progress to delete. */
   readonly isClean?: boolean;
@@ -22,11 +22,11 @@ export interface Ending {
 export class ClaimedTask {
   readonly delivery: Delivery<Job>;
   readonly maxAttempts: number;
-  readonly #place: TaskPlace;
+  readonly #typeContext: TaskTypeContext;
   #history: { -readonly [Name in keyof History]: History[Name] };
 
-  constructor(place: TaskPlace, delivery: Delivery<Job>, defaultAttempts: number) {
-    this.#place = place;
+  constructor(typeContext: TaskTypeContext, delivery: Delivery<Job>, defaultAttempts: number) {
+    this.#typeContext = typeContext;
     this.delivery = delivery;
     this.maxAttempts = delivery.value.attempts ?? defaultAttempts;
     // Copies the input before the handler can modify it.
@@ -40,7 +40,7 @@ export class ClaimedTask {
 
   /** Reads dependencies and earlier errors, and returns the last checkpoint. Most first attempts need no request. */
   async load(): Promise<unknown> {
-    const { keys } = this.#place;
+    const { keys } = this.#typeContext;
     const { attempt, value } = this.delivery;
     if (value.joins === true) {
       this.#history.after = ((await this.#read(keys.after(value.id))) as readonly TaskReference[] | null) ?? [];
@@ -50,11 +50,11 @@ export class ClaimedTask {
   }
 
   recordStart(): void {
-    this.#history.startedAt = this.#place.store.clock.wallClock();
+    this.#history.startedAt = this.#typeContext.store.clock.wallClock();
   }
 
   recordFailure(thrown: unknown): void {
-    const failedAt = this.#place.store.clock.wallClock();
+    const failedAt = this.#typeContext.store.clock.wallClock();
     const { errors = [], startedAt = failedAt } = this.#history;
     const { attempt } = this.delivery;
     if (errors.at(-1)?.attempt === attempt) return;
@@ -70,21 +70,24 @@ export class ClaimedTask {
   async retryIn(delayMs: number, reason: string): Promise<void> {
     const { id, key } = this.delivery.value;
     const { errors } = this.#history;
-    await this.delivery.retryWith(delayMs, (until) => [
-      putOp(this.#place.keys.record(id), encodeOpen({ ...until, reason, errors }, key)),
+    await this.delivery.retryWith(delayMs, (location) => [
+      putOp(this.#typeContext.keys.record(id), encodeOpen({ ...location, reason, errors }, key)),
     ]);
   }
 
   /** Writes the final record in the transaction that deletes the message. */
-  async finish(record: EndedRecord, { effects = [], isClean = false, result = null }: Ending = {}): Promise<void> {
+  async finish(
+    record: FinishedRecord,
+    { effects = [], isClean = false, result = null }: FinishOptions = {},
+  ): Promise<void> {
     const { delivery } = this;
-    const { store, keys, kept } = this.#place;
+    const { store, keys, resultLeases } = this.#typeContext;
     const { id, key, queueMs, joins } = delivery.value;
-    const left = [keys.cancellation(id)];
-    if (!isClean) left.push(keys.checkpoint(id), keys.progress(id));
-    if (key !== undefined) left.push(keys.slot(limitPart(key), id));
-    if (queueMs !== undefined) left.push(keys.ticket(id));
-    if (joins === true) left.push(keys.after(id));
+    const obsoleteKeys = [keys.cancellation(id)];
+    if (!isClean) obsoleteKeys.push(keys.checkpoint(id), keys.progress(id));
+    if (key !== undefined) obsoleteKeys.push(keys.slot(encodeLimitKey(key), id));
+    if (queueMs !== undefined) obsoleteKeys.push(keys.queueTimeout(id));
+    if (joins === true) obsoleteKeys.push(keys.after(id));
     this.#history.finishedAt = store.clock.wallClock();
     const write = async (lease: LeaseId): Promise<void> => {
       const { chunks, commit } = finishWrites(keys, { id, token: delivery.token }, record, this.#history, lease);
@@ -92,27 +95,27 @@ export class ClaimedTask {
       await delivery.ack([
         ...commit,
         ...(result === null ? [] : [putOp(keys.result(id), result, lease)]),
-        ...left.map((at) => deleteOp(at)),
+        ...obsoleteKeys.map((obsoleteKey) => deleteOp(obsoleteKey)),
         ...effects,
       ]);
     };
     try {
-      await write(kept.current ?? (await this.#lease()));
+      await write(resultLeases.current ?? (await this.#lease()));
     } catch (error) {
       if (!hasCode(error, "LEASE_NOT_FOUND") || !delivery.held) throw error;
-      kept.retire();
+      resultLeases.retire();
       await write(await this.#lease());
     }
   }
 
   async #lease(): Promise<LeaseId> {
-    const { kept, store } = this.#place;
+    const { resultLeases, store } = this.#typeContext;
     using ctx = new OperationContext(store.clock, { signal: this.delivery.signal });
-    return await kept.lease(ctx);
+    return await resultLeases.lease(ctx);
   }
 
-  async #read(at: ByteString): Promise<unknown> {
-    const kv = (await this.#place.store.range(rangeRequest(at), { signal: this.delivery.signal })).kvs[0];
+  async #read(key: ByteString): Promise<unknown> {
+    const kv = (await this.#typeContext.store.range(rangeRequest(key), { signal: this.delivery.signal })).kvs[0];
     return kv === undefined ? null : decodeJson(kv.key, kv.value);
   }
 }

@@ -19,28 +19,28 @@ import { taskUnknown } from "./errors.ts";
 import { decodeRecord, type OpenRecord, type TaskKeys, type TaskRecord } from "./record.ts";
 
 /** What a task has come to. */
-export type EndedRecord = Exclude<TaskRecord, OpenRecord>;
+export type FinishedRecord = Exclude<TaskRecord, OpenRecord>;
 
-interface Waiting {
+interface Waiter {
   /** The revision of the first read that began after this wait; null until then. */
   readAt: number | null;
   readonly id: string;
-  readonly resolve: (record: EndedRecord) => void;
+  readonly resolve: (record: FinishedRecord) => void;
   readonly reject: (error: unknown) => void;
 }
 
-const READ_AT_ONCE = 100;
+const READ_BATCH_SIZE = 100;
 /** The watch stays for those who wait for one task after the other. */
 const LINGER_MS = 1_000;
 
-export class Endings {
+export class CompletionWatcher {
   readonly #store: Store;
   readonly #keys: TaskKeys;
-  readonly #waiting = new Map<ByteString, Set<Waiting>>();
+  readonly #waiters = new Map<ByteString, Set<Waiter>>();
   /** To be read as soon as the watch is in place. */
   #unread = new Set<ByteString>();
-  #watching: AbortController | null = null;
-  #isInPlace = false;
+  #watchController: AbortController | null = null;
+  #isEstablished = false;
   #isReading = false;
   #linger: Scheduled | null = null;
 
@@ -50,38 +50,38 @@ export class Endings {
   }
 
   /** @throws QuorateError `TASK_UNKNOWN`; what ends the wait */
-  async of(id: string, ctx: OperationContext): Promise<EndedRecord> {
+  async waitFor(id: string, ctx: OperationContext): Promise<FinishedRecord> {
     const key = this.#keys.record(id);
-    const { promise, resolve, reject } = Promise.withResolvers<EndedRecord>();
-    const waiting: Waiting = { id, resolve, reject, readAt: null };
-    const others = this.#waiting.get(key) ?? new Set();
-    this.#waiting.set(key, others.add(waiting));
+    const { promise, resolve, reject } = Promise.withResolvers<FinishedRecord>();
+    const waiter: Waiter = { id, resolve, reject, readAt: null };
+    const waiters = this.#waiters.get(key) ?? new Set();
+    this.#waiters.set(key, waiters.add(waiter));
     this.#unread.add(key);
     this.#linger?.cancel();
-    if (this.#watching === null) void this.#watch();
-    else if (this.#isInPlace) this.#read();
+    if (this.#watchController === null) void this.#watch();
+    else if (this.#isEstablished) this.#read();
     try {
       return await ctx.race(promise);
     } finally {
-      this.#forget(key, waiting);
+      this.#removeWaiter(key, waiter);
     }
   }
 
-  #forget(key: ByteString, waiting: Waiting): void {
-    const others = this.#waiting.get(key);
-    others?.delete(waiting);
-    if (others?.size === 0) this.#waiting.delete(key);
-    if (this.#waiting.size > 0) return;
+  #removeWaiter(key: ByteString, waiter: Waiter): void {
+    const waiters = this.#waiters.get(key);
+    waiters?.delete(waiter);
+    if (waiters?.size === 0) this.#waiters.delete(key);
+    if (this.#waiters.size > 0) return;
     this.#linger?.cancel();
     this.#linger = this.#store.clock.after(LINGER_MS, () => {
-      if (this.#waiting.size === 0) this.#watching?.abort();
+      if (this.#waiters.size === 0) this.#watchController?.abort();
     });
   }
 
   async #watch(): Promise<void> {
-    const watching = new AbortController();
-    this.#watching = watching;
-    const { signal } = watching;
+    const controller = new AbortController();
+    this.#watchController = controller;
+    const { signal } = controller;
     using ctx = new OperationContext(this.#store.clock, { signal });
     const backoff = new Backoff(this.#store.random);
     try {
@@ -98,13 +98,13 @@ export class Endings {
         }
       }
     } catch (error) {
-      for (const waiting of [...this.#waiting.values()].flatMap((all) => [...all])) waiting.reject(error);
+      for (const waiter of [...this.#waiters.values()].flatMap((all) => [...all])) waiter.reject(error);
     } finally {
-      this.#isInPlace = false;
-      if (this.#watching === watching) this.#watching = null;
+      this.#isEstablished = false;
+      if (this.#watchController === controller) this.#watchController = null;
     }
     // Somebody came while it ended.
-    if (signal.aborted && this.#watching === null && this.#waiting.size > 0) void this.#watch();
+    if (signal.aborted && this.#watchController === null && this.#waiters.size > 0) void this.#watch();
   }
 
   async #watchOnce(signal: AbortSignal): Promise<void> {
@@ -114,38 +114,38 @@ export class Endings {
     // What happens before it is in place is found by reading; what happens after it is told.
     watch.ready.then(
       () => {
-        this.#isInPlace = true;
-        this.#unread = new Set(this.#waiting.keys());
+        this.#isEstablished = true;
+        this.#unread = new Set(this.#waiters.keys());
         this.#read();
       },
       () => undefined,
     );
     try {
       for await (const { events } of watch) {
-        for (const { type, kv } of events) this.#told(kv.key, type === "put" ? kv : undefined, kv.modRevision);
+        for (const { type, kv } of events) this.#onRecord(kv.key, type === "put" ? kv : undefined, kv.modRevision);
       }
     } finally {
-      this.#isInPlace = false;
+      this.#isEstablished = false;
     }
   }
 
-  #told(key: ByteString, kv: KeyValue | undefined, revision: number): void {
-    const waiting = this.#waiting.get(key);
-    if (waiting === undefined) return;
+  #onRecord(key: ByteString, kv: KeyValue | undefined, revision: number): void {
+    const waiters = this.#waiters.get(key);
+    if (waiters === undefined) return;
     try {
       const record = kv === undefined ? null : decodeRecord(key, kv.value);
       if (record?.state === "open") return;
-      for (const one of waiting) {
+      for (const waiter of waiters) {
         // A failed task can be retried, or removed and resubmitted, so an event from before the wait must not end it.
         if (record === null || record.state === "failed") {
-          if (one.readAt === null) this.#unread.add(key);
-          if (one.readAt === null || revision < one.readAt) continue;
+          if (waiter.readAt === null) this.#unread.add(key);
+          if (waiter.readAt === null || revision < waiter.readAt) continue;
         }
-        if (record === null) one.reject(taskUnknown(one.id));
-        else one.resolve(record);
+        if (record === null) waiter.reject(taskUnknown(waiter.id));
+        else waiter.resolve(record);
       }
     } catch (error) {
-      for (const one of waiting) one.reject(error);
+      for (const waiter of waiters) waiter.reject(error);
     }
   }
 
@@ -154,25 +154,25 @@ export class Endings {
     this.#isReading = true;
     void this.#readAll().finally(() => {
       this.#isReading = false;
-      if (this.#isInPlace && this.#unread.size > 0) this.#read();
+      if (this.#isEstablished && this.#unread.size > 0) this.#read();
     });
   }
 
   async #readAll(): Promise<void> {
     const backoff = new Backoff(this.#store.random);
-    while (this.#unread.size > 0 && this.#isInPlace) {
-      const keys = [...this.#unread].slice(0, READ_AT_ONCE);
+    while (this.#unread.size > 0 && this.#isEstablished) {
+      const keys = [...this.#unread].slice(0, READ_BATCH_SIZE);
       for (const key of keys) this.#unread.delete(key);
       try {
         const success = keys.map((key) => getOp(key));
-        const readers = keys.flatMap((key) => [...(this.#waiting.get(key) ?? [])]);
+        const readers = keys.flatMap((key) => [...(this.#waiters.get(key) ?? [])]);
         const { responses, header } = await this.#store.txn({ compare: [], success, failure: [] });
-        for (const one of readers) one.readAt ??= header.revision;
-        for (const [at, key] of keys.entries()) this.#told(key, rangeAt(responses, at).kvs[0], header.revision);
+        for (const waiter of readers) waiter.readAt ??= header.revision;
+        for (const [at, key] of keys.entries()) this.#onRecord(key, rangeAt(responses, at).kvs[0], header.revision);
         backoff.reset();
       } catch (error) {
         if (!isRetryable(error)) {
-          for (const key of keys) for (const one of this.#waiting.get(key) ?? []) one.reject(error);
+          for (const key of keys) for (const waiter of this.#waiters.get(key) ?? []) waiter.reject(error);
           continue;
         }
         for (const key of keys) this.#unread.add(key);

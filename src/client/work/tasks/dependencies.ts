@@ -19,8 +19,8 @@ import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
 import { getOp, rangeAt } from "../../kv/requests.ts";
-import type { EndedRecord, Endings } from "./completion-watcher.ts";
-import { resultOf } from "./outcome.ts";
+import type { CompletionWatcher, FinishedRecord } from "./completion-watcher.ts";
+import { readResult } from "./outcome.ts";
 import { decodeRecord, TaskKeys, type TaskRecord } from "./record.ts";
 
 /** Identifies a submitted task. A `TaskHandle` can be used as a reference. */
@@ -56,8 +56,8 @@ export interface Blocked {
   readonly key?: string;
 }
 
-const MOST_DEPENDENCIES = 4_096;
-const READ_AT_ONCE = 16;
+const MAX_DEPENDENCIES = 4_096;
+const READ_BATCH_SIZE = 16;
 
 /** A task handle has more members than these two, so none is unknown. */
 const taskReference: Rule = (value, call, name) => {
@@ -70,9 +70,9 @@ const taskReference: Rule = (value, call, name) => {
 
 export const dependencyList: Rule = ignoringFalsy((value, call, name) => {
   value = is.listOf(taskReference)(value, call, name);
-  if (Array.isArray(value) && value.length > MOST_DEPENDENCIES) {
+  if (Array.isArray(value) && value.length > MAX_DEPENDENCIES) {
     throw invalidArgument(
-      `${call}: ${name} has ${value.length} tasks, limit is ${MOST_DEPENDENCIES}; join them in stages`,
+      `${call}: ${name} has ${value.length} tasks, limit is ${MAX_DEPENDENCIES}; join them in stages`,
     );
   }
   return value;
@@ -86,23 +86,23 @@ export function decodeBlocked(key: ByteString, value: ByteString): Blocked {
 }
 
 /** Why a task that comes after others cannot begin; null: it can. Resolves when that is certain. */
-export async function joined(
+export async function awaitDependencies(
   store: Store,
   { after, join }: Pick<Blocked, "after" | "join">,
-  endingsOf: (type: string) => Endings,
+  completionWatcherFor: (type: string) => CompletionWatcher,
   ctx: OperationContext,
 ): Promise<string | null> {
   const decided = new AbortController();
   using attemptCtx = new OperationContext(store.clock, { signal: decided.signal });
   const failed = new Set<TaskReference>();
-  const awaitEnd = async (reference: TaskReference): Promise<void> => {
-    const record = await endOf(reference, endingsOf, attemptCtx);
-    if (join === "all" && record?.state !== "done") throw new Failure(whyNot(reference, record));
+  const awaitDependency = async (reference: TaskReference): Promise<void> => {
+    const record = await awaitRecord(reference, completionWatcherFor, attemptCtx);
+    if (join === "all" && record?.state !== "done") throw new DependencyFailure(failureReason(reference, record));
     if (record?.state === "failed") failed.add(reference);
   };
   try {
     for (let pending = after; pending.length > 0; ) {
-      await ctx.race(Promise.all(pending.map(awaitEnd)));
+      await ctx.race(Promise.all(pending.map(awaitDependency)));
       // A failed dependency may have been retried while the others were awaited.
       const records = await readRecords(store, [...failed], ctx);
       pending = [...failed].filter((_, at) => records[at]?.state === "open");
@@ -111,27 +111,27 @@ export async function joined(
   } catch (error) {
     // The others are not waited for any more.
     decided.abort();
-    if (error instanceof Failure) return error.message;
+    if (error instanceof DependencyFailure) return error.message;
     throw error;
   }
 }
 
-class Failure extends Error {}
+class DependencyFailure extends Error {}
 
-function whyNot({ type, id }: TaskReference, record: EndedRecord | null): string {
-  const what = `its dependency ${id} of type ${JSON.stringify(type)}`;
-  if (record === null) return `${what} no longer exists: increase keepMs to retain results longer`;
-  return record.state === "failed" ? `${what} failed: ${record.reason}` : `${what} was cancelled`;
+function failureReason({ type, id }: TaskReference, record: FinishedRecord | null): string {
+  const description = `its dependency ${id} of type ${JSON.stringify(type)}`;
+  if (record === null) return `${description} no longer exists: increase keepMs to retain results longer`;
+  return record.state === "failed" ? `${description} failed: ${record.reason}` : `${description} was cancelled`;
 }
 
 /** Null: it is not there any more. */
-async function endOf(
+async function awaitRecord(
   { type, id }: TaskReference,
-  endingsOf: (type: string) => Endings,
+  completionWatcherFor: (type: string) => CompletionWatcher,
   ctx: OperationContext,
-): Promise<EndedRecord | null> {
+): Promise<FinishedRecord | null> {
   try {
-    return await endingsOf(type).of(id, ctx);
+    return await completionWatcherFor(type).waitFor(id, ctx);
   } catch (error) {
     if (hasCode(error, "TASK_UNKNOWN")) return null;
     throw error;
@@ -144,9 +144,9 @@ async function readRecords(
   ctx: OperationContext,
 ): Promise<(TaskRecord | undefined)[]> {
   const records: (TaskRecord | undefined)[] = [];
-  for (let from = 0; from < tasks.length; from += READ_AT_ONCE) {
+  for (let from = 0; from < tasks.length; from += READ_BATCH_SIZE) {
     const success = tasks
-      .slice(from, from + READ_AT_ONCE)
+      .slice(from, from + READ_BATCH_SIZE)
       .map(({ type, id }) => getOp(new TaskKeys(namePrefix("task", type)).record(id)));
     const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
     for (const at of success.keys()) {
@@ -164,10 +164,10 @@ export async function outcomesOf(
   ctx: OperationContext,
 ): Promise<readonly TaskOutcome[]> {
   const outcomes: TaskOutcome[] = [];
-  for (let from = 0; from < after.length; from += READ_AT_ONCE) {
-    const some = after.slice(from, from + READ_AT_ONCE);
-    const records = await readRecords(store, some, ctx);
-    outcomes.push(...(await Promise.all(some.map((reference, at) => outcomeOf(store, reference, records[at], ctx)))));
+  for (let from = 0; from < after.length; from += READ_BATCH_SIZE) {
+    const batch = after.slice(from, from + READ_BATCH_SIZE);
+    const records = await readRecords(store, batch, ctx);
+    outcomes.push(...(await Promise.all(batch.map((reference, at) => outcomeOf(store, reference, records[at], ctx)))));
   }
   return outcomes;
 }
@@ -181,7 +181,7 @@ async function outcomeOf(
   switch (record?.state) {
     case "done": {
       const keys = new TaskKeys(namePrefix("task", type));
-      return { type, id, state: "done", result: await resultOf(store, keys, id, record, ctx.callOptions()) };
+      return { type, id, state: "done", result: await readResult(store, keys, id, record, ctx.callOptions()) };
     }
     case "failed":
       return { type, id, state: "failed", reason: record.reason };

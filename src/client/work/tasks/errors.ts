@@ -6,7 +6,7 @@ import { hasCode } from "../../context/operation-context.ts";
  * Whether nothing gets better with time for who looks after others' tasks: one that cannot be read was written by somebody else
  * and stays, and of the store's end, or that this program may not write, others tell.
  */
-export function isLasting(error: unknown): boolean {
+export function isPermanentError(error: unknown): boolean {
   return hasCode(error, "CLOSED", "PERMISSION_DENIED", "MALFORMED");
 }
 
@@ -24,7 +24,7 @@ export class NonRetryableError extends Error {
 }
 
 /** Whether a value thrown by a handler rules out another attempt. */
-export function isFinal(thrown: unknown): boolean {
+export function isNonRetryable(thrown: unknown): boolean {
   try {
     return NON_RETRYABLE in Object(thrown) || hasCode(thrown, "INVALID_ARGUMENT");
   } catch {
@@ -51,11 +51,11 @@ export function taskUnknown(id: string): QuorateError {
 
 /** Why an attempt was ended by the clock. */
 export function taskTimeout(which: "queue" | "start" | "run" | "heartbeat", ms: number): QuorateError {
-  const what = {
+  const description = {
     queue: "it did not start",
     start: "it sent no first heartbeat",
     run: "it did not finish",
     heartbeat: "it sent no heartbeat",
   }[which];
-  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${what} within ${ms} ms (${which} timeout)`);
+  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${description} within ${ms} ms (${which} timeout)`);
 }

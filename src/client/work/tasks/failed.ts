@@ -11,7 +11,7 @@ import { decodeHistory, readInput } from "./history.ts";
 import { listTasks } from "./list.ts";
 import { pageOfTasks } from "./page.ts";
 import { decodeRecord, type History, type Job } from "./record.ts";
-import type { TaskPlace } from "./type-context.ts";
+import type { TaskTypeContext } from "./type-context.ts";
 
 /** Selects the tasks of `retryFailed` and `removeFailed`. */
 export interface FailedTasksOptions extends CallOptions {
@@ -37,70 +37,70 @@ interface FailedTask {
   readonly deleteHistory: readonly RequestOp[];
 }
 
-export async function retryTask(place: TaskPlace, id: string, call: CallOptions): Promise<boolean> {
-  using ctx = clusterContext(place.store, call);
-  const task = await readFailed(place, id, ctx);
+export async function retryTask(typeContext: TaskTypeContext, id: string, call: CallOptions): Promise<boolean> {
+  using ctx = clusterContext(typeContext.store, call);
+  const task = await readFailed(typeContext, id, ctx);
   if (task === "absent") throw taskUnknown(id);
   if (task === "not failed") return false;
   if (task.history.input === undefined && task.history.chunks === undefined) {
     throw invalidArgument(`the input of task ${id} was not retained: remove() the task and submit it again`);
   }
-  return await resubmit(place, task, call, ctx);
+  return await resubmit(typeContext, task, call, ctx);
 }
 
-export async function removeTask(place: TaskPlace, id: string, ctx: OperationContext): Promise<boolean> {
-  const task = await readFailed(place, id, ctx);
+export async function removeTask(typeContext: TaskTypeContext, id: string, ctx: OperationContext): Promise<boolean> {
+  const task = await readFailed(typeContext, id, ctx);
   if (typeof task === "string") return false;
-  const success = [deleteOp(place.keys.record(id)), ...task.deleteHistory];
+  const success = [deleteOp(typeContext.keys.record(id)), ...task.deleteHistory];
   const request = { compare: [task.unchanged], success, failure: [] };
-  return (await ctx.raceWrite("removing a task", () => place.store.txn(request, ctx.callOptions()))).succeeded;
+  return (await ctx.raceWrite("removing a task", () => typeContext.store.txn(request, ctx.callOptions()))).succeeded;
 }
 
 /** Makes one pass in ID order, so a task that fails again is not retried twice. */
-export async function retryFailed(place: TaskPlace, options?: FailedTasksOptions): Promise<number> {
+export async function retryFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
   const { prefix = "", limit = Number.POSITIVE_INFINITY, ...call } = checkOptions("tasks.retryFailed", options, FAILED);
-  using ctx = new OperationContext(place.store.clock, call);
+  using ctx = new OperationContext(typeContext.store.clock, call);
   const dependents = new Set<string>();
   let retried = 0;
   let cursor: string | null = null;
   while (retried < limit) {
     const size = Math.min(BATCH, limit - retried);
-    const page = await pageOfTasks(place, { ...ctx.callOptions(), state: "failed", prefix, cursor, limit: size });
+    const page = await pageOfTasks(typeContext, { ...ctx.callOptions(), state: "failed", prefix, cursor, limit: size });
     const small: FailedTask[] = [];
-    for (const task of await Promise.all(page.tasks.map(({ id }) => readFailed(place, id, ctx)))) {
+    for (const task of await Promise.all(page.tasks.map(({ id }) => readFailed(typeContext, id, ctx)))) {
       if (typeof task === "string") continue;
-      if (task.history.after?.some(({ type }) => type === place.type)) dependents.add(task.id);
+      if (task.history.after?.some(({ type }) => type === typeContext.type)) dependents.add(task.id);
       else if ((task.history.chunks?.count ?? 0) <= 1) small.push(task);
       // One at a time, to bound memory.
-      else if (await resubmit(place, task, call, ctx)) retried++;
+      else if (await resubmit(typeContext, task, call, ctx)) retried++;
     }
-    retried += await countTrue(small.map((task) => resubmit(place, task, call, ctx)));
+    retried += await countTrue(small.map((task) => resubmit(typeContext, task, call, ctx)));
     cursor = page.cursor;
     if (cursor === null) break;
   }
   // A task retried before its failed dependency would fail again at once.
   const retryInOrder = async (id: string): Promise<void> => {
     if (retried === limit || !dependents.delete(id)) return;
-    const task = await readFailed(place, id, ctx);
+    const task = await readFailed(typeContext, id, ctx);
     if (typeof task === "string") return;
     for (const dependency of task.history.after ?? []) {
-      if (dependency.type === place.type) await retryInOrder(dependency.id);
+      if (dependency.type === typeContext.type) await retryInOrder(dependency.id);
     }
-    if (retried < limit && (await resubmit(place, task, call, ctx))) retried++;
+    if (retried < limit && (await resubmit(typeContext, task, call, ctx))) retried++;
   };
   for (const id of dependents) await retryInOrder(id);
   return retried;
 }
 
 /** Scans the records, because the index lacks failures that older workers recorded. */
-export async function removeFailed(place: TaskPlace, options?: FailedTasksOptions): Promise<number> {
+export async function removeFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
   options = checkOptions("tasks.removeFailed", options, FAILED);
-  using ctx = new OperationContext(place.store.clock, options);
+  using ctx = new OperationContext(typeContext.store.clock, options);
   const ids: string[] = [];
-  for await (const { id } of listTasks(place, { ...options, state: "failed" })) ids.push(id);
+  for await (const { id } of listTasks(typeContext, { ...options, state: "failed" })) ids.push(id);
   let removed = 0;
   for (let at = 0; at < ids.length; at += BATCH) {
-    removed += await countTrue(ids.slice(at, at + BATCH).map((id) => removeTask(place, id, ctx)));
+    removed += await countTrue(ids.slice(at, at + BATCH).map((id) => removeTask(typeContext, id, ctx)));
   }
   return removed;
 }
@@ -110,7 +110,7 @@ async function countTrue(calls: readonly Promise<boolean>[]): Promise<number> {
 }
 
 async function readFailed(
-  { store, keys }: TaskPlace,
+  { store, keys }: TaskTypeContext,
   id: string,
   ctx: OperationContext,
 ): Promise<FailedTask | "absent" | "not failed"> {
@@ -131,13 +131,13 @@ async function readFailed(
 }
 
 async function resubmit(
-  place: TaskPlace,
+  typeContext: TaskTypeContext,
   task: FailedTask,
   call: CallOptions,
   ctx: OperationContext,
 ): Promise<boolean> {
   const { id, history } = task;
-  const retained = await readInput(place, history, ctx);
+  const retained = await readInput(typeContext, history, ctx);
   if (retained === null) return false;
   const { priority, key, attempts, trace, after = [], blocked = false } = history;
   const job: Job = { id, input: retained.input, key, attempts, trace, joins: after.length > 0 ? true : undefined };
@@ -146,7 +146,7 @@ async function resubmit(
   // Without a timeout, `ctx.callOptions()` would only add a signal, and a sender with a signal waits while the queue is full.
   const limits = call.timeoutMs === undefined ? call : ctx.callOptions();
   const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
-  return await place.enqueue(job, options, {
+  return await typeContext.enqueue(job, options, {
     compare: [task.unchanged],
     success: task.deleteHistory,
   });

@@ -6,19 +6,19 @@ import type { ByteString, Compare, KeyValue, RequestOp, TxnRequest } from "../..
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
-import { follow } from "../../kv/list-and-watch.ts";
+import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
-import { begunTimes } from "../queue/claimer.ts";
-import { residueOps } from "../queue/sender.ts";
+import { attemptCountOf } from "../queue/claimer.ts";
+import { cleanupOps } from "../queue/sender.ts";
 import type { TaskReference } from "./dependencies.ts";
 import { taskCancelled, taskFailed, taskUnknown } from "./errors.ts";
 import { removeTask, retryTask } from "./failed.ts";
 import { decodeHistory, finishWrites, readInput, readOpenHistory } from "./history.ts";
-import { resultOf } from "./outcome.ts";
-import { decodeRecord, type History, limitPart, type OpenRecord, type TaskRecord } from "./record.ts";
+import { readResult } from "./outcome.ts";
+import { decodeRecord, encodeLimitKey, type History, type OpenRecord, type TaskRecord } from "./record.ts";
 import type { AttemptFailure } from "./task-error.ts";
-import type { TaskPlace } from "./type-context.ts";
+import type { TaskTypeContext } from "./type-context.ts";
 
 /** A task's state. `blocked`: by dependencies or per-key limits. `waiting`: for a worker, a delay or a retry. `reason`: why the last attempt failed. */
 export type TaskStatus<Out> =
@@ -53,12 +53,12 @@ export class TaskHandle<Out> implements TaskReference {
   readonly id: string;
   /** True if a task with this ID already existed. */
   readonly duplicate: boolean;
-  readonly #place: TaskPlace;
+  readonly #typeContext: TaskTypeContext;
 
   /** @internal Definitions of tasks make them. */
-  constructor(place: TaskPlace, id: string, duplicate: boolean) {
-    this.#place = place;
-    this.type = place.type;
+  constructor(typeContext: TaskTypeContext, id: string, duplicate: boolean) {
+    this.#typeContext = typeContext;
+    this.type = typeContext.type;
     this.id = id;
     this.duplicate = duplicate;
   }
@@ -69,10 +69,10 @@ export class TaskHandle<Out> implements TaskReference {
    */
   async result(options?: CallOptions): Promise<Out> {
     options = checkOptions("task.result", options, is.CALL);
-    const { store, keys, endingsOf } = this.#place;
+    const { store, keys, completionWatcherFor } = this.#typeContext;
     using ctx = new OperationContext(store.clock, tryOnceIfZeroTimeout(options));
     if (options.timeoutMs === 0 && (await this.#read(ctx.callOptions())).record.state === "open") ctx.beforeBlocking();
-    const record = await endingsOf(this.type).of(this.id, ctx);
+    const record = await completionWatcherFor(this.type).waitFor(this.id, ctx);
     if (record.state === "failed") {
       // The failure is certain even if its cause cannot be read.
       const history = await this.#history(record, ctx).catch(() => null);
@@ -80,7 +80,7 @@ export class TaskHandle<Out> implements TaskReference {
       throw taskFailed(this.id, record.reason, last?.error);
     }
     if (record.state === "cancelled") throw taskCancelled(this.id);
-    return (await resultOf(store, keys, this.id, record, ctx.callOptions())) as Out;
+    return (await readResult(store, keys, this.id, record, ctx.callOptions())) as Out;
   }
 
   /** Returns the task's status with its input, timestamps, errors and dependencies. @throws QuorateError `TASK_UNKNOWN` */
@@ -105,40 +105,46 @@ export class TaskHandle<Out> implements TaskReference {
    * @throws QuorateError `TASK_UNKNOWN`; `INVALID_ARGUMENT` if its input was not retained
    */
   async retry(options?: CallOptions): Promise<boolean> {
-    return await retryTask(this.#place, this.id, checkOptions("task.retry", options, is.CALL));
+    return await retryTask(this.#typeContext, this.id, checkOptions("task.retry", options, is.CALL));
   }
 
   /** Deletes a failed task, which frees its ID. @returns false if there is no failed task with this ID */
   async remove(options?: CallOptions): Promise<boolean> {
-    using ctx = clusterContext(this.#place.store, checkOptions("task.remove", options, is.CALL));
-    return await removeTask(this.#place, this.id, ctx);
+    using ctx = clusterContext(this.#typeContext.store, checkOptions("task.remove", options, is.CALL));
+    return await removeTask(this.#typeContext, this.id, ctx);
   }
 
   async #withDetails(status: TaskStatus<Out>, record: TaskRecord, options: CallOptions): Promise<TaskDetails<Out>> {
-    using ctx = new OperationContext(this.#place.store.clock, options);
+    using ctx = new OperationContext(this.#typeContext.store.clock, options);
     const history = await this.#history(record, ctx);
     const { submittedAt, startedAt, finishedAt, errors = [], after = [] } = history;
     const dueAt = record.state === "open" && status.state === "waiting" ? record.dueMs : undefined;
     const times = Object.entries({ submittedAt, dueAt, startedAt, finishedAt }).filter(([, at]) => at !== undefined);
-    return { ...status, ...(await readInput(this.#place, history, ctx)), ...Object.fromEntries(times), errors, after };
+    return {
+      ...status,
+      ...(await readInput(this.#typeContext, history, ctx)),
+      ...Object.fromEntries(times),
+      errors,
+      after,
+    };
   }
 
   async #history(record: TaskRecord, ctx: OperationContext): Promise<History> {
-    if (record.state === "open") return await readOpenHistory(this.#place, this.id, record, ctx);
+    if (record.state === "open") return await readOpenHistory(this.#typeContext, this.id, record, ctx);
     if (record.state === "done" && record.history !== undefined) return record.history;
-    const { store, keys } = this.#place;
+    const { store, keys } = this.#typeContext;
     const { kvs } = await ctx.race(store.range(rangeRequest(keys.history(record.state, this.id)), ctx.callOptions()));
     return decodeHistory(kvs[0]);
   }
 
   /** Returns null if the record has changed since it was read. */
   async #status(record: TaskRecord, kv: KeyValue, options: CallOptions): Promise<TaskStatus<Out> | null> {
-    const { store, keys, layout } = this.#place;
+    const { store, keys, layout } = this.#typeContext;
     switch (record.state) {
       case "open":
         break;
       case "done": {
-        const result = (await resultOf(store, keys, this.id, record, options)) as Out;
+        const result = (await readResult(store, keys, this.id, record, options)) as Out;
         return { state: "done", attempts: record.attempts, result };
       }
       default:
@@ -146,7 +152,7 @@ export class TaskHandle<Out> implements TaskReference {
     }
     const success = [
       getOp(layout.claim(record.lane, record.token), { keysOnly: true }),
-      getOp(layout.begun(record.token)),
+      getOp(layout.attempts(record.token)),
       getOp(keys.progress(this.id)),
       getOp(keys.blockedMessage(this.id), { keysOnly: true }),
       getOp(keys.keyedMessage(record), { keysOnly: true }),
@@ -154,12 +160,12 @@ export class TaskHandle<Out> implements TaskReference {
     const compare = [comparison(kv.key, { modRevision: kv.modRevision })];
     const { succeeded, responses } = await store.txn({ compare, success, failure: [] }, options);
     if (!succeeded) return null;
-    const [claim, begun, progress, blocked, keyed] = [0, 1, 2, 3, 4].map((at) => rangeAt(responses, at).kvs[0]);
+    const [claim, attemptCount, progress, blocked, keyed] = [0, 1, 2, 3, 4].map((at) => rangeAt(responses, at).kvs[0]);
     if (blocked !== undefined) return { state: "blocked", by: "dependencies" };
     if (keyed !== undefined) return { state: "blocked", by: "limits" };
     return {
       state: claim === undefined ? "waiting" : "running",
-      attempts: begunTimes(begun),
+      attempts: attemptCountOf(attemptCount),
       progress: progress === undefined ? null : decodeJson(progress.key, progress.value),
       ...(record.reason === undefined ? {} : { reason: record.reason }),
     };
@@ -168,7 +174,7 @@ export class TaskHandle<Out> implements TaskReference {
   /** Yields the latest progress value, then updates until the task finishes. Intermediate values may be skipped. */
   async *progress(options: Pick<CallOptions, "signal"> = {}): AsyncGenerator<unknown, void, undefined> {
     const { signal } = checkOptions("task.progress", options, is.SIGNAL);
-    const { store, keys } = this.#place;
+    const { store, keys } = this.#typeContext;
     const end = new AbortController();
     using ctx = new OperationContext(store.clock, signal === undefined ? {} : { signal });
     ctx.signal.addEventListener("abort", () => end.abort(), { once: true });
@@ -179,7 +185,7 @@ export class TaskHandle<Out> implements TaskReference {
       () => end.abort(),
     );
     try {
-      for await (const { events } of follow(store, { key: progress, rangeEnd: "" }, { signal: end.signal })) {
+      for await (const { events } of listAndWatch(store, { key: progress, rangeEnd: "" }, { signal: end.signal })) {
         for (const { type, kv } of events) {
           if (type === "delete") return;
           yield decodeJson(record, kv.value);
@@ -197,60 +203,66 @@ export class TaskHandle<Out> implements TaskReference {
    */
   async cancel(options?: CallOptions): Promise<boolean> {
     options = checkOptions("task.cancel", options, is.CALL);
-    const { store, keys, kept, layout } = this.#place;
+    const { store, keys, resultLeases, layout } = this.#typeContext;
     using ctx = clusterContext(store, options);
     for (;;) {
       const { record, kv } = await this.#read(ctx.callOptions());
       if (record.state !== "open") return false;
-      const lease = await kept.lease(ctx);
+      const lease = await resultLeases.lease(ctx);
       const { lane, priority, token, dueMs = 0 } = record;
-      const open = await readOpenHistory(this.#place, this.id, record, ctx, { skipLargeInput: true });
+      const open = await readOpenHistory(this.#typeContext, this.id, record, ctx, { skipLargeInput: true });
       const history = { ...open, finishedAt: store.clock.wallClock() };
       const { commit } = finishWrites(keys, { id: this.id, token }, { state: "cancelled" }, history, lease);
       const chunks = layout.chunks(token);
-      const apart = [
+      const commonOps = [
         deleteOp(chunks, prefixEnd(chunks)),
-        deleteOp(keys.ticket(this.id)),
+        deleteOp(keys.queueTimeout(this.id)),
         deleteOp(keys.cancellation(this.id)),
         ...commit,
       ];
-      const blockedBy = keys.blockedMessage(this.id);
-      const keyedAt = keys.keyedMessage(record);
+      const blockedMessage = keys.blockedMessage(this.id);
+      const keyedMessage = keys.keyedMessage(record);
       const message = layout.message(lane, priority, token);
       const delayed = layout.delayed(dueMs, token);
-      const left = [...residueOps(layout, { l: lane, p: priority, at: 0 }, token), ...apart, ...this.#rest(record)];
+      const queuedTaskOps = [
+        ...cleanupOps(layout, { l: lane, p: priority, at: 0 }, token),
+        ...commonOps,
+        ...this.#deleteStateOps(record),
+      ];
       // Where its message is decides: in the queue and free, delayed, with those that are blocked, or in somebody's hands.
-      const steps = [
-        when([isAbsent(layout.claim(lane, token)), isThere(message)], [deleteOp(message), ...left]),
-        when([isThere(delayed)], [deleteOp(delayed), ...left]),
-        when([isThere(blockedBy)], [deleteOp(blockedBy), deleteOp(keys.blocked(this.id)), ...apart]),
-        when([isThere(keyedAt)], [deleteOp(keyedAt), ...apart, ...this.#rest(record)]),
+      const branches = [
+        when([isAbsent(layout.claim(lane, token)), isPresent(message)], [deleteOp(message), ...queuedTaskOps]),
+        when([isPresent(delayed)], [deleteOp(delayed), ...queuedTaskOps]),
+        when([isPresent(blockedMessage)], [deleteOp(blockedMessage), deleteOp(keys.blocked(this.id)), ...commonOps]),
+        when([isPresent(keyedMessage)], [deleteOp(keyedMessage), ...commonOps, ...this.#deleteStateOps(record)]),
         // None of these: whoever has it is told.
         when([comparison(kv.key, { modRevision: kv.modRevision })], [putOp(keys.cancellation(this.id), "")]),
       ];
-      const isAsRead = comparison(kv.key, { modRevision: kv.modRevision });
+      const unchanged = comparison(kv.key, { modRevision: kv.modRevision });
       try {
         const { succeeded } = await store.txn(
-          { compare: [isAsRead], success: [chain(steps)], failure: [] },
+          { compare: [unchanged], success: [chain(branches)], failure: [] },
           ctx.callOptions(),
         );
         if (succeeded) return true;
       } catch (error) {
         if (!hasCode(error, "LEASE_NOT_FOUND")) throw error;
-        kept.retire();
+        resultLeases.retire();
       }
     }
   }
 
   /** What one that was let into the queue leaves. */
-  #rest({ key }: OpenRecord): readonly RequestOp[] {
-    const { keys } = this.#place;
-    const kinds = [keys.checkpoint(this.id), keys.progress(this.id), keys.after(this.id)];
-    return [...kinds, ...(key === undefined ? [] : [keys.slot(limitPart(key), this.id)])].map((at) => deleteOp(at));
+  #deleteStateOps({ key }: OpenRecord): readonly RequestOp[] {
+    const { keys } = this.#typeContext;
+    const stateKeys = [keys.checkpoint(this.id), keys.progress(this.id), keys.after(this.id)];
+    return [...stateKeys, ...(key === undefined ? [] : [keys.slot(encodeLimitKey(key), this.id)])].map((at) =>
+      deleteOp(at),
+    );
   }
 
   async #read(options: CallOptions | undefined): Promise<{ readonly record: TaskRecord; readonly kv: KeyValue }> {
-    const { store, keys } = this.#place;
+    const { store, keys } = this.#typeContext;
     const key = keys.record(this.id);
     const { responses } = await store.txn({ compare: [], success: [getOp(key)], failure: [] }, options);
     const kv = rangeAt(responses, 0).kvs[0];
@@ -269,6 +281,6 @@ function chain([first, ...others]: readonly TxnRequest[]): RequestOp {
   return { type: "txn", request: others.length === 0 ? request : { ...request, failure: [chain(others)] } };
 }
 
-function isThere(key: ByteString): Compare {
+function isPresent(key: ByteString): Compare {
   return comparison(key, { createRevision: 0 }, "!=");
 }

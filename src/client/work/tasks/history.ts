@@ -13,10 +13,10 @@ import { hex } from "../../kv/ordered-ids.ts";
 import { getOp, putOp, rangeAt } from "../../kv/requests.ts";
 import { readChunks } from "../chunks.ts";
 import { decodeStored } from "../queue/envelope.ts";
-import type { EndedRecord } from "./completion-watcher.ts";
+import type { FinishedRecord } from "./completion-watcher.ts";
 import { decodeBlocked, type TaskReference } from "./dependencies.ts";
-import { encodeJson, type History, type Job, LARGEST_INLINE, type OpenRecord, type TaskKeys } from "./record.ts";
-import type { TaskPlace } from "./type-context.ts";
+import { encodeJson, type History, type Job, MAX_INLINE_BYTES, type OpenRecord, type TaskKeys } from "./record.ts";
+import type { TaskTypeContext } from "./type-context.ts";
 
 /** Only failed tasks retain larger inputs and dependency lists, which a retry needs. */
 const MAX_INPUT_BYTES = 4_096;
@@ -33,7 +33,7 @@ export interface FinishWrites {
 export function finishWrites(
   keys: TaskKeys,
   { id, token }: { readonly id: string; readonly token: ByteString },
-  record: EndedRecord,
+  record: FinishedRecord,
   history: History,
   lease: LeaseId,
 ): FinishWrites {
@@ -61,7 +61,7 @@ export function finishWrites(
   if (record.state === "done") {
     const { state, result, attempts, apart } = record;
     const whole = encodeJson({ state, result, attempts, apart, history });
-    if (whole.length <= LARGEST_INLINE) return { chunks, commit: [putOp(keys.record(id), whole, lease)] };
+    if (whole.length <= MAX_INLINE_BYTES) return { chunks, commit: [putOp(keys.record(id), whole, lease)] };
   }
   const commit = [
     putOp(keys.record(id), encodeJson(record), lease),
@@ -81,13 +81,13 @@ export function decodeHistory(kv: KeyValue | undefined): History {
 
 /** Reads an unfinished task's history, omitting what is malformed or was deleted meanwhile. */
 export async function readOpenHistory(
-  place: TaskPlace,
+  typeContext: TaskTypeContext,
   id: string,
   record: Omit<OpenRecord, "state">,
   ctx: OperationContext,
   { skipLargeInput = false }: { readonly skipLargeInput?: boolean } = {},
 ): Promise<History> {
-  const { store, keys, layout } = place;
+  const { store, keys, layout } = typeContext;
   const { lane, priority, token, dueMs = 0, errors } = record;
   const success = [
     keys.blocked(id),
@@ -112,7 +112,7 @@ export async function readOpenHistory(
     if (count > 0 && skipLargeInput) return { ...known, after, submittedAt: at };
     const job = decodeJson(
       message.key,
-      count === 0 ? payload : await chunksAt(place, layout.chunks(token), count, ctx),
+      count === 0 ? payload : await chunksAt(typeContext, layout.chunks(token), count, ctx),
     );
     return { ...known, after, ...historyOfJob(Object(job) as Job, at, priority) };
   } catch (error) {
@@ -123,7 +123,7 @@ export async function readOpenHistory(
 
 /** Returns null if the input was not retained, or was deleted meanwhile. */
 export async function readInput(
-  place: TaskPlace,
+  typeContext: TaskTypeContext,
   { input, chunks }: History,
   ctx: OperationContext,
 ): Promise<{ readonly input: unknown } | null> {
@@ -131,7 +131,9 @@ export async function readInput(
   if (chunks === undefined) return null;
   try {
     return {
-      input: JSON.parse(textOf(await chunksAt(place, place.keys.inputChunks(chunks.token), chunks.count, ctx))),
+      input: JSON.parse(
+        textOf(await chunksAt(typeContext, typeContext.keys.inputChunks(chunks.token), chunks.count, ctx)),
+      ),
     };
   } catch (error) {
     if (!hasCode(error, "MALFORMED")) throw error;
@@ -139,6 +141,11 @@ export async function readInput(
   }
 }
 
-function chunksAt({ store }: TaskPlace, prefix: ByteString, count: number, ctx: OperationContext): Promise<ByteString> {
+function chunksAt(
+  { store }: TaskTypeContext,
+  prefix: ByteString,
+  count: number,
+  ctx: OperationContext,
+): Promise<ByteString> {
   return readChunks(async (request) => (await ctx.race(store.range(request, ctx.callOptions()))).kvs, prefix, count);
 }

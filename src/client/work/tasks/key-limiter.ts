@@ -26,147 +26,147 @@ import {
   rangeRequest,
 } from "../../kv/requests.ts";
 import { decodeStored } from "../queue/envelope.ts";
-import { tokenOf } from "../queue/layout.ts";
-import { isLasting } from "./errors.ts";
+import { messageIdOf } from "../queue/layout.ts";
+import { isPermanentError } from "./errors.ts";
 import type { KeyLimits } from "./options.ts";
-import type { TaskPlace } from "./type-context.ts";
+import type { TaskTypeContext } from "./type-context.ts";
 
-const AT_ONCE = 12;
+const ADMIT_BATCH_SIZE = 12;
 const JITTER_MS = 15;
 const PAUSE_POLL_MS = 1_000;
 
 /** What was read of a key. */
-interface Look {
+interface KeyState {
   readonly isPaused: boolean;
   readonly revision: number;
-  readonly mark: number;
+  readonly markerRevision: number;
   readonly waiting: readonly KeyValue[];
   readonly free: number;
   readonly window: KeyValue | undefined;
 }
 
-export class Gate {
-  readonly #place: TaskPlace;
+export class KeyLimiter {
+  readonly #typeContext: TaskTypeContext;
   readonly #limits: KeyLimits;
   readonly #closing = new AbortController();
   /** Keys that are looked into; true: something has happened since. */
-  readonly #looking = new Map<ByteString, boolean>();
+  readonly #checking = new Map<ByteString, boolean>();
   /** Shared by all keys that wait for the type to be resumed. */
   #resumed: Promise<void> | null = null;
 
-  constructor(place: TaskPlace, limits: KeyLimits) {
-    this.#place = place;
+  constructor(typeContext: TaskTypeContext, limits: KeyLimits) {
+    this.#typeContext = typeContext;
     this.#limits = limits;
   }
 
   /** Something happened to the tasks of a key. */
-  told(part: ByteString): void {
+  notify(part: ByteString): void {
     if (this.#closing.signal.aborted) return;
-    const isLooking = this.#looking.has(part);
-    this.#looking.set(part, true);
-    if (!isLooking) void this.#look(part);
+    const isChecking = this.#checking.has(part);
+    this.#checking.set(part, true);
+    if (!isChecking) void this.#check(part);
   }
 
   close(): void {
     this.#closing.abort();
   }
 
-  async #look(part: ByteString): Promise<void> {
-    const { store } = this.#place;
+  async #check(part: ByteString): Promise<void> {
+    const { store } = this.#typeContext;
     using ctx = new OperationContext(store.clock, { signal: this.#closing.signal });
     const backoff = new Backoff(store.random, 50, 5_000);
     try {
-      while (!ctx.isDone && this.#looking.get(part) === true) {
-        this.#looking.set(part, false);
+      while (!ctx.isDone && this.#checking.get(part) === true) {
+        this.#checking.set(part, false);
         try {
           await ctx.sleep(store.random.uint32() % JITTER_MS);
-          if (await this.#letIn(part, ctx)) this.#looking.set(part, true);
+          if (await this.#admit(part, ctx)) this.#checking.set(part, true);
           backoff.reset();
         } catch (error) {
-          if (ctx.isDone || isLasting(error)) return;
-          this.#looking.set(part, true);
+          if (ctx.isDone || isPermanentError(error)) return;
+          this.#checking.set(part, true);
           await ctx.sleep(backoff.next()).catch(() => undefined);
         }
       }
     } finally {
-      this.#looking.delete(part);
+      this.#checking.delete(part);
     }
   }
 
   /** Returns whether it is worth another look at once. */
-  async #letIn(part: ByteString, ctx: OperationContext): Promise<boolean> {
-    const { store, keys } = this.#place;
-    const look = await this.#read(part, ctx);
-    if (look.waiting.length === 0) {
-      if (look.mark === 0) return false;
+  async #admit(part: ByteString, ctx: OperationContext): Promise<boolean> {
+    const { store, keys } = this.#typeContext;
+    const state = await this.#read(part, ctx);
+    if (state.waiting.length === 0) {
+      if (state.markerRevision === 0) return false;
       // Whoever comes puts the mark again.
-      const mark = keys.keyMark(part);
+      const marker = keys.backlogMarker(part);
       const { key, rangeEnd } = prefixRange(keys.keyed(part));
-      const compare = [comparison(mark, { modRevision: look.mark }), isAbsent(key, rangeEnd)];
-      await ctx.race(store.txn({ compare, success: [deleteOp(mark)], failure: [] }, ctx.callOptions()));
+      const compare = [comparison(marker, { modRevision: state.markerRevision }), isAbsent(key, rangeEnd)];
+      await ctx.race(store.txn({ compare, success: [deleteOp(marker)], failure: [] }, ctx.callOptions()));
       return false;
     }
     // Tasks admitted during a pause would all start at its end, exceeding the rate.
-    if (look.isPaused && this.#limits.rate !== undefined) {
+    if (state.isPaused && this.#limits.rate !== undefined) {
       this.#resumed ??= this.#untilResumed(ctx).finally(() => {
         this.#resumed = null;
       });
       await this.#resumed;
       return true;
     }
-    const chosen = look.waiting.slice(0, look.free);
+    const chosen = state.waiting.slice(0, state.free);
     if (chosen.length === 0) return false;
-    const { compare, success, lease } = await this.#entrance(part, look, chosen, ctx);
+    const { compare, success, lease } = await this.#buildAdmissionTxn(part, state, chosen, ctx);
     const { succeeded } = await ctx.race(store.txn({ compare, success, failure: [] }, ctx.callOptions()));
     // A lease on which nothing hangs would end by itself.
     if (!succeeded && lease !== null) store.revokeLease(lease).catch(() => undefined);
-    return !succeeded || chosen.length < look.waiting.length;
+    return !succeeded || chosen.length < state.waiting.length;
   }
 
   async #untilResumed(ctx: OperationContext): Promise<void> {
-    const { store, layout } = this.#place;
+    const { store, layout } = this.#typeContext;
     do await ctx.sleep(PAUSE_POLL_MS);
     while ((await ctx.race(store.range(rangeRequest(layout.paused), ctx.callOptions()))).count > 0);
   }
 
-  async #read(part: ByteString, ctx: OperationContext): Promise<Look> {
-    const { store, keys } = this.#place;
+  async #read(part: ByteString, ctx: OperationContext): Promise<KeyState> {
+    const { store, keys } = this.#typeContext;
     const success = [
-      getOp(keys.keyMark(part)),
-      under(keys.keyed(part), { limit: AT_ONCE }),
-      under(keys.slots(part), { countOnly: true }),
+      getOp(keys.backlogMarker(part)),
+      getPrefixOp(keys.keyed(part), { limit: ADMIT_BATCH_SIZE }),
+      getPrefixOp(keys.slots(part), { countOnly: true }),
       getOp(keys.window(part)),
-      getOp(this.#place.layout.paused),
+      getOp(this.#typeContext.layout.paused),
     ];
     const { responses, header } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-    const [mark, window] = [rangeAt(responses, 0).kvs[0], rangeAt(responses, 3).kvs[0]];
+    const [marker, window] = [rangeAt(responses, 0).kvs[0], rangeAt(responses, 3).kvs[0]];
     const { concurrency = Number.POSITIVE_INFINITY, rate } = this.#limits;
     const inWindow = rate === undefined ? Number.POSITIVE_INFINITY : rate.limit - Number(window?.value ?? 0);
     return {
       isPaused: rangeAt(responses, 4).count > 0,
       revision: header.revision,
-      mark: mark?.modRevision ?? 0,
+      markerRevision: marker?.modRevision ?? 0,
       waiting: rangeAt(responses, 1).kvs,
       free: Math.max(0, Math.min(concurrency - rangeAt(responses, 2).count, inWindow)),
       window,
     };
   }
 
-  async #entrance(
+  async #buildAdmissionTxn(
     part: ByteString,
-    { revision, window }: Look,
+    { revision, window }: KeyState,
     chosen: readonly KeyValue[],
     ctx: OperationContext,
   ): Promise<{ readonly compare: Compare[]; readonly success: RequestOp[]; readonly lease: LeaseId | null }> {
-    const { store, keys, layout } = this.#place;
+    const { store, keys, layout } = this.#typeContext;
     const { concurrency, rate } = this.#limits;
     const compare = chosen.map(({ key, modRevision }) => comparison(key, { modRevision }));
     const success: RequestOp[] = [];
-    const lanes = new Set<number>();
+    const partitions = new Set<number>();
     for (const { key, value } of chosen) {
       const { envelope } = decodeStored(key, value);
-      lanes.add(envelope.l);
-      success.push(deleteOp(key), putOp(layout.message(envelope.l, envelope.p, tokenOf(key)), value));
+      partitions.add(envelope.l);
+      success.push(deleteOp(key), putOp(layout.message(envelope.l, envelope.p, messageIdOf(key)), value));
       if (concurrency !== undefined) {
         // Not in the payload, which may be in chunks.
         const id = envelope.h?.[TASK_HEADER];
@@ -174,17 +174,17 @@ export class Gate {
         success.push(putOp(keys.slot(part, id), ""));
       }
     }
-    for (const lane of lanes) success.push(putOp(layout.wake(lane), ""));
+    for (const partition of partitions) success.push(putOp(layout.wake(partition), ""));
     if (concurrency !== undefined) {
       const slots = keys.slots(part);
       compare.push(comparison(slots, { modRevision: revision + 1 }, "<", prefixEnd(slots)));
     }
     if (rate === undefined) return { compare, success, lease: null };
-    const at = keys.window(part);
-    compare.push(comparison(at, { modRevision: window?.modRevision ?? 0 }));
+    const windowKey = keys.window(part);
+    compare.push(comparison(windowKey, { modRevision: window?.modRevision ?? 0 }));
     const seconds = Math.ceil(rate.windowMs / 1_000);
     const granted = window === undefined ? (await ctx.race(store.grantLease(seconds, 0n, ctx.callOptions()))).id : null;
-    success.push(putOp(at, `${Number(window?.value ?? 0) + chosen.length}`, window?.lease ?? granted ?? 0n));
+    success.push(putOp(windowKey, `${Number(window?.value ?? 0) + chosen.length}`, window?.lease ?? granted ?? 0n));
     return { compare, success, lease: granted };
   }
 }
@@ -192,7 +192,10 @@ export class Gate {
 /** The header that names the task of a message which waits for limits. */
 export const TASK_HEADER = "task";
 
-function under(prefix: ByteString, options: { readonly countOnly?: boolean; readonly limit?: number }): RequestOp {
+function getPrefixOp(
+  prefix: ByteString,
+  options: { readonly countOnly?: boolean; readonly limit?: number },
+): RequestOp {
   const { key, rangeEnd } = prefixRange(prefix);
   return getOp(key, { rangeEnd, ...options });
 }

@@ -7,7 +7,7 @@ import { textOfPart } from "../../kv/names.ts";
 import { entries } from "../../kv/pages.ts";
 import { getOp, prefixRange, rangeAt } from "../../kv/requests.ts";
 import { decodeRecord, type OpenRecord, type TaskRecord } from "./record.ts";
-import type { TaskPlace } from "./type-context.ts";
+import type { TaskTypeContext } from "./type-context.ts";
 
 /** The state of a task. */
 export type TaskState = "blocked" | "waiting" | "running" | "done" | "failed" | "cancelled";
@@ -43,7 +43,7 @@ export interface TaskSummary {
 }
 
 /** A task to summarize, with its record if that was already read. */
-export interface Listed {
+export interface ListedTask {
   readonly id: string;
   readonly record?: TaskRecord;
 }
@@ -53,14 +53,14 @@ const PAGE = 32;
 
 /** Those of a type, in the order of ids. */
 export async function* listTasks(
-  place: TaskPlace,
+  typeContext: TaskTypeContext,
   options: TaskListOptions = {},
 ): AsyncGenerator<TaskSummary, void, undefined> {
   const { limit = Number.POSITIVE_INFINITY, state, prefix = "", ...read } = checkOptions("tasks.list", options, LIST);
-  const { store, keys } = place;
-  let left = limit;
-  const page: Listed[] = [];
-  const take = (): Promise<TaskSummary[]> => summarize(place, page.splice(0), state, read);
+  const { store, keys } = typeContext;
+  let remaining = limit;
+  const page: ListedTask[] = [];
+  const take = (): Promise<TaskSummary[]> => summarize(typeContext, page.splice(0), state, read);
   const range = prefixRange(`${keys.records}${encodeURIComponent(prefix)}`);
   for await (const { keyBytes, value } of entries(
     store,
@@ -73,24 +73,24 @@ export async function* listTasks(
     page.push({ id, record: decodeRecord(key, byteString(value)) });
     if (page.length < PAGE) continue;
     for (const summary of await take()) {
-      if (left-- <= 0) return;
+      if (remaining-- <= 0) return;
       yield summary;
     }
   }
   for (const summary of await take()) {
-    if (left-- <= 0) return;
+    if (remaining-- <= 0) return;
     yield summary;
   }
 }
 
 /** Summarizes the tasks that still exist and are in `state`, in the given order. */
 export async function summarize(
-  place: TaskPlace,
-  tasks: readonly Listed[],
+  typeContext: TaskTypeContext,
+  tasks: readonly ListedTask[],
   state: TaskState | undefined,
   options: ReadOptions,
 ): Promise<TaskSummary[]> {
-  const { store, layout, keys, type } = place;
+  const { store, layout, keys, type } = typeContext;
   const summaries = new Map<string, TaskSummary>();
   const add = (id: string, record: TaskRecord, found: TaskState): void => {
     if (state !== undefined && found !== state) return;
@@ -122,13 +122,13 @@ export async function summarize(
     const { responses } = await store.txn({ compare: [], success, failure: [] }, options);
     const kvs = success.map((_, at) => rangeAt(responses, at).kvs[0]);
     for (const { id, open } of batch) {
-      const [kv, claim, joining, limited] = kvs.splice(0, open ? 4 : 1);
+      const [kv, claim, blockedByDependencies, blockedByLimits] = kvs.splice(0, open ? 4 : 1);
       if (kv === undefined) continue;
       const record = decodeRecord(kv.key, kv.value);
       if (record.state !== "open") add(id, record, record.state);
       else if (record.token !== open?.token) pending.push({ id, open: record });
       else if (claim !== undefined) add(id, record, "running");
-      else add(id, record, (joining ?? limited) === undefined ? "waiting" : "blocked");
+      else add(id, record, (blockedByDependencies ?? blockedByLimits) === undefined ? "waiting" : "blocked");
     }
   }
   return tasks.flatMap(({ id }) => summaries.get(id) ?? []);

@@ -7,11 +7,11 @@ import { OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { textOfPart } from "../../kv/names.ts";
 import { getOp, prefixEnd, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { decodeAny } from "../queue/envelope.ts";
-import { LOWEST_PRIORITY, tokenOf } from "../queue/layout.ts";
-import { type Listed, summarize, type TaskState, type TaskSummary, taskState } from "./list.ts";
+import { decodeLenient } from "../queue/envelope.ts";
+import { LOWEST_PRIORITY, messageIdOf } from "../queue/layout.ts";
+import { type ListedTask, summarize, type TaskState, type TaskSummary, taskState } from "./list.ts";
 import { decodeRecord } from "./record.ts";
-import type { TaskPlace } from "./type-context.ts";
+import type { TaskTypeContext } from "./type-context.ts";
 
 /** Options of `TaskType.page`. */
 export interface TaskPageOptions extends CallOptions {
@@ -47,11 +47,11 @@ const MAX_READS = 20;
 interface Source {
   readonly prefix: ByteString;
   readonly keysOnly: boolean;
-  readonly taskOf: (kv: KeyValue) => Listed | null | Promise<Listed | null>;
+  readonly taskOf: (kv: KeyValue) => ListedTask | null | Promise<ListedTask | null>;
 }
 
 export async function countTasks(
-  { store, keys, layout }: TaskPlace,
+  { store, keys, layout }: TaskTypeContext,
   options: ReadOptions,
 ): Promise<Record<TaskState, number>> {
   const success = [
@@ -65,18 +65,26 @@ export async function countTasks(
     keys.claims,
   ].map((prefix) => getOp(prefix, { rangeEnd: prefixEnd(prefix), countOnly: true }));
   const { responses } = await store.txn({ compare: [], success, failure: [] }, options);
-  const [all = 0, failed = 0, cancelled = 0, joining = 0, limited = 0, ready = 0, delayed = 0, running = 0] =
-    success.map((_, at) => rangeAt(responses, at).count);
-  const [blocked, queued] = [joining + limited, ready + delayed];
+  const [
+    all = 0,
+    failed = 0,
+    cancelled = 0,
+    blockedByDependencies = 0,
+    blockedByLimits = 0,
+    ready = 0,
+    delayed = 0,
+    running = 0,
+  ] = success.map((_, at) => rangeAt(responses, at).count);
+  const [blocked, queued] = [blockedByDependencies + blockedByLimits, ready + delayed];
   const done = all - failed - cancelled - blocked - queued;
   return { blocked, waiting: queued - running, running, done, failed, cancelled };
 }
 
-export async function pageOfTasks(place: TaskPlace, options?: TaskPageOptions): Promise<TaskPage> {
+export async function pageOfTasks(typeContext: TaskTypeContext, options?: TaskPageOptions): Promise<TaskPage> {
   const { state, prefix = "", limit = 50, cursor = null, ...call } = checkOptions("tasks.page", options, PAGE);
-  const { store, layout } = place;
+  const { store, layout } = typeContext;
   using ctx = new OperationContext(store.clock, call);
-  const sources = sourcesOf(place, state, encodeURIComponent(prefix), ctx);
+  const sources = sourcesOf(typeContext, state, encodeURIComponent(prefix), ctx);
   let last = `${layout.prefix}${cursor ?? ""}`;
   const first = cursor === null ? 0 : sources.findIndex((source) => last.startsWith(source.prefix));
   if (first < 0) throw badValue(cursor, "tasks.page", "cursor", "use a cursor with the state and prefix of its page");
@@ -95,7 +103,7 @@ export async function pageOfTasks(place: TaskPlace, options?: TaskPageOptions): 
       if (tasks.size === limit && found.kvs.length > 0) return page(false);
       const listed = await Promise.all(found.kvs.map(async (kv) => await taskOf(kv)));
       const summaries = await summarize(
-        place,
+        typeContext,
         listed.filter((task) => task !== null),
         state,
         ctx.callOptions(),
@@ -113,12 +121,12 @@ export async function pageOfTasks(place: TaskPlace, options?: TaskPageOptions): 
 }
 
 function sourcesOf(
-  place: TaskPlace,
+  typeContext: TaskTypeContext,
   state: TaskState | undefined,
   idPrefix: ByteString,
   ctx: OperationContext,
 ): readonly Source[] {
-  const { keys, layout } = place;
+  const { keys, layout } = typeContext;
   const index = (prefix: ByteString): Source => ({
     prefix: `${prefix}${idPrefix}`,
     keysOnly: true,
@@ -127,7 +135,7 @@ function sourcesOf(
   const messages = (prefix: ByteString): Source => ({
     prefix,
     keysOnly: false,
-    taskOf: (kv) => taskOfMessage(place, kv, ctx),
+    taskOf: (kv) => taskOfMessage(typeContext, kv, ctx),
   });
   if (state === "failed" || state === "cancelled") return [index(keys.histories(state))];
   // Messages are not sorted by ID, so a prefix search reads the records.
@@ -135,9 +143,9 @@ function sourcesOf(
     if (state === "blocked") return [index(keys.blockedMessages), messages(keys.allKeyed)];
     if (state === "waiting") return [messages(layout.allDelayed), messages(keys.readyMessages)];
     if (state === "running")
-      return [{ prefix: keys.claims, keysOnly: true, taskOf: (kv) => taskOfClaim(place, kv, ctx) }];
+      return [{ prefix: keys.claims, keysOnly: true, taskOf: (kv) => taskOfClaim(typeContext, kv, ctx) }];
   }
-  const taskOf = ({ key, value }: KeyValue): Listed => ({
+  const taskOf = ({ key, value }: KeyValue): ListedTask => ({
     id: textOfPart(key.slice(keys.records.length)),
     record: decodeRecord(key, value),
   });
@@ -145,28 +153,32 @@ function sourcesOf(
 }
 
 /** A claim's key has the message's partition and token, but not its priority. */
-async function taskOfClaim(place: TaskPlace, { key }: KeyValue, ctx: OperationContext): Promise<Listed | null> {
-  const { store, keys, layout } = place;
-  const lane = Number.parseInt(key.slice(keys.claims.length), 16);
+async function taskOfClaim(
+  typeContext: TaskTypeContext,
+  { key }: KeyValue,
+  ctx: OperationContext,
+): Promise<ListedTask | null> {
+  const { store, keys, layout } = typeContext;
+  const partition = Number.parseInt(key.slice(keys.claims.length), 16);
   const success = Array.from({ length: LOWEST_PRIORITY + 1 }, (_, priority) =>
-    getOp(layout.message(lane, priority, tokenOf(key))),
+    getOp(layout.message(partition, priority, messageIdOf(key))),
   );
   const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
   const [message] = success.flatMap((_, at) => rangeAt(responses, at).kvs);
-  return message === undefined ? null : await taskOfMessage(place, message, ctx);
+  return message === undefined ? null : await taskOfMessage(typeContext, message, ctx);
 }
 
 /** The ID is the first member of a job's JSON, so the first chunk of a large job is enough. */
 async function taskOfMessage(
-  { store, layout }: TaskPlace,
+  { store, layout }: TaskTypeContext,
   { key, value }: KeyValue,
   ctx: OperationContext,
-): Promise<Listed | null> {
-  const { envelope, payload } = decodeAny(key, value, 0);
+): Promise<ListedTask | null> {
+  const { envelope, payload } = decodeLenient(key, value, 0);
   const start =
     envelope.c === undefined
       ? payload
-      : (await ctx.race(store.range(rangeRequest(layout.chunk(tokenOf(key), 0)), ctx.callOptions()))).kvs[0]?.value;
+      : (await ctx.race(store.range(rangeRequest(layout.chunk(messageIdOf(key), 0)), ctx.callOptions()))).kvs[0]?.value;
   const quoted = /^\{"id":("(?:[^"\\]|\\.)+")/.exec(start ?? "")?.[1];
   return quoted === undefined ? null : { id: decodeJson(key, quoted) as string };
 }

@@ -15,14 +15,14 @@ import { TtlLeases } from "../../session/ttl-leases.ts";
 import { encodeJson, type TaskKeys } from "./record.ts";
 
 /** Programs give few different times; of more than these no lease is shared. */
-const MOST_SHARED = 64;
+const MAX_SHARED_TIMEOUTS = 64;
 /** A write is under way for a while. */
 const MARGIN_MS = 1_000;
 
-export class Tickets {
+export class QueueTimeouts {
   readonly #store: Store;
   readonly #keys: TaskKeys;
-  readonly #shelves = new Map<number, TtlLeases>();
+  readonly #leasesByTimeout = new Map<number, TtlLeases>();
 
   constructor(store: Store, keys: TaskKeys) {
     this.#store = store;
@@ -30,17 +30,17 @@ export class Tickets {
   }
 
   /** Before the task is submitted; of one that is there already, nothing changes. */
-  async open(id: string, ms: number, options: CallOptions): Promise<void> {
+  async start(id: string, ms: number, options: CallOptions): Promise<void> {
     period(ms, "tasks.submit", "queueMs plus delayMs");
     const store = this.#store;
     using ctx = clusterContext(store, options);
-    const ticket = this.#keys.ticket(id);
+    const timeoutKey = this.#keys.queueTimeout(id);
     for (;;) {
-      const lease = await this.#shelf(ms).lease(ctx);
+      const lease = await this.#leasesFor(ms).lease(ctx);
       const request = {
         // One that is there is of a submit that came to nothing: its time began before this one's.
         compare: [isAbsent(this.#keys.record(id))],
-        success: [putOp(ticket, encodeJson(ms), lease)],
+        success: [putOp(timeoutKey, encodeJson(ms), lease)],
         failure: [],
       };
       try {
@@ -50,14 +50,14 @@ export class Tickets {
         // Not in time: with another lease. One whose answer was lost is not put twice.
         if (!(hasCode(error, "LEASE_NOT_FOUND") || isResponseLost(error)) || ctx.isDone)
           throw noSpaceOf(error) ?? error;
-        this.#shelves.delete(ms);
+        this.#leasesByTimeout.delete(ms);
       }
     }
   }
 
-  #shelf(ms: number): TtlLeases {
-    const shelf = this.#shelves.get(ms) ?? new TtlLeases(this.#store, ms, MARGIN_MS);
-    if (this.#shelves.size < MOST_SHARED) this.#shelves.set(ms, shelf);
-    return shelf;
+  #leasesFor(ms: number): TtlLeases {
+    const leases = this.#leasesByTimeout.get(ms) ?? new TtlLeases(this.#store, ms, MARGIN_MS);
+    if (this.#leasesByTimeout.size < MAX_SHARED_TIMEOUTS) this.#leasesByTimeout.set(ms, leases);
+    return leases;
   }
 }

@@ -77,16 +77,16 @@ export type TaskRecord =
 /** What of a task's keys is small, and changes: all workers of the type follow it. */
 export type Signal =
   /** Somebody wants it to end. */
-  | { readonly is: "cancellation"; readonly id: string }
+  | { readonly type: "cancellation"; readonly id: string }
   /** It waits for others. */
-  | { readonly is: "blocked"; readonly id: string }
+  | { readonly type: "blocked"; readonly id: string }
   /** Of the limits of a key: tasks may wait (n), one counts (l), some were let in (f). */
-  | { readonly is: "key"; readonly kind: "n" | "l" | "f"; readonly part: ByteString };
+  | { readonly type: "key"; readonly kind: "n" | "l" | "f"; readonly part: ByteString };
 
 /** Results up to this are in the record, which everybody reads who waits for any task of the type; bytes. */
-export const LARGEST_INLINE = 1_024;
+export const MAX_INLINE_BYTES = 1_024;
 /** A checkpoint, or what is told of the progress; or a result with all its effects. Stores take 1.5 MiB at once. */
-const LARGEST = 1_300_000;
+const MAX_VALUE_BYTES = 1_300_000;
 
 export class TaskKeys {
   readonly #prefix: ByteString;
@@ -99,16 +99,16 @@ export class TaskKeys {
     return `${this.#prefix}t/`;
   }
   record(id: string): ByteString {
-    return `${this.records}${part(id)}`;
+    return `${this.records}${encodeId(id)}`;
   }
   histories(state: "done" | "failed" | "cancelled"): ByteString {
     return `${this.#prefix}n/${state}/`;
   }
   history(state: "done" | "failed" | "cancelled", id: string): ByteString {
-    return `${this.histories(state)}${part(id)}`;
+    return `${this.histories(state)}${encodeId(id)}`;
   }
-  inputChunks(token: ByteString): ByteString {
-    return `${this.#prefix}y/${token}/`;
+  inputChunks(messageId: ByteString): ByteString {
+    return `${this.#prefix}y/${messageId}/`;
   }
   /** The queue's ready messages, in all partitions. */
   get readyMessages(): ByteString {
@@ -120,36 +120,36 @@ export class TaskKeys {
   }
   /** A result that is too large for the record. */
   result(id: string): ByteString {
-    return `${this.#prefix}r/${part(id)}`;
+    return `${this.#prefix}r/${encodeId(id)}`;
   }
   progress(id: string): ByteString {
-    return `${this.#prefix}p/${part(id)}`;
+    return `${this.#prefix}p/${encodeId(id)}`;
   }
   checkpoint(id: string): ByteString {
-    return `${this.#prefix}h/${part(id)}`;
+    return `${this.#prefix}h/${encodeId(id)}`;
   }
   /** As long as it is there, the task may still be begun. On a lease. */
-  ticket(id: string): ByteString {
-    return `${this.#prefix}q/${part(id)}`;
+  queueTimeout(id: string): ByteString {
+    return `${this.#prefix}q/${encodeId(id)}`;
   }
   /** What it came after. */
   after(id: string): ByteString {
-    return `${this.#prefix}e/${part(id)}`;
+    return `${this.#prefix}e/${encodeId(id)}`;
   }
   /** The message of one that waits for others. */
   blockedMessage(id: string): ByteString {
-    return `${this.blockedMessages}${part(id)}`;
+    return `${this.blockedMessages}${encodeId(id)}`;
   }
   get blockedMessages(): ByteString {
     return `${this.#prefix}j/`;
   }
   /** The messages of those that wait for the limits of their key. */
-  keyed(keyOf: ByteString): ByteString {
-    return `${this.allKeyed}${keyOf}/`;
+  keyed(limitKey: ByteString): ByteString {
+    return `${this.allKeyed}${limitKey}/`;
   }
   /** Where a task waits for per-key limits. For a task without a key, a key that never exists. */
   keyedMessage({ key, token }: Pick<OpenRecord, "key" | "token">): ByteString {
-    return key === undefined ? `${this.allKeyed}?` : `${this.keyed(limitPart(key))}${token}`;
+    return key === undefined ? `${this.allKeyed}?` : `${this.keyed(encodeLimitKey(key))}${token}`;
   }
   get allKeyed(): ByteString {
     return `${this.#prefix}v/`;
@@ -159,58 +159,58 @@ export class TaskKeys {
     return `${this.#prefix}g/`;
   }
   cancellation(id: string): ByteString {
-    return `${this.signals}z/${part(id)}`;
+    return `${this.signals}z/${encodeId(id)}`;
   }
   /** What one waits for that waits for others. */
   blocked(id: string): ByteString {
-    return `${this.signals}j/${part(id)}`;
+    return `${this.signals}j/${encodeId(id)}`;
   }
   /** Tasks of the key may wait. */
-  keyMark(keyOf: ByteString): ByteString {
-    return `${this.signals}n/${keyOf}`;
+  backlogMarker(limitKey: ByteString): ByteString {
+    return `${this.signals}n/${limitKey}`;
   }
   /** One that counts for the concurrency of its key, until it ends. */
-  slot(keyOf: ByteString, id: string): ByteString {
-    return `${this.slots(keyOf)}${part(id)}`;
+  slot(limitKey: ByteString, id: string): ByteString {
+    return `${this.slots(limitKey)}${encodeId(id)}`;
   }
-  slots(keyOf: ByteString): ByteString {
-    return `${this.signals}l/${keyOf}/`;
+  slots(limitKey: ByteString): ByteString {
+    return `${this.signals}l/${limitKey}/`;
   }
   /** How many of a key were let in, on a lease as long as the window. */
-  window(keyOf: ByteString): ByteString {
-    return `${this.signals}f/${keyOf}`;
+  window(limitKey: ByteString): ByteString {
+    return `${this.signals}f/${limitKey}`;
   }
 
   /** What a key below `signals` tells; null: nothing that this version knows. */
-  signalOf(key: ByteString): Signal | null {
+  parseSignal(key: ByteString): Signal | null {
     const [kind, name = ""] = key.slice(this.signals.length).split("/");
     switch (kind) {
       case "z":
-        return { is: "cancellation", id: decodeURIComponent(name) };
+        return { type: "cancellation", id: decodeURIComponent(name) };
       case "j":
-        return { is: "blocked", id: decodeURIComponent(name) };
+        return { type: "blocked", id: decodeURIComponent(name) };
       case "n":
       case "l":
       case "f":
-        return { is: "key", kind, part: name };
+        return { type: "key", kind, part: name };
       default:
         return null;
     }
   }
 }
 
-function part(id: string): ByteString {
+function encodeId(id: string): ByteString {
   return keyPart(id, "a task's id");
 }
 
 /** The key of limits, as part of a store's key. @throws QuorateError `INVALID_ARGUMENT` */
-export function limitPart(key: string): ByteString {
+export function encodeLimitKey(key: string): ByteString {
   return keyPart(key, "a task's key");
 }
 
 /** The record of one that has not ended. */
-export function encodeOpen(place: Omit<OpenRecord, "state" | "key">, key: string | undefined): ByteString {
-  return encodeJson({ state: "open", ...place, ...(key === undefined ? {} : { key }) } satisfies OpenRecord);
+export function encodeOpen(fields: Omit<OpenRecord, "state" | "key">, key: string | undefined): ByteString {
+  return encodeJson({ state: "open", ...fields, ...(key === undefined ? {} : { key }) } satisfies OpenRecord);
 }
 
 /** JSON; undefined becomes null. @throws TypeError for what it cannot say */
@@ -225,24 +225,24 @@ export function encodeJson(value: unknown): ByteString {
  * @param what names it in a warning
  * @throws QuorateError `INVALID_ARGUMENT` if the effects alone are too large: they cannot commit, so the work is not done
  */
-export function encodeResult(value: unknown, what: string, effectBytes = 0): ByteString {
+export function encodeResult(value: unknown, description: string, effectBytes = 0): ByteString {
   checkSize(effectBytes, "the set of a task's effects");
-  return byteStringOfText(stringifyResult(value, what, LARGEST - effectBytes) ?? "null");
+  return byteStringOfText(stringifyResult(value, description, MAX_VALUE_BYTES - effectBytes) ?? "null");
 }
 
 /** Null if it is too large. The next attempt can continue from an earlier checkpoint, but not from part of this one. */
-export function encodeCheckpoint(state: unknown, what: string): ByteString | null {
-  const encoded = byteStringOfText(stringifyResult(state, what) ?? "null");
-  if (encoded.length <= LARGEST) return encoded;
-  warnTooLarge(what, encoded.length, LARGEST, "the previous checkpoint is kept");
+export function encodeCheckpoint(state: unknown, description: string): ByteString | null {
+  const encoded = byteStringOfText(stringifyResult(state, description) ?? "null");
+  if (encoded.length <= MAX_VALUE_BYTES) return encoded;
+  warnTooLarge(description, encoded.length, MAX_VALUE_BYTES, "the previous checkpoint is kept");
   return null;
 }
 
 /** @throws QuorateError `INVALID_ARGUMENT` if one request cannot hold so many bytes together with a task's keys */
-export function checkSize(bytes: number, what: string): void {
-  if (bytes <= LARGEST) return;
+export function checkSize(bytes: number, description: string): void {
+  if (bytes <= MAX_VALUE_BYTES) return;
   throw invalidArgument(
-    `${what} has ${bytes} bytes, limit is ${LARGEST}; store the data separately and pass a reference`,
+    `${description} has ${bytes} bytes, limit is ${MAX_VALUE_BYTES}; store the data separately and pass a reference`,
   );
 }
 

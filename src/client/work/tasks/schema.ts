@@ -29,7 +29,7 @@ export const standardSchema: Rule = rule(
 );
 
 /** Returns the schema's output. @throws QuorateError `INVALID_ARGUMENT`, with the issues as its cause */
-export async function parseInput(schema: StandardSchema, input: unknown, what: string): Promise<unknown> {
+export async function parseInput(schema: StandardSchema, input: unknown, description: string): Promise<unknown> {
   const result = await schema["~standard"].validate(input);
   if (!result.issues) return result.value;
   const { issues } = result;
@@ -38,6 +38,6 @@ export async function parseInput(schema: StandardSchema, input: unknown, what: s
     return field === "" ? message : `${field}: ${message}`;
   });
   if (issues.length > MAX_ISSUES) shown.push(`and ${issues.length - MAX_ISSUES} more`);
-  const message = `${what} does not match the schema: ${shown.join("; ")}`;
+  const message = `${description} does not match the schema: ${shown.join("; ")}`;
   throw new QuorateError("INVALID_ARGUMENT", GrpcStatus.invalidArgument, message, { cause: issues });
 }

@@ -45,7 +45,7 @@ export function withFailure(earlier: readonly AttemptFailure[], last: AttemptFai
 
 function copy(thrown: unknown, length: number, seen: unknown[]): TaskError {
   seen.push(thrown);
-  const cut = (text: string): string => (text.length > length ? `${text.slice(0, length - 1)}…` : text);
+  const truncate = (text: string): string => (text.length > length ? `${text.slice(0, length - 1)}…` : text);
   const inner = (value: unknown): TaskError[] =>
     value === undefined || seen.length >= MAX_ERRORS || seen.includes(value) ? [] : [copy(value, length, seen)];
   try {
@@ -55,16 +55,16 @@ function copy(thrown: unknown, length: number, seen: unknown[]): TaskError {
     // A stack begins with the message, which must not displace the frames.
     const heading = (): string => text.slice(0, length >> 2);
     return {
-      name: typeof name === "string" ? cut(name) : "Error",
-      message: cut(text),
-      ...(typeof stack === "string" ? { stack: cut(stack.replace(text, heading)) } : {}),
-      ...(typeof code === "string" || typeof code === "number" ? { code: cut(String(code)) } : {}),
+      name: typeof name === "string" ? truncate(name) : "Error",
+      message: truncate(text),
+      ...(typeof stack === "string" ? { stack: truncate(stack.replace(text, heading)) } : {}),
+      ...(typeof code === "string" || typeof code === "number" ? { code: truncate(String(code)) } : {}),
       ...(copiedCause === undefined ? {} : { cause: copiedCause }),
       ...(Array.isArray(errors) ? { errors: errors.slice(0, MAX_ERRORS).flatMap(inner) } : {}),
     };
   } catch {
     // A getter or a proxy threw.
-    return { name: "Error", message: cut(reasonOf(thrown)) };
+    return { name: "Error", message: truncate(reasonOf(thrown)) };
   }
 }
 

@@ -5,7 +5,7 @@
 
 import { QuorateError } from "../../../errors.ts";
 import { checkOptions, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
-import * as is from "../../../shared/arguments/rules.ts";
+import * as type from "../../../shared/arguments/rules.ts";
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { type RetryPolicy, retryDelayMs } from "../../connection/retry-policy.ts";
@@ -18,22 +18,22 @@ import { rangeRequest } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
 import { traceProcess } from "../../telemetry/tracing.ts";
 import { prefetchCount } from "../option-rules.ts";
-import { Pace } from "../queue/adaptive-prefetch.ts";
+import { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
 import type { Consumer } from "../queue/consumer.ts";
 import type { Delivery } from "../queue/delivery.ts";
 import { Attempt, type AttemptLimits, type TaskContext } from "./attempt.ts";
-import { ClaimedTask, type Ending } from "./claimed-task.ts";
-import type { EndedRecord } from "./completion-watcher.ts";
-import { followSignals } from "./control-watch.ts";
+import { ClaimedTask, type FinishOptions } from "./claimed-task.ts";
+import type { FinishedRecord } from "./completion-watcher.ts";
+import { watchControlKeys } from "./control-watch.ts";
 import { outcomesOf, type TaskOutcome } from "./dependencies.ts";
-import { Joiner } from "./dependency-resolver.ts";
-import { isFinal, taskFailed, taskTimeout } from "./errors.ts";
+import { DependencyResolver } from "./dependency-resolver.ts";
+import { isNonRetryable, taskFailed, taskTimeout } from "./errors.ts";
 import { type TaskWorkerEvents, WorkerEvents } from "./events.ts";
 import { TaskHandle } from "./handle.ts";
-import { Gate } from "./key-limiter.ts";
+import { KeyLimiter } from "./key-limiter.ts";
 import type { KeyLimits } from "./options.ts";
-import { type Job, LARGEST_INLINE } from "./record.ts";
-import type { TaskPlace } from "./type-context.ts";
+import { type Job, MAX_INLINE_BYTES } from "./record.ts";
+import type { TaskTypeContext } from "./type-context.ts";
 
 /** Options of a task worker. */
 export interface TaskWorkerOptions {
@@ -46,7 +46,7 @@ export interface TaskWorkerOptions {
 export const WORKER: Spec<TaskWorkerOptions> = { concurrency: prefetchCount, capacity: olderNameOf("concurrency") };
 
 export interface TaskWorkerParts {
-  readonly place: TaskPlace;
+  readonly typeContext: TaskTypeContext;
   readonly consumer: Consumer<Job>;
   readonly limits: AttemptLimits;
   readonly perKey: KeyLimits;
@@ -58,8 +58,8 @@ type Handler = (input: never, context: TaskContext<never>) => unknown;
 
 /** What becomes of an attempt. */
 type Outcome =
-  | { readonly is: "done"; readonly result: ByteString; readonly returned: unknown }
-  | { readonly is: "failed"; readonly thrown: unknown };
+  | { readonly type: "done"; readonly result: ByteString; readonly returned: unknown }
+  | { readonly type: "failed"; readonly thrown: unknown };
 
 /** Runs tasks of one type until `drain()` is called. */
 export class TaskWorker implements AsyncDisposable {
@@ -71,7 +71,7 @@ export class TaskWorker implements AsyncDisposable {
   readonly #cancelled = new Set<string>();
   readonly #stop = new AbortController();
   readonly #counts = { done: 0, failed: 0, cancelled: 0, retried: 0 };
-  readonly #pace: Pace;
+  readonly #prefetch: AdaptivePrefetch;
   readonly #events = new WorkerEvents();
 
   /** @internal Definitions of tasks make them. */
@@ -79,9 +79,13 @@ export class TaskWorker implements AsyncDisposable {
     this.#parts = parts;
     this.#handler = handler;
     // What it held beside would wait while others idle, unless it is done in no time.
-    const aim = (prefetch: number): void => parts.consumer.aim(prefetch);
-    this.#pace = new Pace(parts.place.store.clock, { concurrency, least: concurrency }, aim);
-    const watching = this.#followSignals();
+    const setPrefetch = (prefetch: number): void => parts.consumer.aim(prefetch);
+    this.#prefetch = new AdaptivePrefetch(
+      parts.typeContext.store.clock,
+      { concurrency, minPrefetch: concurrency },
+      setPrefetch,
+    );
+    const watching = this.#watchControlKeys();
     // Deaf to cancellations it must not go on; `ended` says why.
     watching.catch(() => parts.consumer.close());
     const runs = Array.from({ length: concurrency }, () => this.#run());
@@ -90,7 +94,7 @@ export class TaskWorker implements AsyncDisposable {
       this.#stop.abort();
       await watching;
     };
-    this.ended = endedPromise(parts.place.store, work());
+    this.ended = endedPromise(parts.typeContext.store, work());
   }
 
   /** IDs of the tasks that this worker is running. */
@@ -120,9 +124,9 @@ export class TaskWorker implements AsyncDisposable {
    * @throws QuorateError `TIMEOUT`, `ABORTED`; the handlers are then aborted and their tasks go to other workers
    */
   async drain(options?: CallOptions): Promise<void> {
-    options = checkOptions("worker.drain", options, is.CALL);
-    const { consumer, place } = this.#parts;
-    using ctx = new OperationContext(place.store.clock, options);
+    options = checkOptions("worker.drain", options, type.CALL);
+    const { consumer, typeContext } = this.#parts;
+    using ctx = new OperationContext(typeContext.store.clock, options);
     try {
       await ctx.race(Promise.all([consumer.close(), this.ended]));
     } catch (error) {
@@ -153,37 +157,37 @@ export class TaskWorker implements AsyncDisposable {
         const delivery = next;
         pending++;
         // The next handler does not wait for the commit, so outcomes are batched. The prefetch count bounds them.
-        await new Promise<void>((handled) => void this.#take(delivery, handled).then(onDone, onError));
+        await new Promise<void>((onHandled) => void this.#process(delivery, onHandled).then(onDone, onError));
       }
     }
     onDone();
     await finished;
   }
 
-  async #take(delivery: Delivery<Job>, handled: () => void): Promise<void> {
+  async #process(delivery: Delivery<Job>, onHandled: () => void): Promise<void> {
     let task: ClaimedTask | null = null;
     let attempt: Attempt<unknown> | null = null;
-    const begun = (begins: Attempt<unknown>): void => {
-      attempt = begins;
+    const onStarted = (started: Attempt<unknown>): void => {
+      attempt = started;
     };
     try {
-      task = new ClaimedTask(this.#parts.place, delivery, this.#parts.attempts);
-      await this.#work(task, begun, handled);
+      task = new ClaimedTask(this.#parts.typeContext, delivery, this.#parts.attempts);
+      await this.#work(task, onStarted, onHandled);
     } catch (error) {
       if (task === null) throw error;
-      await this.#giveUp(task, attempt, error);
+      await this.#handleError(task, attempt, error);
     } finally {
-      handled();
+      onHandled();
     }
   }
 
   /** Something came in between. Another has it, or will get it, unless the same would happen at each attempt. */
-  async #giveUp(task: ClaimedTask, attempt: Attempt<unknown> | null, error: unknown, refusals = 0): Promise<void> {
+  async #handleError(task: ClaimedTask, attempt: Attempt<unknown> | null, error: unknown, refusals = 0): Promise<void> {
     const { delivery } = task;
     if (!(error instanceof QuorateError) || hasCode(error, "CLOSED")) throw error;
     if (!delivery.held) return;
     if (!isRefusal(error) && !hasCode(error, "MALFORMED")) {
-      return await this.#giveBack(task, attempt).catch(() => undefined);
+      return await this.#requeue(task, attempt).catch(() => undefined);
     }
     // Record the failure with its history, then without it, and only then stop the worker.
     if (refusals === 0) task.recordFailure(error);
@@ -192,26 +196,26 @@ export class TaskWorker implements AsyncDisposable {
     const reason = `it could not be started or completed: ${error.message}`;
     try {
       await this.#fail(task, reason, delivery.attempt, error);
-    } catch (again) {
-      await this.#giveUp(task, attempt, again, refusals + 1);
+    } catch (nextError) {
+      await this.#handleError(task, attempt, nextError, refusals + 1);
     }
   }
 
   /** Not counted, unless the next attempt were the first again, which looks for no checkpoint. */
-  #giveBack({ delivery, maxAttempts }: ClaimedTask, attempt: Attempt<unknown> | null): Promise<void> {
-    const leavesSome = delivery.attempt === 1 && attempt?.keeps === true && maxAttempts > 1;
-    return leavesSome ? delivery.retry() : delivery.unused();
+  #requeue({ delivery, maxAttempts }: ClaimedTask, attempt: Attempt<unknown> | null): Promise<void> {
+    const mayHaveState = delivery.attempt === 1 && attempt?.hasSavedState === true && maxAttempts > 1;
+    return mayHaveState ? delivery.retry() : delivery.unused();
   }
 
-  async #work(task: ClaimedTask, begun: (attempt: Attempt<unknown>) => void, handled: () => void): Promise<void> {
+  async #work(task: ClaimedTask, onStarted: (attempt: Attempt<unknown>) => void, onHandled: () => void): Promise<void> {
     const { delivery, maxAttempts } = task;
     const { id, queueMs } = delivery.value;
-    const { place, limits } = this.#parts;
-    const { store, keys } = place;
-    const isLate = delivery.attempt === 1 && queueMs !== undefined && !(await this.#isInTime(delivery));
+    const { typeContext, limits } = this.#parts;
+    const { store, keys } = typeContext;
+    const isLate = delivery.attempt === 1 && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
     const state = await task.load();
     // After all that takes time: a cancellation that comes from now on finds the attempt.
-    if (this.#cancelled.has(id)) return await this.#end(task, { state: "cancelled" });
+    if (this.#cancelled.has(id)) return await this.#finish(task, { state: "cancelled" });
     if (isLate) {
       const reason = taskTimeout("queue", queueMs).message;
       return await this.#fail(task, reason, 0, taskFailed(id, reason));
@@ -226,14 +230,14 @@ export class TaskWorker implements AsyncDisposable {
     if (this.#parts.consumer.closing) return await delivery.unused();
     const dependencies = (): Promise<readonly TaskOutcome[]> => this.#dependencies(task);
     const { clock } = store;
-    const what = `task ${JSON.stringify(place.type)}`;
-    const attempt = new Attempt<unknown>({ what, delivery, keys, clock, limits, state, dependencies });
+    const description = `task ${JSON.stringify(typeContext.type)}`;
+    const attempt = new Attempt<unknown>({ description, delivery, keys, clock, limits, state, dependencies });
     this.#running.set(id, attempt);
-    begun(attempt);
+    onStarted(attempt);
     task.recordStart();
     try {
-      const outcome = await this.#outcome(delivery, attempt);
-      handled();
+      const outcome = await this.#runHandler(delivery, attempt);
+      onHandled();
       await this.#settle(task, attempt, outcome);
     } finally {
       attempt[Symbol.dispose]();
@@ -243,19 +247,19 @@ export class TaskWorker implements AsyncDisposable {
   }
 
   /** What the handler does, or what ends it first: one that does not listen to its signal is not waited for. */
-  async #outcome({ value }: Delivery<Job>, attempt: Attempt<unknown>): Promise<Outcome> {
-    const ended = this.#pace.begin();
+  async #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>): Promise<Outcome> {
+    const ended = this.#prefetch.startHandler();
     try {
       const handler = this.#handler as (input: unknown, context: TaskContext) => unknown;
-      const destination = { system: "quorate", kind: "task", name: this.#parts.place.type } as const;
+      const destination = { system: "quorate", kind: "task", name: this.#parts.typeContext.type } as const;
       const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
       return await traceProcess<Outcome>(destination, message, async () => {
         const result = await attempt.run(() => handler(value.input, attempt));
-        return { is: "done", result: attempt.encodeResult(result), returned: result };
+        return { type: "done", result: attempt.encodeResult(result), returned: result };
       });
     } catch (error) {
       // A handler that was told to stop says so in its own words.
-      return { is: "failed", thrown: attempt.reason ?? error };
+      return { type: "failed", thrown: attempt.reason ?? error };
     } finally {
       ended();
     }
@@ -264,9 +268,9 @@ export class TaskWorker implements AsyncDisposable {
   async #settle(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Promise<void> {
     const { delivery, maxAttempts } = task;
     if (!delivery.held) return;
-    if (outcome.is === "done") {
-      await this.#done(task, outcome.result, attempt);
-      const { type } = this.#parts.place;
+    if (outcome.type === "done") {
+      await this.#complete(task, outcome.result, attempt);
+      const { type } = this.#parts.typeContext;
       return this.#events.emit("completed", {
         type,
         id: attempt.id,
@@ -276,13 +280,13 @@ export class TaskWorker implements AsyncDisposable {
     }
     // Of other tasks that it waits for a handler may tell the same: what ended this one is the attempt's own reason.
     const { reason } = attempt;
-    if (hasCode(reason, "TASK_CANCELLED")) return await this.#end(task, { state: "cancelled" });
+    if (hasCode(reason, "TASK_CANCELLED")) return await this.#finish(task, { state: "cancelled" });
     if (this.#parts.consumer.closing && hasCode(reason, "TIMEOUT", "ABORTED")) {
-      return await this.#giveBack(task, attempt);
+      return await this.#requeue(task, attempt);
     }
     const { thrown } = outcome;
     task.recordFailure(thrown);
-    if (isFinal(thrown) || delivery.attempt >= maxAttempts) {
+    if (isNonRetryable(thrown) || delivery.attempt >= maxAttempts) {
       return await this.#fail(task, reasonOf(thrown), delivery.attempt, thrown);
     }
     this.#counts.retried += 1;
@@ -290,8 +294,8 @@ export class TaskWorker implements AsyncDisposable {
   }
 
   async #retryLater(task: ClaimedTask, error: unknown): Promise<void> {
-    const { place, retry } = this.#parts;
-    const { store, keys, type } = place;
+    const { typeContext, retry } = this.#parts;
+    const { store, keys, type } = typeContext;
     const { attempt } = task.delivery;
     const { id } = task.delivery.value;
     const reason = reasonOf(error);
@@ -299,63 +303,63 @@ export class TaskWorker implements AsyncDisposable {
     this.#events.emit("failed", { type, id, attempt, reason, error, willRetry: true });
     // Who cancelled it just before has told who had it.
     const { count } = await store.range(rangeRequest(keys.cancellation(id), { countOnly: true }));
-    if (count > 0) await new TaskHandle(place, id, true).cancel();
+    if (count > 0) await new TaskHandle(typeContext, id, true).cancel();
   }
 
-  #done(task: ClaimedTask, result: ByteString, { effects, keeps }: Attempt<unknown>): Promise<void> {
+  #complete(task: ClaimedTask, result: ByteString, { effects, hasSavedState }: Attempt<unknown>): Promise<void> {
     const { attempt, value } = task.delivery;
     // An only attempt may follow one that was given up and not counted.
-    const isClean = attempt === 1 && task.maxAttempts > 1 && !keeps;
-    if (result.length <= LARGEST_INLINE) {
+    const isClean = attempt === 1 && task.maxAttempts > 1 && !hasSavedState;
+    if (result.length <= MAX_INLINE_BYTES) {
       const record = { state: "done", result: decodeJson(value.id, result), attempts: attempt } as const;
-      return this.#end(task, record, { effects, isClean });
+      return this.#finish(task, record, { effects, isClean });
     }
     const record = { state: "done", result: null, attempts: attempt, apart: true } as const;
-    return this.#end(task, record, { effects, isClean, result });
+    return this.#finish(task, record, { effects, isClean, result });
   }
 
   async #fail(task: ClaimedTask, reason: string, attempt: number, error: unknown): Promise<void> {
-    await this.#end(task, { state: "failed", reason, attempts: attempt });
-    const { type } = this.#parts.place;
+    await this.#finish(task, { state: "failed", reason, attempts: attempt });
+    const { type } = this.#parts.typeContext;
     this.#events.emit("failed", { type, id: task.delivery.value.id, attempt, reason, error, willRetry: false });
   }
 
-  async #end(task: ClaimedTask, record: EndedRecord, ending?: Ending): Promise<void> {
-    await task.finish(record, ending);
+  async #finish(task: ClaimedTask, record: FinishedRecord, options?: FinishOptions): Promise<void> {
+    await task.finish(record, options);
     this.#counts[record.state] += 1;
   }
 
   /** Whether its time in the queue is not over, by the store's time. */
-  async #isInTime({ value, signal }: Delivery<Job>): Promise<boolean> {
-    const { store, keys } = this.#parts.place;
-    const { kvs } = await store.range(rangeRequest(keys.ticket(value.id), { keysOnly: true }), { signal });
+  async #isWithinQueueTimeout({ value, signal }: Delivery<Job>): Promise<boolean> {
+    const { store, keys } = this.#parts.typeContext;
+    const { kvs } = await store.range(rangeRequest(keys.queueTimeout(value.id), { keysOnly: true }), { signal });
     return kvs.length > 0;
   }
 
   async #dependencies({ delivery, after }: ClaimedTask): Promise<readonly TaskOutcome[]> {
-    const { store } = this.#parts.place;
+    const { store } = this.#parts.typeContext;
     using ctx = new OperationContext(store.clock, { signal: delivery.signal });
     return await outcomesOf(store, after, ctx);
   }
 
-  async #followSignals(): Promise<void> {
-    const { place, perKey, consumer } = this.#parts;
+  async #watchControlKeys(): Promise<void> {
+    const { typeContext, perKey, consumer } = this.#parts;
     const dependencyFailed = (id: string, reason: string): void => {
       const error = taskFailed(id, reason);
-      this.#events.emit("failed", { type: place.type, id, attempt: 0, reason, error, willRetry: false });
+      this.#events.emit("failed", { type: typeContext.type, id, attempt: 0, reason, error, willRetry: false });
     };
-    const joiner = new Joiner(place, (id) => consumer.turnOf(id), dependencyFailed);
-    const gate = new Gate(place, perKey);
-    const cancelled = (id: string, wanted: boolean): void => {
-      if (!wanted) return void this.#cancelled.delete(id);
+    const resolver = new DependencyResolver(typeContext, (id) => consumer.rankFor(id), dependencyFailed);
+    const limiter = new KeyLimiter(typeContext, perKey);
+    const onCancellation = (id: string, isRequested: boolean): void => {
+      if (!isRequested) return void this.#cancelled.delete(id);
       this.#cancelled.add(id);
       this.#running.get(id)?.cancel();
     };
     try {
-      await followSignals(place, { joiner, gate, cancelled }, this.#stop.signal);
+      await watchControlKeys(typeContext, { resolver, limiter, onCancellation }, this.#stop.signal);
     } finally {
-      joiner.close();
-      gate.close();
+      resolver.close();
+      limiter.close();
     }
   }
 }

@@ -27,11 +27,11 @@ import { sharedLeases } from "../../session/ttl-leases.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
 import { type Carrier, needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
-import { namesOf } from "../list-names.ts";
+import { listNames } from "../list-names.ts";
 import { Queue } from "../queue/queue.ts";
-import { type Beside, type MessagePlace, type SendOptions } from "../queue/sender.ts";
+import { type ExtraOps, type MessageLocation, type SendOptions } from "../queue/sender.ts";
 import type { TaskContext } from "./attempt.ts";
-import { Endings } from "./completion-watcher.ts";
+import { CompletionWatcher } from "./completion-watcher.ts";
 import { type Blocked, type Join, type TaskReference } from "./dependencies.ts";
 import { type FailedTasksOptions, removeFailed, retryFailed } from "./failed.ts";
 import { TaskHandle } from "./handle.ts";
@@ -46,11 +46,11 @@ import {
   type ValidatedTaskOptions,
 } from "./options.ts";
 import { countTasks, pageOfTasks, type TaskPage, type TaskPageOptions } from "./page.ts";
-import { Tickets } from "./queue-timeouts.ts";
-import { encodeJson, encodeOpen, type Job, limitPart, TaskKeys } from "./record.ts";
+import { QueueTimeouts } from "./queue-timeouts.ts";
+import { encodeJson, encodeLimitKey, encodeOpen, type Job, TaskKeys } from "./record.ts";
 import { parseInput } from "./schema.ts";
 import { TaskWorker, type TaskWorkerOptions, WORKER } from "./task-worker.ts";
-import type { TaskPlace } from "./type-context.ts";
+import type { TaskTypeContext } from "./type-context.ts";
 
 export type { SubmitOptions, TaskOptions };
 
@@ -64,7 +64,7 @@ export type { SubmitOptions, TaskOptions };
 export type TaskHandler<In, Out, State = unknown> = (input: In, context: TaskContext<State>) => Promise<Out> | Out;
 
 /** A message may lie for a while when a write's outcome is found out: results outlive that. */
-const KEPT_MARGIN_MS = 60_000;
+const RETENTION_MARGIN_MS = 60_000;
 const DAY_MS = 86_400_000;
 /** Submissions that `submitAll` has in flight. */
 const SUBMIT_BATCH = 1_024;
@@ -72,22 +72,22 @@ const SUBMIT_BATCH = 1_024;
 /** `checkSubmission` has checked the input. */
 const JOB: Codec<Job> = { ...json<Job>(), encode: (job) => JSON.stringify(job) };
 
-const sharedStamps = new SharedState<OrderedIds>();
-const sharedTickets = new SharedState<Tickets>();
-const sharedEndings = new SharedState<Endings>();
+const sharedOrderedIds = new SharedState<OrderedIds>();
+const sharedQueueTimeouts = new SharedState<QueueTimeouts>();
+const sharedCompletionWatchers = new SharedState<CompletionWatcher>();
 
 /** Submits, inspects and runs tasks of one type. `Parsed` is the output of its schema, if it has one. */
 export class TaskType<In, Out, Parsed = In> {
   readonly name: string;
   readonly #destination: Destination;
   readonly #queue: Queue<Job>;
-  readonly #place: TaskPlace;
+  readonly #typeContext: TaskTypeContext;
   readonly #orderedIds: OrderedIds;
   readonly #options: Partial<ValidatedTaskOptions>;
-  readonly #tickets: Tickets;
+  readonly #queueTimeouts: QueueTimeouts;
 
   /** @internal `q.tasks` makes them. @throws QuorateError `INVALID_ARGUMENT` */
-  constructor({ sessions, writers, endingsOf }: TaskSurroundings, name: string, options: TaskOptions) {
+  constructor({ sessions, writers, completionWatcherFor }: TaskServices, name: string, options: TaskOptions) {
     options = checkOptions("task type", options, TASK);
     const { keepMs = DAY_MS, attempts = 5, maxLength = Number.POSITIVE_INFINITY } = options;
     const { store } = sessions;
@@ -99,18 +99,18 @@ export class TaskType<In, Out, Parsed = In> {
     const limits = { attempts: Number.POSITIVE_INFINITY, maxLength };
     const owner = { kind: "task", lastAttempt: attempts, backlogPrefixes: [keys.blockedMessages, keys.allKeyed] };
     this.#queue = new Queue<Job>(sessions, writers, name, JOB, limits, owner);
-    this.#orderedIds = sharedStamps.get(store, name, () => new OrderedIds(store));
-    const kept = sharedLeases(store, keys.records, keepMs, KEPT_MARGIN_MS);
-    this.#place = {
+    this.#orderedIds = sharedOrderedIds.get(store, name, () => new OrderedIds(store));
+    const resultLeases = sharedLeases(store, keys.records, keepMs, RETENTION_MARGIN_MS);
+    this.#typeContext = {
       type: name,
       store,
       layout: this.#queue.layout,
       keys,
-      kept,
-      endingsOf,
+      resultLeases,
+      completionWatcherFor,
       enqueue: this.#enqueue.bind(this),
     };
-    this.#tickets = sharedTickets.get(store, name, () => new Tickets(store, keys));
+    this.#queueTimeouts = sharedQueueTimeouts.get(store, name, () => new QueueTimeouts(store, keys));
     observeDepth(store, this.#destination, this);
   }
 
@@ -123,10 +123,10 @@ export class TaskType<In, Out, Parsed = In> {
    * @internal `submit`, with writes in the same transaction, and conditions: where they do not hold it counts as a
    * duplicate.
    */
-  async submitWith(input: In, options: SubmitOptions, beside: Beside): Promise<TaskHandle<Out>> {
+  async submitWith(input: In, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out>> {
     options = checkSubmission("tasks.submit", input, options);
     if (this.#options.schema !== undefined) await this.#validate("tasks.submit", input);
-    return await this.#submit(input, options, beside);
+    return await this.#submit(input, options, extraOps);
   }
 
   /**
@@ -161,41 +161,41 @@ export class TaskType<In, Out, Parsed = In> {
     if (schema !== undefined) await parseInput(schema, received, `${call}: input`);
   }
 
-  async #submit(input: In, options: SubmitOptions, beside: Beside, trace?: Carrier): Promise<TaskHandle<Out>> {
+  async #submit(input: In, options: SubmitOptions, extraOps: ExtraOps, trace?: Carrier): Promise<TaskHandle<Out>> {
     if (needsSendSpan(this.#destination)) {
-      return await traceSend(this.#destination, {}, ({ headers }) => this.#submit(input, options, beside, headers));
+      return await traceSend(this.#destination, {}, ({ headers }) => this.#submit(input, options, extraOps, headers));
     }
     const { id = this.#orderedIds.next(), queueMs, key, after = [], delayMs = 0 } = options;
     // JSON cannot represent Infinity.
     const attempts = options.attempts && Math.min(options.attempts, Number.MAX_SAFE_INTEGER);
     const job: Job = { id, input, queueMs, key, attempts, trace, joins: after.length > 0 ? true : undefined };
-    if (queueMs !== undefined) await this.#tickets.open(id, delayMs + queueMs, tryOnceIfZeroTimeout(options));
-    const record = this.#place.keys.record(id);
+    if (queueMs !== undefined) await this.#queueTimeouts.start(id, delayMs + queueMs, tryOnceIfZeroTimeout(options));
+    const record = this.#typeContext.keys.record(id);
     const isNew = await this.#enqueue(job, options, {
-      compare: [isAbsent(record), ...(beside.compare ?? [])],
-      success: beside.success,
+      compare: [isAbsent(record), ...(extraOps.compare ?? [])],
+      success: extraOps.success,
     });
-    return new TaskHandle(this.#place, id, !isNew);
+    return new TaskHandle(this.#typeContext, id, !isNew);
   }
 
-  async #enqueue(job: Job, options: SubmitOptions, beside: Beside): Promise<boolean> {
+  async #enqueue(job: Job, options: SubmitOptions, extraOps: ExtraOps): Promise<boolean> {
     const { id, key } = job;
     const { after = [], join = "all" } = options;
-    const { keys } = this.#place;
-    const part = key === undefined ? null : limitPart(key);
+    const { keys } = this.#typeContext;
+    const part = key === undefined ? null : encodeLimitKey(key);
     const headers = key === undefined ? {} : { headers: { [TASK_HEADER]: id } };
-    const { duplicate } = await this.#queue.sendWith(job, { ...sendOptions(options), ...headers }, (place) => ({
-      compare: beside.compare ?? [],
+    const { duplicate } = await this.#queue.sendWith(job, { ...sendOptions(options), ...headers }, (location) => ({
+      compare: extraOps.compare ?? [],
       hasOneAttempt: job.attempts === 1,
       success: [
-        putOp(keys.record(id), encodeOpen(place, key)),
-        ...(after.length === 0 ? [] : [putOp(keys.blocked(id), encodeJson(blockedOf(place, after, join, key)))]),
-        ...beside.success,
+        putOp(keys.record(id), encodeOpen(location, key)),
+        ...(after.length === 0 ? [] : [putOp(keys.blocked(id), encodeJson(blockedOf(location, after, join, key)))]),
+        ...extraOps.success,
       ],
       ...(after.length > 0
-        ? { apart: { key: keys.blockedMessage(id), marks: [] } }
+        ? { deferred: { key: keys.blockedMessage(id), wakeKeys: [] } }
         : part !== null
-          ? { apart: { key: `${keys.keyed(part)}${place.token}`, marks: [keys.keyMark(part)] } }
+          ? { deferred: { key: `${keys.keyed(part)}${location.token}`, wakeKeys: [keys.backlogMarker(part)] } }
           : {}),
     }));
     return !duplicate;
@@ -204,7 +204,7 @@ export class TaskType<In, Out, Parsed = In> {
   /** Returns a handle to a task submitted by any process. */
   handle(id: string): TaskHandle<Out> {
     identifier(id, "tasks.handle", "id");
-    return new TaskHandle(this.#place, id, true);
+    return new TaskHandle(this.#typeContext, id, true);
   }
 
   /** Starts a worker that runs tasks of this type with `handler`. */
@@ -225,7 +225,7 @@ export class TaskType<In, Out, Parsed = In> {
           };
     const consumer = this.#queue.consumer({ prefetch: concurrency });
     return new TaskWorker(
-      { place: this.#place, consumer, limits: { runMs, startMs, heartbeatMs }, perKey, attempts, retry },
+      { typeContext: this.#typeContext, consumer, limits: { runMs, startMs, heartbeatMs }, perKey, attempts, retry },
       run,
       options,
     );
@@ -249,7 +249,7 @@ export class TaskType<In, Out, Parsed = In> {
   /** Counts unfinished tasks. `blocked` tasks are waiting for dependencies or per-key limits. */
   async length(options?: CallOptions): Promise<TaskCounts> {
     options = checkOptions("tasks.length", options, is.READ);
-    const { store, keys } = this.#place;
+    const { store, keys } = this.#typeContext;
     const success = [keys.blockedMessages, keys.allKeyed].map((prefix) => {
       const { key, rangeEnd } = prefixRange(prefix);
       return getOp(key, { rangeEnd, countOnly: true });
@@ -262,27 +262,27 @@ export class TaskType<In, Out, Parsed = In> {
 
   /** Yields unfinished tasks and retained finished tasks, in ID order. */
   list(options?: TaskListOptions): AsyncGenerator<TaskSummary, void, undefined> {
-    return listTasks(this.#place, options);
+    return listTasks(this.#typeContext, options);
   }
 
   /** Counts unfinished and retained tasks by state, in one request. */
   async counts(options?: CallOptions): Promise<Record<TaskState, number>> {
-    return await countTasks(this.#place, checkOptions("tasks.counts", options, is.READ));
+    return await countTasks(this.#typeContext, checkOptions("tasks.counts", options, is.READ));
   }
 
   /** Returns a page of tasks, examining at most 1,000. Continue until `cursor` is null. Pages are not a snapshot. */
   page(options?: TaskPageOptions): Promise<TaskPage> {
-    return pageOfTasks(this.#place, options);
+    return pageOfTasks(this.#typeContext, options);
   }
 
   /** Retries failed tasks as `TaskHandle.retry` does, dependencies first, and returns their number. Not atomic. */
   retryFailed(options?: FailedTasksOptions): Promise<number> {
-    return retryFailed(this.#place, options);
+    return retryFailed(this.#typeContext, options);
   }
 
   /** Deletes failed tasks and returns their number. Not atomic. */
   removeFailed(options?: FailedTasksOptions): Promise<number> {
-    return removeFailed(this.#place, options);
+    return removeFailed(this.#typeContext, options);
   }
 }
 
@@ -294,10 +294,10 @@ export interface TaskCounts {
 }
 
 /** What all types of a program have in common. */
-export interface TaskSurroundings {
+export interface TaskServices {
   readonly sessions: SessionSource;
   readonly writers: SessionSource;
-  readonly endingsOf: (type: string) => Endings;
+  readonly completionWatcherFor: (type: string) => CompletionWatcher;
 }
 
 function checkSubmission(call: string, input: unknown, options: SubmitOptions): SubmitOptions {
@@ -312,9 +312,14 @@ function checkSubmission(call: string, input: unknown, options: SubmitOptions): 
   return options;
 }
 
-function blockedOf(place: MessagePlace, after: readonly TaskReference[], join: Join, key: string | undefined): Blocked {
+function blockedOf(
+  location: MessageLocation,
+  after: readonly TaskReference[],
+  join: Join,
+  key: string | undefined,
+): Blocked {
   const references = after.map(({ type, id }) => ({ type, id }));
-  return { ...place, after: references, join, ...(key === undefined ? {} : { key }) };
+  return { ...location, after: references, join, ...(key === undefined ? {} : { key }) };
 }
 
 function sendOptions({ priority, delayMs, affinity, signal, timeoutMs }: SubmitOptions): SendOptions {
@@ -332,13 +337,8 @@ export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskT
   readonly #handler: TaskHandler<Parsed, Out, State>;
 
   /** @internal `q.tasks.define()` makes them. */
-  constructor(
-    surroundings: TaskSurroundings,
-    name: string,
-    handler: TaskHandler<Parsed, Out, State>,
-    options: TaskOptions,
-  ) {
-    super(surroundings, name, options);
+  constructor(services: TaskServices, name: string, handler: TaskHandler<Parsed, Out, State>, options: TaskOptions) {
+    super(services, name, options);
     this.#handler = handler;
   }
 
@@ -360,14 +360,18 @@ export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskT
  * ```
  */
 export class Tasks {
-  readonly #surroundings: TaskSurroundings;
+  readonly #services: TaskServices;
 
   /** @internal `q.tasks` is one. */
   constructor(sessions: SessionSource, writers: SessionSource) {
     const { store } = sessions;
-    const endingsOf = (type: string): Endings =>
-      sharedEndings.get(store, type, () => new Endings(store, new TaskKeys(namePrefix("task", type))));
-    this.#surroundings = { sessions, writers, endingsOf };
+    const completionWatcherFor = (type: string): CompletionWatcher =>
+      sharedCompletionWatchers.get(
+        store,
+        type,
+        () => new CompletionWatcher(store, new TaskKeys(namePrefix("task", type))),
+      );
+    this.#services = { sessions, writers, completionWatcherFor };
   }
 
   /** Defines a task type whose input is validated and typed by `options.schema`. */
@@ -388,7 +392,7 @@ export class Tasks {
     options: TaskOptions = {},
   ): TaskDefinition<In, Out, State> {
     is.callback(handler, "tasks.define", "handler");
-    return new TaskDefinition(this.#surroundings, name, handler, options);
+    return new TaskDefinition(this.#services, name, handler, options);
   }
 
   /** Returns a task type without a handler, whose input is validated and typed by `options.schema`. */
@@ -396,12 +400,12 @@ export class Tasks {
   /** Returns a task type without a handler, for submitting tasks and awaiting their results. */
   type<In, Out>(name: string, options?: TaskOptions): TaskType<In, Out>;
   type<In, Out>(name: string, options: TaskOptions = {}): TaskType<In, Out> {
-    return new TaskType(this.#surroundings, name, options);
+    return new TaskType(this.#services, name, options);
   }
 
   /** Yields the names of the types that have tasks, in sorted order. */
   async *types(options?: CallOptions): AsyncGenerator<string, void, undefined> {
     options = checkOptions("tasks.types", options, is.CALL);
-    yield* namesOf(this.#surroundings.sessions.store, "task", options);
+    yield* listNames(this.#services.sessions.store, "task", options);
   }
 }

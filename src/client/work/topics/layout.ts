@@ -6,7 +6,7 @@ import { prefixEnd } from "../../kv/requests.ts";
 import { murmur3 } from "../../placement/murmur3.ts";
 
 /** Greater than "." and less than every digit of a later place: behind one place, before the next. */
-const BEHIND = "/";
+const AFTER_OFFSET = "/";
 
 export class TopicLayout {
   readonly prefix: ByteString;
@@ -18,32 +18,32 @@ export class TopicLayout {
   }
 
   /** A message: its name says where it is in its partition, and how large it is. */
-  message(partition: number, place: ByteString, bytes: number): ByteString {
-    return `${this.log(partition)}${place}.${bytes.toString(16)}`;
+  message(partition: number, offset: ByteString, bytes: number): ByteString {
+    return `${this.log(partition)}${offset}.${bytes.toString(16)}`;
   }
   log(partition: number): ByteString {
     return `${this.prefix}l/${hex(partition, 2)}/`;
   }
   /** What comes after a place in a partition. */
-  after(partition: number, place: ByteString): { readonly key: ByteString; readonly rangeEnd: ByteString } {
-    return { key: `${this.log(partition)}${place}${BEHIND}`, rangeEnd: prefixEnd(this.log(partition)) };
+  after(partition: number, offset: ByteString): { readonly key: ByteString; readonly rangeEnd: ByteString } {
+    return { key: `${this.log(partition)}${offset}${AFTER_OFFSET}`, rangeEnd: prefixEnd(this.log(partition)) };
   }
   /** What is at a place or before. */
-  upTo(partition: number, place: ByteString): { readonly key: ByteString; readonly rangeEnd: ByteString } {
-    return { key: this.log(partition), rangeEnd: `${this.log(partition)}${place}${BEHIND}` };
+  upTo(partition: number, offset: ByteString): { readonly key: ByteString; readonly rangeEnd: ByteString } {
+    return { key: this.log(partition), rangeEnd: `${this.log(partition)}${offset}${AFTER_OFFSET}` };
   }
   /** Says which chunks belong to a message. */
-  large(partition: number, place: ByteString): ByteString {
-    return `${this.allLarge(partition)}${place}`;
+  large(partition: number, offset: ByteString): ByteString {
+    return `${this.allLarge(partition)}${offset}`;
   }
   allLarge(partition: number): ByteString {
     return `${this.prefix}y/${hex(partition, 2)}/`;
   }
-  chunk(token: ByteString, at: number): ByteString {
-    return `${this.chunks(token)}${hex(at, 4)}`;
+  chunk(messageId: ByteString, at: number): ByteString {
+    return `${this.chunks(messageId)}${hex(at, 4)}`;
   }
-  chunks(token: ByteString): ByteString {
-    return `${this.prefix}b/${token}/`;
+  chunks(messageId: ByteString): ByteString {
+    return `${this.prefix}b/${messageId}/`;
   }
   /** The last place that retention took when nothing was behind it: a place does not come back, whatever clocks say. */
   floor(partition: number): ByteString {
@@ -64,8 +64,8 @@ export class TopicLayout {
     return `${this.prefix}g/`;
   }
 
-  group(part: ByteString): GroupLayout {
-    return new GroupLayout(this, part);
+  group(encodedName: ByteString): GroupLayout {
+    return new GroupLayout(this, encodedName);
   }
   /** Of all groups: everything up to this place is done. */
   positions(partition: number): ByteString {
@@ -75,7 +75,7 @@ export class TopicLayout {
     return key.slice(this.positions(partition).length);
   }
   /** What all who use it must agree on. */
-  get terms(): ByteString {
+  get partitionCount(): ByteString {
     return `${this.prefix}t`;
   }
 
@@ -88,21 +88,21 @@ export class TopicLayout {
 export class GroupLayout {
   readonly prefix: ByteString;
   /** The group's name, as a part of keys. */
-  readonly part: ByteString;
+  readonly encodedName: ByteString;
   readonly #topic: TopicLayout;
 
-  constructor(topic: TopicLayout, part: ByteString) {
+  constructor(topic: TopicLayout, encodedName: ByteString) {
     this.#topic = topic;
-    this.part = part;
-    this.prefix = `${topic.groups}${part}/`;
+    this.encodedName = encodedName;
+    this.prefix = `${topic.groups}${encodedName}/`;
   }
 
   /** Everything up to this place is done. */
   position(partition: number): ByteString {
-    return `${this.#topic.positions(partition)}${this.part}`;
+    return `${this.#topic.positions(partition)}${this.encodedName}`;
   }
   /** Up to which place messages were begun: those that a dead member may have died of. */
-  begun(partition: number): ByteString {
+  clearStarted(partition: number): ByteString {
     return `${this.prefix}e/${hex(partition, 2)}`;
   }
   /** Who has a partition, on its lease. */
@@ -113,15 +113,15 @@ export class GroupLayout {
     return `${this.prefix}c/`;
   }
   /** Done, though something before is not. */
-  done(partition: number, place: ByteString): ByteString {
-    return `${this.allDone(partition)}${place}`;
+  done(partition: number, offset: ByteString): ByteString {
+    return `${this.allDone(partition)}${offset}`;
   }
   allDone(partition: number): ByteString {
     return `${this.prefix}f/${hex(partition, 2)}/`;
   }
   /** How often a message was begun: of those that failed, or whose member died. */
-  attempts(partition: number, place: ByteString): ByteString {
-    return `${this.allAttempts(partition)}${place}`;
+  attempts(partition: number, offset: ByteString): ByteString {
+    return `${this.allAttempts(partition)}${offset}`;
   }
   allAttempts(partition: number): ByteString {
     return `${this.prefix}a/${hex(partition, 2)}/`;
@@ -133,21 +133,21 @@ export class GroupLayout {
   get allLost(): ByteString {
     return `${this.prefix}v/`;
   }
-  dead(partition: number, place: ByteString): ByteString {
-    return `${this.allDead}${hex(partition, 2)}-${place}`;
+  dead(partition: number, offset: ByteString): ByteString {
+    return `${this.allDead}${hex(partition, 2)}-${offset}`;
   }
   get allDead(): ByteString {
     return `${this.prefix}x/`;
   }
   /** Dead letters that are to be tried again. */
-  again(partition: number, place: ByteString): ByteString {
-    return `${this.allAgain(partition)}${place}`;
+  replay(partition: number, offset: ByteString): ByteString {
+    return `${this.allReplays(partition)}${offset}`;
   }
-  allAgain(partition: number): ByteString {
+  allReplays(partition: number): ByteString {
     return `${this.prefix}j/${hex(partition, 2)}/`;
   }
-  placeOfAgain(partition: number, key: ByteString): ByteString {
-    return key.slice(this.allAgain(partition).length);
+  offsetOfReplay(partition: number, key: ByteString): ByteString {
+    return key.slice(this.allReplays(partition).length);
   }
   /** Who is a member, on its lease. */
   member(id: ByteString): ByteString {
@@ -162,7 +162,7 @@ export class GroupLayout {
 }
 
 /** The place that a message's key says. */
-export function placeOfMessage(layout: TopicLayout, partition: number, key: ByteString): ByteString {
+export function offsetOfMessage(layout: TopicLayout, partition: number, key: ByteString): ByteString {
   const from = layout.log(partition).length;
   return key.slice(from, from + STAMP_LENGTH);
 }

@@ -14,43 +14,43 @@ export const BEGINNING: ByteString = hex(0, STAMP_LENGTH);
 /** A consumer group's start or seek position. `time` (`Date` or Unix ms) selects the first message at or after it. */
 export type TopicFrom = "earliest" | "latest" | { readonly time: Date | number } | { readonly offset: string };
 
-export interface Place {
+export interface ParsedOffset {
   readonly partition: number;
-  readonly place: ByteString;
+  readonly partitionOffset: ByteString;
 }
 
-export function offsetOf(partition: number, place: ByteString): string {
-  return `${hex(partition, 2)}-${place}`;
+export function formatOffset(partition: number, offset: ByteString): string {
+  return `${hex(partition, 2)}-${offset}`;
 }
 
 /** @throws QuorateError `INVALID_ARGUMENT` */
-export function placeOfOffset(offset: string, partitions: number): Place {
+export function parseOffset(offset: string, partitions: number): ParsedOffset {
   is.string(offset, "topic position", "offset");
-  const [, first = "", place = ""] = /^([0-9a-f]{2})-([0-9a-f]{14})$/.exec(offset) ?? [];
+  const [, first = "", partitionOffset = ""] = /^([0-9a-f]{2})-([0-9a-f]{14})$/.exec(offset) ?? [];
   const partition = Number.parseInt(first, 16);
   if (!(partition < partitions)) {
     throw invalidArgument(
       `${JSON.stringify(offset)} is not an offset of this topic: use one from a message or from publish()`,
     );
   }
-  return { partition, place };
+  return { partition, partitionOffset };
 }
 
 /** The last place before a moment. @throws QuorateError `INVALID_ARGUMENT` */
-export function placeBefore(time: Date | number): ByteString {
+export function offsetBeforeTime(time: Date | number): ByteString {
   const ms = typeof time === "number" ? time : time.getTime();
   if (!(ms >= 0 && ms < 2 ** 41))
     throw badValue(time, "topic position", "time", "give a valid Date, or milliseconds of Unix time");
   const stamp = stampOfTime(ms);
-  return stamp === BEGINNING ? BEGINNING : placeUnder(stamp);
+  return stamp === BEGINNING ? BEGINNING : previousOffset(stamp);
 }
 
 /** The place before a place. */
-export function placeUnder(place: ByteString): ByteString {
-  return hex(Math.max(0, Number.parseInt(place, 16) - 1), STAMP_LENGTH);
+export function previousOffset(offset: ByteString): ByteString {
+  return hex(Math.max(0, Number.parseInt(offset, 16) - 1), STAMP_LENGTH);
 }
 
 /** When the message at a place was published, by its publisher's clock; ms of Unix time. */
-export function timeOfPlace(place: ByteString): number {
-  return timeOfStamp(place);
+export function timeOfOffset(offset: ByteString): number {
+  return timeOfStamp(offset);
 }

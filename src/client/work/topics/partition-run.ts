@@ -11,7 +11,7 @@ import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import { deleteOp, getOp, prefixEnd, prefixRange, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import type { Claim } from "../queue/claim.ts";
-import { type GroupLayout, placeOfMessage, type TopicLayout } from "./layout.ts";
+import { type GroupLayout, offsetOfMessage, type TopicLayout } from "./layout.ts";
 import { BEGINNING } from "./offset.ts";
 import { decodeRecord, encodeRecord } from "./record.ts";
 import { type Entry, Window } from "./window.ts";
@@ -23,12 +23,12 @@ export interface PartitionParts {
   readonly partition: number;
   readonly claim: Claim;
   /** Something may be handed out now. */
-  readonly changed: () => void;
+  readonly onChange: () => void;
   /** It is over: released, or lost. */
-  readonly ended: (run: PartitionRun) => void;
+  readonly onEnd: (run: PartitionRun) => void;
 }
 
-interface Acknowledged {
+interface PendingAck {
   readonly entry: Entry;
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
@@ -38,8 +38,8 @@ const PAGE = 64;
 /** Not done, of what was read. */
 const WINDOW = 256;
 /** Done behind one that is not: what is beyond waits for that one. */
-const MOST_BEHIND = 10_000;
-const MOST_MARKS = 40;
+const MAX_OUT_OF_ORDER = 10_000;
+const MAX_MARKERS_PER_TXN = 40;
 
 export class PartitionRun {
   readonly partition: number;
@@ -47,29 +47,29 @@ export class PartitionRun {
   readonly #parts: PartitionParts;
   #window: Window | null = null;
   /** Up to where it is noted in the store that messages were begun. */
-  #begunUpTo = BEGINNING;
-  #hasMarks = false;
+  #startedUpTo = BEGINNING;
+  #hasMarkers = false;
   #hasAttempts = false;
   #isDirty = true;
   #isFilling = false;
   #isCommitting = false;
   #isReleasing = false;
-  #acknowledged: Acknowledged[] = [];
+  #pendingAcks: PendingAck[] = [];
   /** How often messages had been begun when it was claimed. */
-  #counts: ReadonlyMap<ByteString, number> = new Map();
+  #attemptCounts: ReadonlyMap<ByteString, number> = new Map();
   /** What was done behind the position then. */
-  #marks: ReadonlySet<ByteString> = new Set();
+  #markers: ReadonlySet<ByteString> = new Set();
 
   constructor(parts: PartitionParts) {
     this.#parts = parts;
     this.partition = parts.partition;
     this.claim = parts.claim;
     parts.claim.onEnd((reason) => {
-      for (const { reject } of this.#acknowledged.splice(0)) reject(reason);
+      for (const { reject } of this.#pendingAcks.splice(0)) reject(reason);
       // Not before whoever made it knows it.
-      parts.store.clock.afterEvent(() => parts.ended(this));
+      parts.store.clock.afterEvent(() => parts.onEnd(this));
     });
-    this.#drive(this.#begin());
+    this.#runInBackground(this.#load());
   }
 
   get releasing(): boolean {
@@ -96,59 +96,59 @@ export class PartitionRun {
   }
 
   /** It was handed out, and nobody says what becomes of it: it is handed out again, after a while. */
-  giveBack(entry: Entry, delayMs = 0): void {
+  requeue(entry: Entry, delayMs = 0): void {
     this.#window?.settle(entry, "waiting", delayMs === 0 ? 0 : this.#parts.store.clock.now() + delayMs);
     this.#finishRelease();
   }
 
   /** Done. Resolves when that is in the store. @throws QuorateError `FENCED` */
-  done(entry: Entry): Promise<void> {
+  ack(entry: Entry): Promise<void> {
     if (!this.claim.held) return Promise.reject(this.claim.reason);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.#window?.settle(entry, "done");
-    this.#acknowledged.push({ entry, resolve, reject });
+    this.#pendingAcks.push({ entry, resolve, reject });
     this.#commit();
-    this.#parts.changed();
+    this.#parts.onChange();
     return promise;
   }
 
   /** Done, with what is written in the same transaction. @throws QuorateError `FENCED` */
-  async doneWith(entry: Entry, beside: readonly RequestOp[]): Promise<void> {
+  async ackWith(entry: Entry, extraOps: readonly RequestOp[]): Promise<void> {
     const { group, partition } = this.#parts;
-    const mark = entry.isAgain
-      ? [deleteOp(group.again(partition, entry.place)), deleteOp(group.attempts(partition, entry.place))]
-      : [putOp(group.done(partition, entry.place), "")];
-    await this.#write([...mark, ...beside]);
-    this.#hasMarks = true;
+    const ackOps = entry.isReplay
+      ? [deleteOp(group.replay(partition, entry.offset)), deleteOp(group.attempts(partition, entry.offset))]
+      : [putOp(group.done(partition, entry.offset), "")];
+    await this.#write([...ackOps, ...extraOps]);
+    this.#hasMarkers = true;
     entry.isMarked = true;
     this.#window?.settle(entry, "done");
     this.#commit();
-    this.#parts.changed();
+    this.#parts.onChange();
   }
 
   /** A dead letter. @throws QuorateError `FENCED` */
-  async bury(entry: Entry, reason: string, beside: readonly RequestOp[]): Promise<void> {
+  async deadLetter(entry: Entry, reason: string, extraOps: readonly RequestOp[]): Promise<void> {
     const { group, partition, store } = this.#parts;
     const { envelope, payload } = entry.record;
     const dead = { reason, at: store.clock.wallClock(), attempts: entry.attempts };
     const value = encodeRecord({ ...envelope, dead }, payload);
-    await this.doneWith(entry, [putOp(group.dead(partition, entry.place), value), ...beside]);
+    await this.ackWith(entry, [putOp(group.dead(partition, entry.offset), value), ...extraOps]);
   }
 
   /** To be begun again after a while. @throws QuorateError `FENCED` */
-  async again(entry: Entry, delayMs: number): Promise<void> {
-    await this.count(entry, entry.attempts);
+  async retry(entry: Entry, delayMs: number): Promise<void> {
+    await this.recordAttempts(entry, entry.attempts);
     const { clock } = this.#parts.store;
     this.#window?.settle(entry, "waiting", clock.now() + Math.max(delayMs, 1));
     this.#finishRelease();
-    this.#parts.changed();
+    this.#parts.onChange();
   }
 
   /** Notes how often it was begun. @throws QuorateError `FENCED` */
-  async count(entry: Entry, attempts: number): Promise<void> {
+  async recordAttempts(entry: Entry, attempts: number): Promise<void> {
     const { group, partition } = this.#parts;
     this.#hasAttempts = true;
-    await this.#write([putOp(group.attempts(partition, entry.place), `${attempts}`)]);
+    await this.#write([putOp(group.attempts(partition, entry.offset), `${attempts}`)]);
   }
 
   /** @throws QuorateError `FENCED` */
@@ -163,70 +163,70 @@ export class PartitionRun {
   }
 
   /** `release`; resolves when others can have it, at once if somebody must settle something first. */
-  async released(): Promise<void> {
+  async releaseAndWait(): Promise<void> {
     this.release();
-    if (!this.claim.held || (this.#window?.out ?? 0) > 0) return;
+    if (!this.claim.held || (this.#window?.inFlight ?? 0) > 0) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.claim.onEnd(() => resolve());
     await promise;
   }
 
-  async #begin(): Promise<void> {
+  async #load(): Promise<void> {
     const { group, partition, layout } = this.#parts;
-    const answers = await this.claim.readAll([
+    const responses = await this.claim.readAll([
       getOp(group.position(partition)),
-      getOp(group.begun(partition)),
+      getOp(group.clearStarted(partition)),
       getOp(group.allDone(partition), { rangeEnd: prefixEnd(group.allDone(partition)), keysOnly: true }),
       getOp(group.allAttempts(partition), { rangeEnd: prefixEnd(group.allAttempts(partition)) }),
     ]);
-    const [position, begun, done, attempts] = [0, 1, 2, 3].map((at) => rangeAt(answers, at).kvs);
+    const [position, started, done, attempts] = [0, 1, 2, 3].map((at) => rangeAt(responses, at).kvs);
     const from = position?.[0]?.value ?? BEGINNING;
-    this.#begunUpTo = begun?.[0]?.value ?? BEGINNING;
-    const marks = new Set(done?.map(({ key }) => key.slice(group.allDone(partition).length)));
+    this.#startedUpTo = started?.[0]?.value ?? BEGINNING;
+    const markers = new Set(done?.map(({ key }) => key.slice(group.allDone(partition).length)));
     const counts = new Map(
       attempts?.map(({ key, value }) => [key.slice(group.allAttempts(partition).length), Number(value)]),
     );
-    this.#hasMarks = marks.size > 0;
+    this.#hasMarkers = markers.size > 0;
     this.#hasAttempts = counts.size > 0;
     const window = new Window(from);
     // What a member before may have begun comes first, with what is known of it.
-    while (this.claim.held && window.readUpTo < this.#begunUpTo) {
+    while (this.claim.held && window.readUpTo < this.#startedUpTo) {
       const { key } = layout.after(partition, window.readUpTo);
-      const { rangeEnd } = layout.upTo(partition, this.#begunUpTo);
+      const { rangeEnd } = layout.upTo(partition, this.#startedUpTo);
       const kvs = await this.claim.read(rangeRequest(key, { rangeEnd, limit: PAGE }));
-      window.add(kvs.map((kv) => this.#entry(kv.key, kv.value, { marks, counts, isSuspect: true })));
+      window.add(kvs.map((kv) => this.#entry(kv.key, kv.value, { markers, counts, isSuspect: true })));
       if (kvs.length < PAGE) break;
     }
-    this.#counts = counts;
-    this.#marks = marks;
+    this.#attemptCounts = counts;
+    this.#markers = markers;
     this.#window = window;
-    await this.#readAgain();
+    await this.#readReplays();
     this.#fill();
     this.#finishRelease();
-    this.#parts.changed();
+    this.#parts.onChange();
   }
 
   #entry(
     key: ByteString,
     value: ByteString,
     known: {
-      readonly marks: ReadonlySet<ByteString>;
+      readonly markers: ReadonlySet<ByteString>;
       readonly counts: ReadonlyMap<ByteString, number>;
       readonly isSuspect: boolean;
-      readonly isAgain?: boolean;
+      readonly isReplay?: boolean;
     },
   ): Entry {
     const { layout, partition, group } = this.#parts;
-    const { isAgain = false, isSuspect } = known;
-    const place = isAgain ? group.placeOfAgain(partition, key) : placeOfMessage(layout, partition, key);
-    const isDone = known.marks.has(place) && !isAgain;
+    const { isReplay = false, isSuspect } = known;
+    const offset = isReplay ? group.offsetOfReplay(partition, key) : offsetOfMessage(layout, partition, key);
+    const isDone = known.markers.has(offset) && !isReplay;
     return {
-      place,
+      offset,
       record: decodeRecord(key, value),
-      isAgain,
+      isReplay,
       isSuspect,
       // Begun at least once, if it was not noted how often.
-      attempts: known.counts.get(place) ?? (isSuspect && !isAgain ? 1 : 0),
+      attempts: known.counts.get(offset) ?? (isSuspect && !isReplay ? 1 : 0),
       state: isDone ? "done" : "waiting",
       isMarked: isDone,
       notBefore: 0,
@@ -237,9 +237,9 @@ export class PartitionRun {
   #fill(): void {
     const window = this.#window;
     if (window === null || this.#isFilling || !this.#isDirty || this.#isReleasing || !this.claim.held) return;
-    if (window.size >= WINDOW - PAGE || window.marks >= MOST_BEHIND) return;
+    if (window.size >= WINDOW - PAGE || window.markerCount >= MAX_OUT_OF_ORDER) return;
     this.#isFilling = true;
-    this.#drive(
+    this.#runInBackground(
       this.#readPage(window).finally(() => {
         this.#isFilling = false;
         this.#fill();
@@ -250,37 +250,37 @@ export class PartitionRun {
   async #readPage(window: Window): Promise<void> {
     const { layout, partition, group } = this.#parts;
     this.#isDirty = false;
-    await this.#readAgain();
+    await this.#readReplays();
     const { key, rangeEnd } = layout.after(partition, window.readUpTo);
     const kvs = await this.claim.read(rangeRequest(key, { rangeEnd, limit: PAGE }));
     if (kvs.length === PAGE) this.#isDirty = true;
-    const known = { marks: this.#marks, counts: this.#counts, isSuspect: false };
+    const known = { markers: this.#markers, counts: this.#attemptCounts, isSuspect: false };
     const entries = kvs.map((kv) => this.#entry(kv.key, kv.value, known));
-    const last = entries.at(-1)?.place;
+    const last = entries.at(-1)?.offset;
     if (last === undefined) return;
-    if (last > this.#begunUpTo) {
-      await this.#write([putOp(group.begun(partition), last)]);
-      this.#begunUpTo = last;
+    if (last > this.#startedUpTo) {
+      await this.#write([putOp(group.clearStarted(partition), last)]);
+      this.#startedUpTo = last;
     }
     window.add(entries);
     // The position may pass those that were done before.
     if (entries.some(({ isMarked }) => isMarked)) this.#commit();
-    this.#parts.changed();
+    this.#parts.onChange();
   }
 
   /** Dead letters that are to be tried again. */
-  async #readAgain(): Promise<void> {
+  async #readReplays(): Promise<void> {
     const { group, partition } = this.#parts;
-    const { key, rangeEnd } = prefixRange(group.allAgain(partition));
+    const { key, rangeEnd } = prefixRange(group.allReplays(partition));
     const kvs = await this.claim.read(rangeRequest(key, { rangeEnd, limit: PAGE }));
     const none: ReadonlySet<ByteString> = new Set();
     const entries = kvs.map((kv) =>
-      this.#entry(kv.key, kv.value, { marks: none, counts: this.#counts, isSuspect: true, isAgain: true }),
+      this.#entry(kv.key, kv.value, { markers: none, counts: this.#attemptCounts, isSuspect: true, isReplay: true }),
     );
-    const unknown = entries.filter(({ place }) => this.#window?.hasAgain(place) === false);
+    const unknown = entries.filter(({ offset }) => this.#window?.hasReplay(offset) === false);
     if (unknown.length === 0) return;
     this.#window?.add(unknown);
-    this.#parts.changed();
+    this.#parts.onChange();
   }
 
   /** Writes what was settled, one transaction at a time. */
@@ -289,10 +289,10 @@ export class PartitionRun {
     this.#isCommitting = true;
     // What is settled in one turn goes together.
     this.#parts.store.clock.afterEvent(() => {
-      this.#drive(
+      this.#runInBackground(
         this.#commitAll().finally(() => {
           this.#isCommitting = false;
-          if (this.#acknowledged.length > 0 && this.claim.held) this.#commit();
+          if (this.#pendingAcks.length > 0 && this.claim.held) this.#commit();
           else this.#finishRelease();
         }),
       );
@@ -303,14 +303,14 @@ export class PartitionRun {
     const window = this.#window;
     if (window === null) return;
     for (;;) {
-      const progress = window.progress(MOST_MARKS);
+      const progress = window.progress(MAX_MARKERS_PER_TXN);
       const operations = this.#operations(progress.position, progress.unmarked);
       if (operations.length === 0) return;
       await this.#write(operations);
-      window.written(progress);
+      window.onCommitted(progress);
       const { position } = window;
-      this.#acknowledged = this.#acknowledged.filter(({ entry, resolve }) => {
-        if (!entry.isMarked && (entry.isAgain || entry.place > position)) return true;
+      this.#pendingAcks = this.#pendingAcks.filter(({ entry, resolve }) => {
+        if (!entry.isMarked && (entry.isReplay || entry.offset > position)) return true;
         resolve();
         return false;
       });
@@ -324,16 +324,16 @@ export class PartitionRun {
     if (position !== null) {
       operations.push(putOp(group.position(partition), position));
       const end = `${position}/`;
-      if (this.#hasMarks) operations.push(deleteOp(group.allDone(partition), group.done(partition, end)));
+      if (this.#hasMarkers) operations.push(deleteOp(group.allDone(partition), group.done(partition, end)));
       if (this.#hasAttempts) operations.push(deleteOp(group.allAttempts(partition), group.attempts(partition, end)));
     }
     for (const entry of unmarked) {
-      if (entry.isAgain) {
-        operations.push(deleteOp(group.again(partition, entry.place)));
-        if (position === null) operations.push(deleteOp(group.attempts(partition, entry.place)));
+      if (entry.isReplay) {
+        operations.push(deleteOp(group.replay(partition, entry.offset)));
+        if (position === null) operations.push(deleteOp(group.attempts(partition, entry.offset)));
       } else {
-        this.#hasMarks = true;
-        operations.push(putOp(group.done(partition, entry.place), ""));
+        this.#hasMarkers = true;
+        operations.push(putOp(group.done(partition, entry.offset), ""));
       }
     }
     return operations;
@@ -341,11 +341,11 @@ export class PartitionRun {
 
   #finishRelease(): void {
     if (!this.#isReleasing || this.#isCommitting || !this.claim.held) return;
-    if (this.#window !== null && (this.#window.out > 0 || this.#acknowledged.length > 0)) return;
+    if (this.#window !== null && (this.#window.inFlight > 0 || this.#pendingAcks.length > 0)) return;
     const { group, partition } = this.#parts;
     // Nothing is begun: whoever comes next suspects nothing.
-    const begun = this.#window === null ? [] : [deleteOp(group.begun(partition))];
-    this.#drive(this.#write([this.claim.release, ...begun]).then(() => this.claim.end()));
+    const clearStarted = this.#window === null ? [] : [deleteOp(group.clearStarted(partition))];
+    this.#runInBackground(this.#write([this.claim.releaseOp, ...clearStarted]).then(() => this.claim.end()));
   }
 
   async #write(success: readonly RequestOp[]): Promise<void> {
@@ -353,7 +353,7 @@ export class PartitionRun {
   }
 
   /** What fails ends the claim, and is told to all who hold something of it: whoever has the partition next reads anew. */
-  #drive(work: Promise<void>): void {
+  #runInBackground(work: Promise<void>): void {
     work.catch(() => this.claim.drop([]));
   }
 }

@@ -18,13 +18,13 @@ import { OrderedIds, STAMP_LENGTH } from "../../kv/ordered-ids.ts";
 import { comparison, getOp, isAbsent, prefixEnd, putOp, rangeAt } from "../../kv/requests.ts";
 import { outcomeUnknown } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
-import { Combiner, type Stepped, withdraw } from "../../session/txn-batcher.ts";
+import { TxnBatcher, type WriteResult, withdraw } from "../../session/txn-batcher.ts";
 import { type Chunks, isChunked, putChunks } from "../chunks.ts";
 import { chunksLost } from "../errors.ts";
 import { messageHeaders } from "../option-rules.ts";
 
 import type { TopicLayout } from "./layout.ts";
-import { offsetOf } from "./offset.ts";
+import { formatOffset } from "./offset.ts";
 import { encodeRecord, type TopicEnvelope } from "./record.ts";
 
 /** Options of `Topic.publish` and `Topic.publishAll`. */
@@ -53,31 +53,31 @@ export interface Published {
 
 interface Outgoing {
   readonly value: ByteString;
-  readonly token: ByteString;
+  readonly messageId: ByteString;
   readonly chunks: Chunks;
   readonly session: Session;
   readonly resolve: (published: Published) => void;
   readonly reject: (error: unknown) => void;
 }
 
-interface Line {
+interface PartitionState {
   readonly waiting: Outgoing[];
-  isUnderWay: boolean;
+  isInFlight: boolean;
   /** Modification revision of the partition's floor, as far as this side knows; 0: there is none. */
   floorRevision: number;
 }
 
 /** Messages of one step; with what belongs to a large one they stay below the combiner's `MOST_OPS`. */
-const MOST_AT_ONCE = 48;
-const MOST_BYTES = 700_000;
+const MAX_BATCH_MESSAGES = 48;
+const MAX_BATCH_BYTES = 700_000;
 
 export class Publisher {
   readonly #layout: TopicLayout;
   readonly #sessions: SessionSource;
   readonly #orderedIds: OrderedIds;
-  readonly #lines: readonly Line[];
-  #combiner: Combiner | null = null;
-  #planned = false;
+  readonly #partitionStates: readonly PartitionState[];
+  #batcher: TxnBatcher | null = null;
+  #isFlushScheduled = false;
   /** Where messages without a key go in this turn: together, so that they are one step. */
   #partition: number;
 
@@ -85,9 +85,9 @@ export class Publisher {
     this.#layout = layout;
     this.#sessions = sessions;
     this.#orderedIds = new OrderedIds(sessions.store);
-    this.#lines = Array.from({ length: layout.partitions }, () => ({
+    this.#partitionStates = Array.from({ length: layout.partitions }, () => ({
       waiting: [],
-      isUnderWay: false,
+      isInFlight: false,
       floorRevision: 0,
     }));
     this.#partition = sessions.store.random.uint32() % layout.partitions;
@@ -98,20 +98,20 @@ export class Publisher {
     const { key, headers } = options;
     const partition = key === undefined ? this.#partition : this.#layout.partitionOf(keyPart(key, "a message's key"));
     const session = await this.#sessions.current(ctx.callOptions());
-    const token = this.#orderedIds.next();
-    const chunks = await putChunks(session, (at) => this.#layout.chunk(token, at), payload, ctx);
+    const messageId = this.#orderedIds.next();
+    const chunks = await putChunks(session, (at) => this.#layout.chunk(messageId, at), payload, ctx);
     const envelope: TopicEnvelope = {
       ...(key === undefined ? {} : { k: key }),
       ...(headers === undefined ? {} : { h: headers }),
-      ...(chunks.count === 0 ? {} : { c: chunks.count, t: token }),
+      ...(chunks.count === 0 ? {} : { c: chunks.count, t: messageId }),
     };
     const value = encodeRecord(envelope, chunks.count === 0 ? payload : "");
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
-    const outgoing: Outgoing = { value, token, chunks, session, resolve, reject };
-    const { waiting } = this.#lines[partition] as Line;
+    const outgoing: Outgoing = { value, messageId, chunks, session, resolve, reject };
+    const { waiting } = this.#partitionStates[partition] as PartitionState;
     waiting.push(outgoing);
     ctx.onEnd((reason) => reject(withdraw(waiting, outgoing) ? reason : outcomeUnknown("a message", reason)));
-    this.#plan();
+    this.#scheduleFlush();
     try {
       return await promise;
     } catch (error) {
@@ -138,106 +138,110 @@ export class Publisher {
     return [...runs.flat(), ...(await Promise.all(run))];
   }
 
-  #plan(): void {
-    if (this.#planned) return;
-    this.#planned = true;
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#sessions.store.clock.afterEvent(() => {
-      this.#planned = false;
+      this.#isFlushScheduled = false;
       this.#partition = (this.#partition + 1) % this.#layout.partitions;
-      for (const [partition, line] of this.#lines.entries()) {
-        if (line.waiting.length > 0 && !line.isUnderWay) void this.#run(partition, line);
+      for (const [partition, state] of this.#partitionStates.entries()) {
+        if (state.waiting.length > 0 && !state.isInFlight) void this.#run(partition, state);
       }
     });
   }
 
-  async #run(partition: number, line: Line): Promise<void> {
-    line.isUnderWay = true;
+  async #run(partition: number, state: PartitionState): Promise<void> {
+    state.isInFlight = true;
     try {
-      for (let batch = take(line); batch.length > 0; batch = take(line)) {
+      for (let batch = takeBatch(state); batch.length > 0; batch = takeBatch(state)) {
         try {
-          await this.#put(partition, line, batch);
+          await this.#put(partition, state, batch);
         } catch (error) {
           for (const { reject } of batch) reject(error);
         }
       }
     } finally {
-      line.isUnderWay = false;
+      state.isInFlight = false;
     }
   }
 
-  async #put(partition: number, line: Line, batch: readonly Outgoing[]): Promise<void> {
+  async #put(partition: number, state: PartitionState, batch: readonly Outgoing[]): Promise<void> {
     const [{ session }] = batch as [Outgoing];
-    const combiner = this.#combinerOf(session);
+    const batcher = this.#batcherFor(session);
     const log = this.#layout.log(partition);
     const end = prefixEnd(log);
     const floor = this.#layout.floor(partition);
     for (;;) {
-      const places = batch.map(() => this.#orderedIds.nextStamp());
-      const from = `${log}${places[0]}`;
+      const offsets = batch.map(() => this.#orderedIds.nextStamp());
+      const from = `${log}${offsets[0]}`;
       const last = getOp(from, { rangeEnd: end, limit: 1, sortOrder: 2, keysOnly: true });
-      const isFloor = comparison(floor, { modRevision: line.floorRevision });
-      const compare = [isAbsent(from, end), isFloor, ...batch.flatMap(({ chunks }) => chunks.compare)];
-      const ways = [last, getOp(floor)];
-      const success = batch.flatMap((one, at) => this.#ops(partition, places[at] ?? "", one));
-      const stepped = await combiner.add({
-        request: { compare, success, failure: ways },
+      const floorUnchanged = comparison(floor, { modRevision: state.floorRevision });
+      const compare = [isAbsent(from, end), floorUnchanged, ...batch.flatMap(({ chunks }) => chunks.compare)];
+      const conflictReads = [last, getOp(floor)];
+      const success = batch.flatMap((message, at) => this.#ops(partition, offsets[at] ?? "", message));
+      const result = await batcher.add({
+        request: { compare, success, failure: conflictReads },
         marks: [this.#layout.wake(partition)],
       });
-      if (stepped.succeeded) {
-        for (const [at, { resolve }] of batch.entries()) resolve({ offset: offsetOf(partition, places[at] ?? "") });
+      if (result.succeeded) {
+        for (const [at, { resolve }] of batch.entries())
+          resolve({ offset: formatOffset(partition, offsets[at] ?? "") });
         return;
       }
-      if (!(await this.#makeWay(combiner, stepped, ways, line, log.length))) throw chunksLost();
+      if (!(await this.#resolveConflict(batcher, result, conflictReads, state, log.length))) throw chunksLost();
     }
   }
 
-  #ops(partition: number, place: ByteString, { value, chunks, token }: Outgoing): readonly RequestOp[] {
-    const put = putOp(this.#layout.message(partition, place, value.length), value);
+  #ops(partition: number, offset: ByteString, { value, chunks, messageId }: Outgoing): readonly RequestOp[] {
+    const put = putOp(this.#layout.message(partition, offset, value.length), value);
     if (chunks.count === 0) return [put];
-    return [put, putOp(this.#layout.large(partition, place), token), ...chunks.release];
+    return [put, putOp(this.#layout.large(partition, offset), messageId), ...chunks.detach];
   }
 
   /** Others were there with a later place: the next one is later. False: it was not that. */
-  async #makeWay(
-    combiner: Combiner,
-    stepped: Stepped,
-    ways: readonly RequestOp[],
-    line: Line,
-    from: number,
+  async #resolveConflict(
+    batcher: TxnBatcher,
+    result: WriteResult,
+    conflictReads: readonly RequestOp[],
+    state: PartitionState,
+    prefixLength: number,
   ): Promise<boolean> {
-    const answered = stepped.responses === null ? await combiner.readAll(ways) : stepped.responses;
-    const [last] = rangeAt(answered, 0).kvs;
-    if (last !== undefined) this.#orderedIds.seen(last.key.slice(from, from + STAMP_LENGTH));
-    const [floor] = rangeAt(answered, 1).kvs;
-    const isNews = (floor?.modRevision ?? 0) !== line.floorRevision;
-    if (isNews) {
+    const responses = result.responses === null ? await batcher.readAll(conflictReads) : result.responses;
+    const [last] = rangeAt(responses, 0).kvs;
+    if (last !== undefined) this.#orderedIds.seen(last.key.slice(prefixLength, prefixLength + STAMP_LENGTH));
+    const [floor] = rangeAt(responses, 1).kvs;
+    const hasFloorChanged = (floor?.modRevision ?? 0) !== state.floorRevision;
+    if (hasFloorChanged) {
       // The floor is absent after a restore, or if the topic was deleted.
       if (floor !== undefined) this.#orderedIds.seen(floor.value);
-      line.floorRevision = floor?.modRevision ?? 0;
+      state.floorRevision = floor?.modRevision ?? 0;
     }
     // An answer that was lost: it may be gone again.
-    return last !== undefined || isNews || stepped.responses === null;
+    return last !== undefined || hasFloorChanged || result.responses === null;
   }
 
-  #combinerOf(session: Session): Combiner {
-    if (this.#combiner?.session !== session) {
-      this.#combiner = new Combiner(this.#sessions.store, session, this.#layout.writers);
+  #batcherFor(session: Session): TxnBatcher {
+    if (this.#batcher?.session !== session) {
+      this.#batcher = new TxnBatcher(this.#sessions.store, session, this.#layout.writers);
     }
-    return this.#combiner;
+    return this.#batcher;
   }
 }
 
 /** The first that go together: one with chunks goes alone, and all are of one session. */
-function take(line: Line): readonly Outgoing[] {
+function takeBatch(state: PartitionState): readonly Outgoing[] {
   const batch: Outgoing[] = [];
   let bytes = 0;
-  for (let next = line.waiting[0]; next !== undefined; next = line.waiting[0]) {
+  for (let next = state.waiting[0]; next !== undefined; next = state.waiting[0]) {
     const [first] = batch;
     const isAlone = (first?.chunks.count ?? 0) > 0 || next.chunks.count > 0 || first?.session !== next.session;
-    if (first !== undefined && (isAlone || batch.length === MOST_AT_ONCE || bytes + next.value.length > MOST_BYTES)) {
+    if (
+      first !== undefined &&
+      (isAlone || batch.length === MAX_BATCH_MESSAGES || bytes + next.value.length > MAX_BATCH_BYTES)
+    ) {
       break;
     }
-    line.waiting.shift();
+    state.waiting.shift();
     batch.push(next);
     bytes += next.value.length;
   }

@@ -25,7 +25,7 @@ export interface TopicRecord {
   /** Empty if it is in chunks. */
   readonly payload: ByteString;
   /** Why it is none. */
-  readonly fault: QuorateError | null;
+  readonly decodeError: QuorateError | null;
 }
 
 export function encodeRecord(envelope: TopicEnvelope, payload: ByteString): ByteString {
@@ -35,14 +35,14 @@ export function encodeRecord(envelope: TopicEnvelope, payload: ByteString): Byte
 /** What others wrote there is a payload without an envelope, and has a fault. */
 export function decodeRecord(key: ByteString, value: ByteString): TopicRecord {
   try {
-    return { ...decoded(key, value), fault: null };
+    return { ...parseRecord(key, value), decodeError: null };
   } catch (error) {
     if (!hasCode(error, "MALFORMED")) throw error;
-    return { envelope: {}, payload: value, fault: error as QuorateError };
+    return { envelope: {}, payload: value, decodeError: error as QuorateError };
   }
 }
 
-function decoded(key: ByteString, value: ByteString): Omit<TopicRecord, "fault"> {
+function parseRecord(key: ByteString, value: ByteString): Omit<TopicRecord, "decodeError"> {
   const end = value.indexOf("\n");
   try {
     const envelope = JSON.parse(textOf(value.slice(0, end))) as TopicEnvelope | null;

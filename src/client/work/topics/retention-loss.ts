@@ -2,17 +2,17 @@
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { BEGINNING } from "./offset.ts";
 
-export interface Lost {
+export interface RetentionLoss {
   readonly count: number;
   /** The last place that is gone. */
   readonly upTo: ByteString;
 }
 
-export function encodeLost({ count, upTo }: Lost): ByteString {
+export function encodeLoss({ count, upTo }: RetentionLoss): ByteString {
   return `${count} ${upTo}`;
 }
 
-export function decodeLost(value: ByteString): Lost {
+export function decodeLoss(value: ByteString): RetentionLoss {
   const [count = "", upTo = BEGINNING] = value.split(" ");
   return { count: Number(count) || 0, upTo };
 }

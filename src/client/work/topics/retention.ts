@@ -12,9 +12,9 @@ import type { Store } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { stampOfTime } from "../../kv/ordered-ids.ts";
 import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { bytesOfMessage, placeOfMessage, type TopicLayout } from "./layout.ts";
-import { BEGINNING, placeUnder } from "./offset.ts";
-import { decodeLost, encodeLost } from "./retention-loss.ts";
+import { bytesOfMessage, offsetOfMessage, type TopicLayout } from "./layout.ts";
+import { BEGINNING, previousOffset } from "./offset.ts";
+import { decodeLoss, encodeLoss } from "./retention-loss.ts";
 
 /** A topic's retention policy. By default, all messages are retained. */
 export interface Retention {
@@ -32,10 +32,10 @@ export interface Retention {
 /** Names in one answer, and messages deleted in one transaction. */
 const PAGE = 1_000;
 /** Large messages in one transaction. */
-const MOST_LARGE = 20;
+const MAX_LARGE_PER_TXN = 20;
 
 interface Block {
-  readonly lastPlace: ByteString;
+  readonly lastOffset: ByteString;
   readonly bytes: number;
 }
 
@@ -46,14 +46,14 @@ export class Trimmer {
   /** Sizes of what was looked at, of each partition: what is old does not change. */
   readonly #blocks: readonly Block[][];
   /** Before it all is too much, and stays so, also while a group has not done it; of each partition. */
-  readonly #cuts: (ByteString | null)[];
+  readonly #sizeCutoffs: (ByteString | null)[];
 
   constructor(store: Store, layout: TopicLayout, retention: Retention) {
     this.#store = store;
     this.#layout = layout;
     this.#retention = retention;
     this.#blocks = Array.from({ length: layout.partitions }, () => []);
-    this.#cuts = this.#blocks.map(() => null);
+    this.#sizeCutoffs = this.#blocks.map(() => null);
   }
 
   get isNeeded(): boolean {
@@ -62,80 +62,84 @@ export class Trimmer {
 
   /** Returns how many messages it took away. */
   async trim(ctx: OperationContext): Promise<number> {
-    let taken = 0;
+    let deleted = 0;
     for (let partition = 0; partition < this.#layout.partitions; partition++) {
-      const cuts = [this.#byTime(), await this.#bySize(partition, ctx)].filter((cut) => cut !== null);
-      if (cuts.length === 0) continue;
+      const cutoffs = [this.#cutoffByTime(), await this.#cutoffBySize(partition, ctx)].filter(
+        (cutoff) => cutoff !== null,
+      );
+      if (cutoffs.length === 0) continue;
       // Whichever of the two wants more.
-      const cut = cuts.reduce((a, b) => (a > b ? a : b));
+      const cutoff = cutoffs.reduce((a, b) => (a > b ? a : b));
       for (;;) {
-        const count = await this.#cut(partition, cut, ctx);
+        const count = await this.#trimPage(partition, cutoff, ctx);
         if (count === 0) break;
-        taken += count;
+        deleted += count;
       }
     }
-    return taken;
+    return deleted;
   }
 
   /** Before this place all is too old. */
-  #byTime(): ByteString | null {
+  #cutoffByTime(): ByteString | null {
     const { retainMs } = this.#retention;
     return retainMs === undefined ? null : stampOfTime(this.#store.clock.wallClock() - retainMs);
   }
 
   /** Before this place all is too much. */
-  async #bySize(partition: number, ctx: OperationContext): Promise<ByteString | null> {
+  async #cutoffBySize(partition: number, ctx: OperationContext): Promise<ByteString | null> {
     const { retainBytes } = this.#retention;
     if (retainBytes === undefined) return null;
     const layout = this.#layout;
     const blocks = this.#blocks[partition] as Block[];
     for (;;) {
-      const { key, rangeEnd } = layout.after(partition, blocks.at(-1)?.lastPlace ?? BEGINNING);
+      const { key, rangeEnd } = layout.after(partition, blocks.at(-1)?.lastOffset ?? BEGINNING);
       const { kvs } = await ctx.race(
         this.#store.range(rangeRequest(key, { rangeEnd, limit: PAGE, keysOnly: true }), ctx.callOptions()),
       );
       const last = kvs.at(-1);
       if (last === undefined) break;
       const bytes = kvs.reduce((sum, kv) => sum + bytesOfMessage(layout, partition, kv.key), 0);
-      blocks.push({ lastPlace: placeOfMessage(layout, partition, last.key), bytes });
+      blocks.push({ lastOffset: offsetOfMessage(layout, partition, last.key), bytes });
       if (kvs.length < PAGE) break;
     }
     let bytes = blocks.reduce((sum, block) => sum + block.bytes, 0);
-    const most = retainBytes / layout.partitions;
-    while (blocks[0] !== undefined && bytes - blocks[0].bytes >= most) {
+    const bytesToRetain = retainBytes / layout.partitions;
+    while (blocks[0] !== undefined && bytes - blocks[0].bytes >= bytesToRetain) {
       const block = blocks.shift() as Block;
       bytes -= block.bytes;
-      this.#cuts[partition] = `${block.lastPlace}/`;
+      this.#sizeCutoffs[partition] = `${block.lastOffset}/`;
     }
-    return this.#cuts[partition] ?? null;
+    return this.#sizeCutoffs[partition] ?? null;
   }
 
   /** Takes a page of what is before the cut. Returns how many. */
-  async #cut(partition: number, cut: ByteString, ctx: OperationContext): Promise<number> {
+  async #trimPage(partition: number, cutoff: ByteString, ctx: OperationContext): Promise<number> {
     const layout = this.#layout;
     const [log, large] = [layout.log(partition), layout.allLarge(partition)];
     const groups = layout.positions(partition);
     const { responses: found, revision } = await this.#read(ctx, [
-      getOp(log, { rangeEnd: `${log}${cut}`, limit: PAGE, keysOnly: true }),
+      getOp(log, { rangeEnd: `${log}${cutoff}`, limit: PAGE, keysOnly: true }),
       getOp(groups, { rangeEnd: prefixEnd(groups) }),
-      getOp(large, { rangeEnd: `${large}${cut}`, limit: MOST_LARGE }),
+      getOp(large, { rangeEnd: `${large}${cutoff}`, limit: MAX_LARGE_PER_TXN }),
     ]);
     const positions = rangeAt(found, 1).kvs;
-    const largeOnes = rangeAt(found, 2).kvs;
+    const largeMessages = rangeAt(found, 2).kvs;
     // No more than fits into a transaction, and, unless it is wanted, nothing that a group has not done.
     const ends = [
-      ...(largeOnes.length === MOST_LARGE ? [largeOnes.at(-1)?.key.slice(large.length) ?? BEGINNING] : []),
+      ...(largeMessages.length === MAX_LARGE_PER_TXN
+        ? [largeMessages.at(-1)?.key.slice(large.length) ?? BEGINNING]
+        : []),
       ...(this.#retention.retainUndone === false ? [] : positions.map(({ value }) => value)),
     ];
-    const places = rangeAt(found, 0)
-      .kvs.map(({ key }) => placeOfMessage(layout, partition, key))
-      .filter((place) => ends.every((end) => place <= end));
-    const last = places.at(-1);
+    const offsets = rangeAt(found, 0)
+      .kvs.map(({ key }) => offsetOfMessage(layout, partition, key))
+      .filter((offset) => ends.every((end) => offset <= end));
+    const last = offsets.at(-1);
     if (last === undefined) return 0;
-    const behind = positions.filter(({ value }) => value < last);
-    const losses = await this.#losses(partition, behind, places, ctx);
-    const gone = layout.upTo(partition, last);
-    const chunks = largeOnes
+    const lagging = positions.filter(({ value }) => value < last);
+    const losses = await this.#losses(partition, lagging, offsets, ctx);
+    const deletedRange = layout.upTo(partition, last);
+    const chunks = largeMessages
       .filter(({ key }) => key.slice(large.length) <= last)
       .map(({ value }) => layout.chunks(value));
     const { succeeded } = await ctx.raceWrite("topic.trim", () =>
@@ -144,26 +148,26 @@ export class Trimmer {
           compare: [
             // One that has come since may not have done it.
             comparison(groups, { createRevision: revision + 1 }, "<", prefixEnd(groups)),
-            ...beyond(groups, positions, behind, placeUnder(last)),
+            ...comparePositionsAfter(groups, positions, lagging, previousOffset(last)),
             ...losses.map(({ condition }) => condition),
           ],
           success: [
-            deleteOp(gone.key, gone.rangeEnd),
+            deleteOp(deletedRange.key, deletedRange.rangeEnd),
             deleteOp(large, `${large}${last}/`),
             ...chunks.map((prefix) => deleteOp(prefix, prefixEnd(prefix))),
             ...losses.map(({ put }) => put),
-            this.#floor(partition, last),
+            this.#setFloorOp(partition, last),
           ],
           failure: [],
         },
         ctx.callOptions(),
       ),
     );
-    return succeeded ? places.length : 0;
+    return succeeded ? offsets.length : 0;
   }
 
   /** Where nothing is left, who publishes next goes on from here. */
-  #floor(partition: number, last: ByteString): RequestOp {
+  #setFloorOp(partition: number, last: ByteString): RequestOp {
     const { key, rangeEnd } = this.#layout.after(partition, last);
     const success = [putOp(this.#layout.floor(partition), last)];
     return { type: "txn", request: { compare: [isAbsent(key, rangeEnd)], success, failure: [] } };
@@ -172,28 +176,28 @@ export class Trimmer {
   /** What is lost to the groups that are not there yet, beside what they had lost before. */
   async #losses(
     partition: number,
-    behind: readonly KeyValue[],
-    places: readonly ByteString[],
+    lagging: readonly KeyValue[],
+    offsets: readonly ByteString[],
     ctx: OperationContext,
   ): Promise<readonly { readonly condition: Compare; readonly put: RequestOp }[]> {
-    if (behind.length === 0) return [];
+    if (lagging.length === 0) return [];
     const layout = this.#layout;
-    const keys = behind.map(({ key }) => layout.group(layout.groupOfPosition(partition, key)).lost(partition));
+    const keys = lagging.map(({ key }) => layout.group(layout.groupOfPosition(partition, key)).lost(partition));
     const { responses: found } = await this.#read(
       ctx,
       keys.map((key) => getOp(key)),
     );
     return keys.map((key, at) => {
       const [before] = rangeAt(found, at).kvs;
-      const position = behind[at]?.value ?? BEGINNING;
-      const count = places.filter((place) => place > position).length;
+      const position = lagging[at]?.value ?? BEGINNING;
+      const count = offsets.filter((offset) => offset > position).length;
       const lost = {
-        count: count + (before === undefined ? 0 : decodeLost(before.value).count),
-        upTo: places.at(-1) ?? BEGINNING,
+        count: count + (before === undefined ? 0 : decodeLoss(before.value).count),
+        upTo: offsets.at(-1) ?? BEGINNING,
       };
       return {
         condition: comparison(key, { modRevision: before?.modRevision ?? 0 }),
-        put: putOp(key, encodeLost(lost)),
+        put: putOp(key, encodeLoss(lost)),
       };
     });
   }
@@ -210,14 +214,14 @@ export class Trimmer {
 }
 
 /** The positions of groups that are not behind are beyond a place: one condition, where none is, for any number of groups. */
-function beyond(
+function comparePositionsAfter(
   groups: ByteString,
   positions: readonly KeyValue[],
-  behind: readonly KeyValue[],
-  place: ByteString,
+  lagging: readonly KeyValue[],
+  offset: ByteString,
 ): readonly Compare[] {
   if (positions.length === 0) return [];
-  if (behind.length === 0) return [comparison(groups, { value: place }, ">", prefixEnd(groups))];
-  const others = positions.filter((position) => !behind.includes(position));
-  return others.map(({ key }) => comparison(key, { value: place }, ">"));
+  if (lagging.length === 0) return [comparison(groups, { value: offset }, ">", prefixEnd(groups))];
+  const others = positions.filter((position) => !lagging.includes(position));
+  return others.map(({ key }) => comparison(key, { value: offset }, ">"));
 }

@@ -15,20 +15,20 @@ import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
-import { type Followed, follow, type KeyRange } from "../../kv/list-and-watch.ts";
+import { type KeyRange, listAndWatch, type RangeState } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, isAbsent, prefixEnd, prefixRange, putOp } from "../../kv/requests.ts";
 import { rendezvous } from "../../placement/rendezvous.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
-import { Combiner } from "../../session/txn-batcher.ts";
+import { TxnBatcher } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
 import { messagesLost } from "../errors.ts";
 import { pollInterval, prefetchCount } from "../option-rules.ts";
 import { Claim } from "../queue/claim.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
-import { offsetOf } from "./offset.ts";
+import { formatOffset } from "./offset.ts";
 import { PartitionRun } from "./partition-run.ts";
-import { decodeLost } from "./retention-loss.ts";
+import { decodeLoss } from "./retention-loss.ts";
 import { TopicMessage } from "./topic-message.ts";
 import type { Entry } from "./window.ts";
 
@@ -62,17 +62,17 @@ export interface TopicConsumerParts<T> {
   readonly layout: TopicLayout;
   readonly group: GroupLayout;
   /** For people. */
-  readonly what: string;
+  readonly description: string;
   readonly decode: (payload: ByteString) => T;
   readonly attempts: number;
   /** Sees to it that the group exists. */
-  readonly ensure: (ctx: OperationContext) => Promise<void>;
+  readonly ensureGroup: (ctx: OperationContext) => Promise<void>;
   /** Now and then. */
-  readonly tend: () => void;
+  readonly trimIfDue: () => void;
 }
 
 /** A message that could not be handed out is left for so long. */
-const AGAIN_MS = 1_000;
+const REDELIVERY_DELAY_MS = 1_000;
 
 /** A member of a consumer group. It holds each message until it is settled by `ack`, `retry` or `reject`. */
 export class TopicConsumer<T> implements AsyncDisposable {
@@ -86,9 +86,9 @@ export class TopicConsumer<T> implements AsyncDisposable {
   /** The member's loop, when it waits. */
   #resume: (() => void) | null = null;
   /** Of each partition: how much was told of which record. It may be seen for a while after it was deleted. */
-  readonly #told = new Map<ByteString, { readonly createRevision: number; readonly count: number }>();
+  readonly #reportedLosses = new Map<ByteString, { readonly createRevision: number; readonly count: number }>();
   #held = 0;
-  #turn = 0;
+  #rotation = 0;
   #running: Promise<void> | null = null;
   #claims: ReadonlyMap<ByteString, KeyValue> = new Map();
   /** Of which revision they are. */
@@ -121,8 +121,8 @@ export class TopicConsumer<T> implements AsyncDisposable {
    * Waits until a message is available, then returns up to `max` messages.
    * @throws QuorateError `MESSAGES_LOST` (call again to continue), `TIMEOUT`, `ABORTED`, or the consumer's fatal error
    */
-  receive(given: CallOptions & { readonly max?: number } = {}): Promise<readonly TopicMessage<T>[]> {
-    return this.#buffer.receive(given);
+  receive(options: CallOptions & { readonly max?: number } = {}): Promise<readonly TopicMessage<T>[]> {
+    return this.#buffer.receive(options);
   }
 
   /** Yields messages one at a time until the consumer is closed. */
@@ -151,7 +151,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
 
   /** One session after the other. */
   async #run(): Promise<void> {
-    const { sessions, layout, group, ensure } = this.#parts;
+    const { sessions, layout, group, ensureGroup } = this.#parts;
     const backoff = new Backoff(sessions.store.random);
     const watching = Promise.all([
       this.#follow(prefixRange(layout.wakes), ({ events }) => {
@@ -173,29 +173,29 @@ export class TopicConsumer<T> implements AsyncDisposable {
     while (!this.#buffer.isClosed && !this.#buffer.hasFailed) {
       using ctx = new OperationContext(this.#clock, { signal: this.#buffer.signal });
       try {
-        await ensure(ctx);
-        await this.#runIn(await sessions.current(ctx.callOptions()));
+        await ensureGroup(ctx);
+        await this.#runSession(await sessions.current(ctx.callOptions()));
         backoff.reset();
       } catch (error) {
         if (this.#buffer.isClosed) break;
-        if (isHopeless(error)) this.#buffer.fail(error);
+        if (isFatal(error)) this.#buffer.fail(error);
         else await ctx.sleep(backoff.next()).catch(() => undefined);
       }
     }
     for (const message of this.#buffer.remove()) message.unused();
-    const released = [...this.#runs.values()].map((run) => run.released());
+    const released = [...this.#runs.values()].map((run) => run.releaseAndWait());
     this.#buffer.close();
     await watching;
     await Promise.all(released);
   }
 
-  async #runIn(session: Session): Promise<void> {
-    const { group, sessions, tend } = this.#parts;
+  async #runSession(session: Session): Promise<void> {
+    const { group, sessions, trimIfDue } = this.#parts;
     const self = `${session.id.toString(16)}.${session.nextNumber()}`;
-    const combiner = new Combiner(sessions.store, session, group.writers);
+    const batcher = new TxnBatcher(sessions.store, session, group.writers);
     using ctx = new OperationContext(this.#clock, { signal: this.#buffer.signal }, session);
     const member = group.member(self);
-    const joined = await combiner.add({
+    const joined = await batcher.add({
       request: { compare: [], success: [putOp(member, "", session.id)], failure: [] },
     });
     this.#isStale = true;
@@ -204,61 +204,61 @@ export class TopicConsumer<T> implements AsyncDisposable {
         const wakeups = this.#wakeups;
         if (this.#isStale) {
           this.#isStale = false;
-          await this.#share(combiner, self);
-          for (const kv of this.#lost) await this.#tell(kv);
+          await this.#rebalance(batcher, self);
+          for (const kv of this.#lost) await this.#reportLoss(kv);
         }
-        this.#handOut();
-        tend();
+        this.#dispatch();
+        trimIfDue();
         if (wakeups === this.#wakeups) await this.#idle(ctx);
       }
     } finally {
-      await combiner.discard(member, joined.revision);
+      await batcher.discard(member, joined.revision);
     }
   }
 
   /** Claims what is its own and nobody has, and releases what is another's. */
-  async #share(combiner: Combiner, self: ByteString): Promise<void> {
+  async #rebalance(batcher: TxnBatcher, self: ByteString): Promise<void> {
     const { layout, group } = this.#parts;
     for (const [partition, run] of this.#runs) {
       const fence = this.#claims.get(group.claim(partition))?.createRevision ?? 0;
       // Taken away, as by a seek. One that is not there yet may not have been told yet.
-      if (fence !== run.claim.fence && this.#claimsRevision >= run.claim.fence) run.claim.lost();
+      if (fence !== run.claim.fence && this.#claimsRevision >= run.claim.fence) run.claim.markLost();
     }
     if (!this.#members.includes(self)) return;
-    const placed = rendezvous(this.#members.map((id) => ({ id })));
+    const assignment = rendezvous(this.#members.map((id) => ({ id })));
     const wanted: number[] = [];
     for (let partition = 0; partition < layout.partitions; partition++) {
-      const isOwn = placed.locate(`${partition}`)?.id === self;
+      const isOwn = assignment.locate(`${partition}`)?.id === self;
       const run = this.#runs.get(partition);
       if (!isOwn && run !== undefined && !run.releasing) this.#release(run);
       if (isOwn && run === undefined && !this.#claims.has(group.claim(partition))) wanted.push(partition);
     }
-    await Promise.all(wanted.map((partition) => this.#claim(combiner, self, partition)));
+    await Promise.all(wanted.map((partition) => this.#claim(batcher, self, partition)));
   }
 
-  async #claim(combiner: Combiner, self: ByteString, partition: number): Promise<void> {
-    const { layout, group, sessions, what } = this.#parts;
+  async #claim(batcher: TxnBatcher, self: ByteString, partition: number): Promise<void> {
+    const { layout, group, sessions, description } = this.#parts;
     const key = group.claim(partition);
-    const stepped = await combiner.add({
+    const result = await batcher.add({
       request: {
         compare: [isAbsent(key)],
-        success: [putOp(key, self, combiner.session.id)],
+        success: [putOp(key, self, batcher.session.id)],
         failure: [],
       },
     });
-    if (!stepped.succeeded) return;
-    const claim = new Claim(combiner, key, stepped.revision, `partition ${partition} of ${what}`);
+    if (!result.succeeded) return;
+    const claim = new Claim(batcher, key, result.revision, `partition ${partition} of ${description}`);
     const run = new PartitionRun({
       store: sessions.store,
       layout,
       group,
       partition,
       claim,
-      changed: () => this.#stir(),
-      ended: () => {
+      onChange: () => this.#wake(),
+      onEnd: () => {
         if (this.#runs.get(partition) === run) this.#runs.delete(partition);
         this.#isStale = true;
-        this.#stir();
+        this.#wake();
       },
     });
     this.#runs.set(partition, run);
@@ -266,19 +266,19 @@ export class TopicConsumer<T> implements AsyncDisposable {
 
   /** What nobody has begun goes back first. */
   #release(run: PartitionRun): void {
-    for (const prefetched of this.#buffer.remove((message) => message.isOf(run))) prefetched.unused();
+    for (const prefetched of this.#buffer.remove((message) => message.belongsTo(run))) prefetched.unused();
     run.release();
   }
 
   /** Each partition in turn. */
-  #handOut(): void {
+  #dispatch(): void {
     const runs = [...this.#runs.values()];
-    this.#turn += 1;
+    this.#rotation += 1;
     for (let at = 0; at < runs.length; at++) {
-      const run = runs[(at + this.#turn) % runs.length] as PartitionRun;
-      const room = Math.min(this.#options.prefetch - this.#held, Math.ceil(this.#options.prefetch / runs.length));
-      if (room <= 0) return;
-      for (const entry of run.next(room)) {
+      const run = runs[(at + this.#rotation) % runs.length] as PartitionRun;
+      const capacity = Math.min(this.#options.prefetch - this.#held, Math.ceil(this.#options.prefetch / runs.length));
+      if (capacity <= 0) return;
+      for (const entry of run.next(capacity)) {
         this.#held += 1;
         void this.#deliver(run, entry);
       }
@@ -287,66 +287,66 @@ export class TopicConsumer<T> implements AsyncDisposable {
 
   async #deliver(run: PartitionRun, entry: Entry): Promise<void> {
     const { decode, attempts } = this.#parts;
-    let isOver = false;
+    let isSettled = false;
     let message: TopicMessage<T> | null = null;
     const settled = (): void => {
-      if (isOver) return;
-      isOver = true;
+      if (isSettled) return;
+      isSettled = true;
       if (message !== null) this.#received.delete(message);
       this.#held -= 1;
-      this.#stir();
+      this.#wake();
     };
     try {
       const before = entry.attempts;
       entry.attempts += 1;
       if (before >= attempts) {
-        await run.bury(entry, `delivered ${before} times and never acknowledged`, []);
+        await run.deadLetter(entry, `delivered ${before} times and never acknowledged`, []);
         return settled();
       }
       // It may kill this member, too.
-      if (entry.isSuspect) await run.count(entry, entry.attempts);
+      if (entry.isSuspect) await run.recordAttempts(entry, entry.attempts);
       let value: T;
       try {
         value = decode(await this.#payload(run, entry));
       } catch (error) {
-        if (!run.claim.held || isHopeless(error)) throw error;
-        await run.bury(entry, `the message cannot be read: ${reasonOf(error)}`, []);
+        if (!run.claim.held || isFatal(error)) throw error;
+        await run.deadLetter(entry, `the message cannot be read: ${reasonOf(error)}`, []);
         return settled();
       }
       message = new TopicMessage(run, entry, value, settled);
       if (this.#buffer.isClosed || run.releasing) return message.unused();
       this.#buffer.push(message);
     } catch (error) {
-      if (run.claim.held) run.giveBack(entry, AGAIN_MS);
+      if (run.claim.held) run.requeue(entry, REDELIVERY_DELAY_MS);
       settled();
-      if (!isHopeless(error)) return;
-      this.#stir();
+      if (!isFatal(error)) return;
+      this.#wake();
       this.#buffer.fail(error);
     }
   }
 
   async #payload(run: PartitionRun, { record }: Entry): Promise<ByteString> {
-    if (record.fault !== null) throw record.fault;
-    const { c: count = 0, t: token = "" } = record.envelope;
+    if (record.decodeError !== null) throw record.decodeError;
+    const { c: count = 0, t: messageId = "" } = record.envelope;
     if (count === 0) return record.payload;
-    return await readChunks((request) => run.claim.read(request), this.#parts.layout.chunks(token), count);
+    return await readChunks((request) => run.claim.read(request), this.#parts.layout.chunks(messageId), count);
   }
 
   /** What was lost is told before the record of it is deleted: at least once. */
-  async #tell(kv: KeyValue): Promise<void> {
+  async #reportLoss(kv: KeyValue): Promise<void> {
     const partition = Number.parseInt(kv.key.slice(this.#parts.group.allLost.length), 16);
     const run = this.#runs.get(partition);
     if (run === undefined || !run.claim.held) return;
-    const { count, upTo } = decodeLost(kv.value);
-    const last = this.#told.get(kv.key);
-    const told = last?.createRevision === kv.createRevision ? last.count : 0;
-    if (count > told) {
-      const loss = { partition, count: count - told, offset: offsetOf(partition, upTo) };
-      this.#told.set(kv.key, { createRevision: kv.createRevision, count });
+    const { count, upTo } = decodeLoss(kv.value);
+    const last = this.#reportedLosses.get(kv.key);
+    const reported = last?.createRevision === kv.createRevision ? last.count : 0;
+    if (count > reported) {
+      const loss = { partition, count: count - reported, offset: formatOffset(partition, upTo) };
+      this.#reportedLosses.set(kv.key, { createRevision: kv.createRevision, count });
       if (this.#onLost === null)
-        this.#buffer.report(messagesLost(this.#parts.what, loss.count, partition, loss.offset));
+        this.#buffer.report(messagesLost(this.#parts.description, loss.count, partition, loss.offset));
       else this.#onLost(loss);
-      this.#stir();
+      this.#wake();
     }
     const request = {
       compare: [comparison(kv.key, { modRevision: kv.modRevision })],
@@ -356,11 +356,11 @@ export class TopicConsumer<T> implements AsyncDisposable {
     await run.claim.write({ request });
   }
 
-  async #follow(range: KeyRange, told: (state: Followed) => void): Promise<void> {
+  async #follow(range: KeyRange, onChange: (state: RangeState) => void): Promise<void> {
     try {
-      for await (const state of follow(this.#parts.sessions.store, range, { signal: this.#buffer.signal })) {
-        told(state);
-        this.#stir();
+      for await (const state of listAndWatch(this.#parts.sessions.store, range, { signal: this.#buffer.signal })) {
+        onChange(state);
+        this.#wake();
       }
     } catch (error) {
       if (!this.#buffer.hasFailed) this.#buffer.fail(error);
@@ -380,17 +380,17 @@ export class TopicConsumer<T> implements AsyncDisposable {
         this.#isStale = true;
         for (const run of this.#runs.values()) run.wake();
       }
-      this.#stir();
+      this.#wake();
     });
     try {
-      await this.#change(ctx);
+      await this.#waitForWakeup(ctx);
     } finally {
       timer.cancel();
     }
   }
 
   /** Until the loop has something to do. */
-  async #change(ctx: OperationContext): Promise<void> {
+  async #waitForWakeup(ctx: OperationContext): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#resume = resolve;
     try {
@@ -401,13 +401,13 @@ export class TopicConsumer<T> implements AsyncDisposable {
   }
 
   /** The loop must look. */
-  #stir(): void {
+  #wake(): void {
     this.#wakeups += 1;
     this.#resume?.();
   }
 }
 
 /** Neither time nor another session helps. */
-function isHopeless(error: unknown): boolean {
+function isFatal(error: unknown): boolean {
   return hasCode(error, "CLOSED", "PERMISSION_DENIED", "INVALID_ARGUMENT", "MISMATCH");
 }

@@ -10,10 +10,10 @@ import { entries } from "../../kv/pages.ts";
 import { deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
-import { Combiner } from "../../session/txn-batcher.ts";
+import { TxnBatcher } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
-import { placeOfOffset } from "./offset.ts";
+import { parseOffset } from "./offset.ts";
 import { decodeRecord, encodeRecord } from "./record.ts";
 
 /** A message that a consumer group rejected or failed to process. */
@@ -55,29 +55,29 @@ export class TopicDeadLetters<T> {
 
   /** Yields the dead letters, or those after the offset `after`, ordered by partition and then by offset. */
   async *list(
-    given: ReadOptions & { readonly after?: string } = {},
+    listOptions: ReadOptions & { readonly after?: string } = {},
   ): AsyncGenerator<TopicDeadLetter<T>, void, undefined> {
-    const { after = "", ...options } = checkOptions("deadLetters.list", given, { ...is.READ, after: is.string });
+    const { after = "", ...options } = checkOptions("deadLetters.list", listOptions, { ...is.READ, after: is.string });
     const { store } = this.#sessions;
     const { allDead } = this.#group;
     const range = { ...prefixRange(allDead), key: `${allDead}${after}\0` };
     const names = entries(store, range, { prefix: "", codec: bytes }, { ...options, keysOnly: true });
     for await (const { keyBytes } of names) {
       const { kvs } = await store.range(rangeRequest(byteString(keyBytes)), options);
-      if (kvs[0] !== undefined) yield await this.#letter(kvs[0]);
+      if (kvs[0] !== undefined) yield await this.#toDeadLetter(kvs[0]);
     }
   }
 
   /** Redelivers a dead letter to the group, ahead of undelivered messages. Returns false if it was not found. */
   async replay(offset: string): Promise<boolean> {
-    const { partition, place } = placeOfOffset(offset, this.#layout.partitions);
-    return await this.#take(offset, (kv) => {
+    const { partition, partitionOffset } = parseOffset(offset, this.#layout.partitions);
+    return await this.#remove(offset, (kv) => {
       const { envelope, payload } = decodeRecord(kv.key, kv.value);
-      const { dead: _, ...alive } = envelope;
+      const { dead: _, ...original } = envelope;
       return {
         success: [
-          putOp(this.#group.again(partition, place), encodeRecord(alive, payload)),
-          deleteOp(this.#group.attempts(partition, place)),
+          putOp(this.#group.replay(partition, partitionOffset), encodeRecord(original, payload)),
+          deleteOp(this.#group.attempts(partition, partitionOffset)),
         ],
         marks: [this.#layout.wake(partition)],
       };
@@ -86,39 +86,41 @@ export class TopicDeadLetters<T> {
 
   /** Deletes a dead letter. Returns false if it was not found. */
   async drop(offset: string): Promise<boolean> {
-    return await this.#take(offset, () => ({ success: [], marks: [] }));
+    return await this.#remove(offset, () => ({ success: [], marks: [] }));
   }
 
-  async #take(
+  async #remove(
     offset: string,
-    then: (kv: KeyValue) => {
+    extraWrites: (kv: KeyValue) => {
       readonly success: readonly ReturnType<typeof putOp>[];
       readonly marks: readonly ByteString[];
     },
   ): Promise<boolean> {
     const { store } = this.#sessions;
-    const { partition, place } = placeOfOffset(offset, this.#layout.partitions);
-    const key = this.#group.dead(partition, place);
+    const { partition, partitionOffset } = parseOffset(offset, this.#layout.partitions);
+    const key = this.#group.dead(partition, partitionOffset);
     const kv = (await store.range(rangeRequest(key))).kvs[0];
     if (kv === undefined) return false;
     using ctx = clusterContext(store);
-    const combiner = new Combiner(store, await this.#sessions.current(ctx.callOptions()), this.#group.writers, 1);
-    const { success, marks } = then(kv);
+    const batcher = new TxnBatcher(store, await this.#sessions.current(ctx.callOptions()), this.#group.writers, 1);
+    const { success, marks } = extraWrites(kv);
     const compare = [isCreatedAt(key, kv.createRevision)];
     const request = { compare, success: [deleteOp(key), ...success], failure: [] };
-    return (await combiner.add({ request, marks }, ctx)).succeeded;
+    return (await batcher.add({ request, marks }, ctx)).succeeded;
   }
 
   readonly #read = async (request: RangeRequest): Promise<readonly KeyValue[]> =>
     (await this.#sessions.store.range(request)).kvs;
 
-  async #letter(kv: KeyValue): Promise<TopicDeadLetter<T>> {
+  async #toDeadLetter(kv: KeyValue): Promise<TopicDeadLetter<T>> {
     const offset = kv.key.slice(this.#group.allDead.length);
     const { envelope, payload } = decodeRecord(kv.key, kv.value);
-    const { dead = { reason: "", at: 0, attempts: 0 }, c: chunks = 0, t: token = "", k: key = null } = envelope;
+    const { dead = { reason: "", at: 0, attempts: 0 }, c: chunks = 0, t: messageId = "", k: key = null } = envelope;
     let value: T | null;
     try {
-      value = this.#decode(chunks === 0 ? payload : await readChunks(this.#read, this.#layout.chunks(token), chunks));
+      value = this.#decode(
+        chunks === 0 ? payload : await readChunks(this.#read, this.#layout.chunks(messageId), chunks),
+      );
     } catch {
       value = null;
     }

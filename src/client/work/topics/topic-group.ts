@@ -18,8 +18,8 @@ import type { Destination } from "../../telemetry/attributes.ts";
 import { tracedHandler } from "../../telemetry/tracing.ts";
 import { PROCESSING, Processor, type ProcessorOptions } from "../queue/processor.ts";
 import type { RelaySource } from "../relay/source.ts";
-import { type GroupLayout, placeOfMessage, type TopicLayout } from "./layout.ts";
-import { BEGINNING, placeBefore, placeOfOffset, placeUnder, type TopicFrom } from "./offset.ts";
+import { type GroupLayout, offsetOfMessage, type TopicLayout } from "./layout.ts";
+import { BEGINNING, offsetBeforeTime, parseOffset, previousOffset, type TopicFrom } from "./offset.ts";
 import { TOPIC_CONSUMER, TopicConsumer, type TopicConsumerOptions } from "./topic-consumer.ts";
 import { TopicDeadLetters } from "./topic-dead-letters.ts";
 import type { TopicMessage } from "./topic-message.ts";
@@ -62,11 +62,11 @@ export interface TopicGroupParts<T> {
   readonly group: GroupLayout;
   readonly destination: Destination;
   /** For people. */
-  readonly what: string;
+  readonly description: string;
   readonly decode: (payload: ByteString) => T;
   /** Sees to it that the topic is as this program takes it to be. */
-  readonly agree: (ctx: OperationContext) => Promise<void>;
-  readonly tend: () => void;
+  readonly ensurePartitionCount: (ctx: OperationContext) => Promise<void>;
+  readonly trimIfDue: () => void;
 }
 
 /** A consumer group. Each message of the topic is delivered to one member of every group. */
@@ -86,14 +86,17 @@ export class TopicGroup<T> {
     this.#parts = parts;
     this.#from = from;
     this.#attempts = attempts;
-    checkedFrom(from, parts.layout);
+    checkFrom(from, parts.layout);
     this.deadLetters = new TopicDeadLetters(parts);
   }
 
   /** Joins the group with a consumer, for receiving messages singly or in batches and settling them explicitly. */
   consumer(options?: TopicConsumerOptions): TopicConsumer<T> {
-    const { agree: _, ...parts } = this.#parts;
-    return new TopicConsumer({ ...parts, attempts: this.#attempts, ensure: (ctx) => this.#ensure(ctx) }, options);
+    const { ensurePartitionCount: _, ...parts } = this.#parts;
+    return new TopicConsumer(
+      { ...parts, attempts: this.#attempts, ensureGroup: (ctx) => this.#ensureGroup(ctx) },
+      options,
+    );
   }
 
   /** Joins the group and runs `handle` for each message: acknowledged if it returns, retried later if it throws. */
@@ -118,7 +121,7 @@ export class TopicGroup<T> {
   async create(options?: CallOptions): Promise<void> {
     options = checkOptions("group.create", options, is.CALL);
     using ctx = clusterContext(this.#parts.sessions.store, options);
-    await this.#ensure(ctx);
+    await this.#ensureGroup(ctx);
   }
 
   /** Returns the number of messages that the group has not processed. */
@@ -126,15 +129,15 @@ export class TopicGroup<T> {
     options = checkOptions("group.lag", options, is.READ);
     const { sessions, layout, group } = this.#parts;
     const { store } = sessions;
-    const places = await this.#positions(options);
-    const success = places.flatMap((place, partition): readonly RequestOp[] => [
-      counting(layout.after(partition, place ?? BEGINNING)),
-      counting(prefixRange(group.allDone(partition))),
+    const offsets = await this.#positions(options);
+    const success = offsets.flatMap((offset, partition): readonly RequestOp[] => [
+      countOp(layout.after(partition, offset ?? BEGINNING)),
+      countOp(prefixRange(group.allDone(partition))),
     ]);
-    success.push(counting(prefixRange(group.allDead)));
+    success.push(countOp(prefixRange(group.allDead)));
     const { responses } = await store.txn({ compare: [], success, failure: [] }, options);
     const counts = responses.map((_, at) => rangeAt(responses, at).count);
-    const partitions = places.map((_, at) => Math.max(0, (counts[2 * at] ?? 0) - (counts[2 * at + 1] ?? 0)));
+    const partitions = offsets.map((_, at) => Math.max(0, (counts[2 * at] ?? 0) - (counts[2 * at + 1] ?? 0)));
     return {
       messages: partitions.reduce((sum, count) => sum + count, 0),
       partitions,
@@ -150,20 +153,20 @@ export class TopicGroup<T> {
   async seek(to: TopicFrom, options?: CallOptions): Promise<void> {
     options = checkOptions("group.seek", options, is.CALL);
     to = position(to, "group.seek", "to");
-    checkedFrom(to, this.#parts.layout);
+    checkFrom(to, this.#parts.layout);
     const { sessions, group } = this.#parts;
     using ctx = clusterContext(sessions.store, options);
-    await this.#ensure(ctx);
-    const success = (await this.#places(to, ctx)).flatMap(([partition, place]): readonly RequestOp[] => [
-      putOp(group.position(partition), place),
+    await this.#ensureGroup(ctx);
+    const success = (await this.#resolveOffsets(to, ctx)).flatMap(([partition, offset]): readonly RequestOp[] => [
+      putOp(group.position(partition), offset),
       deleteOp(group.claim(partition)),
-      deleteOp(group.begun(partition)),
+      deleteOp(group.clearStarted(partition)),
       ...[group.allDone(partition), group.allAttempts(partition)].map((prefix) => deleteOp(prefix, prefixEnd(prefix))),
     ]);
     // Written once more, it says the same: an unknown outcome does no harm, and is told.
-    for (let at = 0; at < success.length; at += MOST_OPS) {
-      const part = success.slice(at, at + MOST_OPS);
-      await ctx.raceWrite(this.#parts.what, () =>
+    for (let at = 0; at < success.length; at += MAX_OPS) {
+      const part = success.slice(at, at + MAX_OPS);
+      await ctx.raceWrite(this.#parts.description, () =>
         sessions.store.txn({ compare: [], success: part, failure: [] }, ctx.callOptions()),
       );
     }
@@ -190,9 +193,9 @@ export class TopicGroup<T> {
         new TopicGroup(this.name, { ...this.#parts, decode: bytesOf }, options).consumer({ prefetch }),
       isEmpty: async (call) => {
         // The lag includes neither replayed dead letters nor losses that are still to be reported.
-        const pending = [...this.#each((partition) => group.allAgain(partition)), group.allLost];
+        const pending = [...this.#mapPartitions((partition) => group.allReplays(partition)), group.allLost];
         const counts = await this.#read(
-          pending.map((prefix) => counting(prefixRange(prefix))),
+          pending.map((prefix) => countOp(prefixRange(prefix))),
           call,
         );
         return counts.every((_, at) => rangeAt(counts, at).count === 0) && (await this.lag(call)).messages === 0;
@@ -200,22 +203,22 @@ export class TopicGroup<T> {
     };
   }
 
-  async #ensure(ctx: OperationContext): Promise<void> {
+  async #ensureGroup(ctx: OperationContext): Promise<void> {
     if (this.#createdIn === clusterGeneration(this.#parts.sessions.store)) return;
-    const { sessions, group, agree } = this.#parts;
-    await agree(ctx);
+    const { sessions, group, ensurePartitionCount } = this.#parts;
+    await ensurePartitionCount(ctx);
     const known = await this.#positions(ctx.callOptions());
-    const lacking = known.flatMap((place, partition) => (place === null ? [partition] : []));
-    if (lacking.length > 0) {
-      const places = new Map(await this.#places(this.#from, ctx));
+    const missing = known.flatMap((offset, partition) => (offset === null ? [partition] : []));
+    if (missing.length > 0) {
+      const offsets = new Map(await this.#resolveOffsets(this.#from, ctx));
       // Each for itself: whoever is first decides where the group begins.
-      const success = lacking.map((partition): RequestOp => {
+      const success = missing.map((partition): RequestOp => {
         const key = group.position(partition);
         const compare: readonly Compare[] = [comparison(key, { createRevision: 0 })];
-        const put = putOp(key, places.get(partition) ?? BEGINNING);
+        const put = putOp(key, offsets.get(partition) ?? BEGINNING);
         return { type: "txn", request: { compare, success: [put], failure: [] } };
       });
-      await ctx.raceWrite(this.#parts.what, () =>
+      await ctx.raceWrite(this.#parts.description, () =>
         sessions.store.txn({ compare: [], success, failure: [] }, ctx.callOptions()),
       );
     }
@@ -224,42 +227,42 @@ export class TopicGroup<T> {
 
   async #positions(options?: ReadOptions): Promise<readonly (ByteString | null)[]> {
     const { layout, group } = this.#parts;
-    const success = this.#each((partition) => getOp(group.position(partition)));
+    const success = this.#mapPartitions((partition) => getOp(group.position(partition)));
     const responses = await this.#read(success, options);
     return Array.from({ length: layout.partitions }, (_, at) => rangeAt(responses, at).kvs[0]?.value ?? null);
   }
 
   /** The last place before what is wanted, of each partition that it says something of. */
-  async #places(
+  async #resolveOffsets(
     from: TopicFrom,
     ctx: OperationContext,
-  ): Promise<readonly (readonly [partition: number, place: ByteString])[]> {
+  ): Promise<readonly (readonly [partition: number, offset: ByteString])[]> {
     const { layout } = this.#parts;
-    if (from === "earliest") return this.#each((partition) => [partition, BEGINNING] as const);
+    if (from === "earliest") return this.#mapPartitions((partition) => [partition, BEGINNING] as const);
     if (from === "latest") {
       const last = { limit: 1, keysOnly: true, sortOrder: SortOrder.descend };
       const responses = await this.#read(
-        this.#each((partition) => {
+        this.#mapPartitions((partition) => {
           const { key, rangeEnd } = prefixRange(layout.log(partition));
           return getOp(key, { rangeEnd, ...last });
         }),
         ctx.callOptions(),
       );
-      return this.#each((partition) => {
+      return this.#mapPartitions((partition) => {
         const [kv] = rangeAt(responses, partition).kvs;
-        return [partition, kv === undefined ? BEGINNING : placeOfMessage(layout, partition, kv.key)] as const;
+        return [partition, kv === undefined ? BEGINNING : offsetOfMessage(layout, partition, kv.key)] as const;
       });
     }
     if ("time" in from) {
-      const place = placeBefore(from.time);
-      return this.#each((partition) => [partition, place] as const);
+      const offset = offsetBeforeTime(from.time);
+      return this.#mapPartitions((partition) => [partition, offset] as const);
     }
-    const { partition, place } = placeOfOffset(from.offset, layout.partitions);
-    return [[partition, placeUnder(place)]];
+    const { partition, partitionOffset } = parseOffset(from.offset, layout.partitions);
+    return [[partition, previousOffset(partitionOffset)]];
   }
 
-  #each<R>(of: (partition: number) => R): R[] {
-    return Array.from({ length: this.#parts.layout.partitions }, (_, partition) => of(partition));
+  #mapPartitions<R>(callback: (partition: number) => R): R[] {
+    return Array.from({ length: this.#parts.layout.partitions }, (_, partition) => callback(partition));
   }
 
   async #read(success: readonly RequestOp[], options?: ReadOptions): Promise<readonly ResponseOp[]> {
@@ -267,18 +270,18 @@ export class TopicGroup<T> {
   }
 }
 
-function counting({ key, rangeEnd }: KeyRange): RequestOp {
+function countOp({ key, rangeEnd }: KeyRange): RequestOp {
   return getOp(key, { rangeEnd, countOnly: true });
 }
 
 /** Operations of a transaction; partitions are not torn apart. */
-const MOST_OPS = 100;
+const MAX_OPS = 100;
 
 /** @throws QuorateError `INVALID_ARGUMENT` */
-function checkedFrom(from: TopicFrom, layout: TopicLayout): void {
+function checkFrom(from: TopicFrom, layout: TopicLayout): void {
   if (from === "earliest" || from === "latest") return;
   if (Object.keys(from).length !== 1)
     throw invalidArgument("a position in a topic needs exactly one of time and offset");
-  if ("time" in from) placeBefore(from.time);
-  else placeOfOffset(from.offset, layout.partitions);
+  if ("time" in from) offsetBeforeTime(from.time);
+  else parseOffset(from.offset, layout.partitions);
 }

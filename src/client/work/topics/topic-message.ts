@@ -17,7 +17,7 @@ import { hasCode } from "../../context/operation-context.ts";
 import { fenced } from "../errors.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
-import { offsetOf, timeOfPlace } from "./offset.ts";
+import { formatOffset, timeOfOffset } from "./offset.ts";
 import type { PartitionRun } from "./partition-run.ts";
 import type { Entry } from "./window.ts";
 
@@ -28,26 +28,26 @@ export class TopicMessage<T = unknown> {
   readonly attempt: number;
   readonly #run: PartitionRun;
   readonly #entry: Entry;
-  readonly #settled: () => void;
-  #forget: () => void = () => undefined;
+  readonly #onSettled: () => void;
+  #unsubscribe: () => void = () => undefined;
   #controller: AbortController | null = null;
   /** Why it is held no longer; made when somebody asks. */
-  #over: (() => QuorateError) | null = null;
+  #endReason: (() => QuorateError) | null = null;
   #settling = false;
 
   /** @internal Consumers make them. @param settled called once, when it is held no longer */
-  constructor(run: PartitionRun, entry: Entry, value: T, settled: () => void) {
+  constructor(run: PartitionRun, entry: Entry, value: T, onSettled: () => void) {
     this.#run = run;
     this.#entry = entry;
-    this.#settled = settled;
+    this.#onSettled = onSettled;
     this.value = value;
     this.attempt = entry.attempts;
-    this.#forget = run.claim.onEnd((reason) => this.#finish(() => reason));
+    this.#unsubscribe = run.claim.onEnd((reason) => this.#finish(() => reason));
   }
 
   /** The message's position in the topic, which `TopicGroup.seek` accepts. */
   get offset(): string {
-    return offsetOf(this.#run.partition, this.#entry.place);
+    return formatOffset(this.#run.partition, this.#entry.offset);
   }
   get partition(): number {
     return this.#run.partition;
@@ -60,7 +60,7 @@ export class TopicMessage<T = unknown> {
   }
   /** Publish time in Unix milliseconds by the publisher's clock, adjusted to never decrease within a partition. */
   get publishedAt(): number {
-    return timeOfPlace(this.#entry.place);
+    return timeOfOffset(this.#entry.offset);
   }
   /** Fencing token, greater than that of every previous owner of the partition. */
   get fence(): bigint {
@@ -73,7 +73,7 @@ export class TopicMessage<T = unknown> {
     return this.#controller.signal;
   }
   get held(): boolean {
-    return this.#run.claim.held && this.#over === null;
+    return this.#run.claim.held && this.#endReason === null;
   }
   /** A comparison for your own transactions that succeeds only while this consumer owns the partition. */
   get condition(): Compare {
@@ -90,15 +90,15 @@ export class TopicMessage<T = unknown> {
   /** Acknowledges the message for this group. @param beside committed atomically with the ack: once, if still held */
   async ack(operations: readonly MessageOperation[] = []): Promise<void> {
     const requests = toRequests(operations, "message.ack", "operations");
-    await this.#end(() =>
-      requests.length === 0 ? this.#run.done(this.#entry) : this.#run.doneWith(this.#entry, requests),
+    await this.#settle(() =>
+      requests.length === 0 ? this.#run.ack(this.#entry) : this.#run.ackWith(this.#entry, requests),
     );
   }
 
   /** Schedules redelivery to this consumer. Later messages with the same key wait for it. */
   async retry(options: { readonly delayMs?: number } = {}): Promise<void> {
     const { delayMs = 0 } = checkOptions("message.retry", options, REDELIVER);
-    await this.#end(() => this.#run.again(this.#entry, delayMs));
+    await this.#settle(() => this.#run.retry(this.#entry, delayMs));
   }
 
   /** Dead-letters the message for this group without retrying. @param beside additional operations, as in `ack` */
@@ -106,11 +106,11 @@ export class TopicMessage<T = unknown> {
     const requests = toRequests(operations, "message.reject", "operations");
     // Callers often pass what they caught, and JSON would store an Error as {}.
     if (typeof reason !== "string") reason = reasonOf(reason);
-    await this.#end(() => this.#run.bury(this.#entry, reason, requests));
+    await this.#settle(() => this.#run.deadLetter(this.#entry, reason, requests));
   }
 
   /** @internal For the consumer: whether it is of this partition. */
-  isOf(run: PartitionRun): boolean {
+  belongsTo(run: PartitionRun): boolean {
     return this.#run === run;
   }
 
@@ -118,13 +118,13 @@ export class TopicMessage<T = unknown> {
   unused(): void {
     if (this.#settling || !this.held) return;
     this.#entry.attempts -= 1;
-    this.#run.giveBack(this.#entry);
+    this.#run.requeue(this.#entry);
     this.#finish();
   }
 
-  async #end(write: () => Promise<void>): Promise<void> {
+  async #settle(write: () => Promise<void>): Promise<void> {
     if (!this.held) throw this.#reason;
-    if (this.#settling) throw fenced(this.#what);
+    if (this.#settling) throw fenced(this.#description);
     this.#settling = true;
     try {
       await write();
@@ -132,7 +132,7 @@ export class TopicMessage<T = unknown> {
       if (this.held && !hasCode(error, "FENCED")) {
         this.#settling = false;
         if (!hasCode(error, "OUTCOME_UNKNOWN")) throw error;
-        this.#run.giveBack(this.#entry);
+        this.#run.requeue(this.#entry);
       }
       this.#finish();
       throw error;
@@ -140,19 +140,19 @@ export class TopicMessage<T = unknown> {
     this.#finish();
   }
 
-  get #what(): string {
+  get #description(): string {
     return `the message ${this.offset}`;
   }
 
   get #reason(): QuorateError {
-    return this.#over === null ? fenced(this.#what) : this.#over();
+    return this.#endReason === null ? fenced(this.#description) : this.#endReason();
   }
 
-  #finish(reason: () => QuorateError = () => fenced(this.#what)): void {
-    if (this.#over !== null) return;
-    this.#over = reason;
-    this.#forget();
+  #finish(reason: () => QuorateError = () => fenced(this.#description)): void {
+    if (this.#endReason !== null) return;
+    this.#endReason = reason;
+    this.#unsubscribe();
     this.#controller?.abort(reason());
-    this.#settled();
+    this.#onSettled();
   }
 }

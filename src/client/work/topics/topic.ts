@@ -21,7 +21,7 @@ import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { bytes, type Codec, decodeWith, encodeWith } from "../../kv/codec.ts";
-import { described, identifier, keyPart, namePrefix, textOfPart } from "../../kv/names.ts";
+import { describeNamed, identifier, keyPart, namePrefix, textOfPart } from "../../kv/names.ts";
 import { prefixRange, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
@@ -31,7 +31,7 @@ import { needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import { type MessageCapabilities, STORE_TOPIC } from "../capabilities.ts";
 import { mismatch } from "../errors.ts";
 import type { MessageTopic } from "../interfaces.ts";
-import { type Agreement, sharedAgreement } from "../partition-count.ts";
+import { type PartitionCount, sharedPartitionCount } from "../partition-count.ts";
 import type { RelaySource } from "../relay/source.ts";
 import { TopicLayout } from "./layout.ts";
 import { PUBLISH, type Published, Publisher, type PublishOptions } from "./publisher.ts";
@@ -55,13 +55,13 @@ export const TOPIC: Spec<TopicOptions> = {
 };
 
 /** Retention state, shared by a client's handles with the same name and limits. */
-interface Trimming {
+interface RetentionState {
   readonly trimmer: Trimmer;
   startedAt: number;
 }
 
 const publishers = new SharedState<Publisher>();
-const trimmings = new SharedState<Trimming>();
+const retentionStates = new SharedState<RetentionState>();
 
 /** A durable publish/subscribe topic. Every consumer group receives every message. */
 export class Topic<In, Out = In> implements MessageTopic<In, Out> {
@@ -74,10 +74,10 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
   readonly #codec: Codec<In, Out>;
   readonly #layout: TopicLayout;
   readonly #publisher: Publisher;
-  readonly #trimming: Trimming;
+  readonly #retentionState: RetentionState;
   readonly #trimMs: number;
-  readonly #what: string;
-  readonly #agreement: Agreement;
+  readonly #description: string;
+  readonly #partitionCount: PartitionCount;
 
   /**
    * @internal `q.topic()` makes them.
@@ -96,7 +96,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     const { partitions = 8, trimMs = 10_000 } = options;
     this.name = name;
     this.#destination = { system: "quorate", kind: "topic", name };
-    this.#what = described("topic", name);
+    this.#description = describeNamed("topic", name);
     this.#sessions = sessions;
     this.#writers = writers;
     this.#options = options;
@@ -104,16 +104,18 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     this.#layout = new TopicLayout(namePrefix("topic", name), partitions);
     this.#publisher = publishers.get(writers, `${partitions} ${name}`, () => new Publisher(this.#layout, writers));
     const retention = [partitions, options.retainMs, options.retainBytes, options.retainUndone, name].join();
-    this.#trimming = trimmings.get(writers, retention, () => ({
+    this.#retentionState = retentionStates.get(writers, retention, () => ({
       trimmer: new Trimmer(sessions.store, this.#layout, options),
       startedAt: Number.NEGATIVE_INFINITY,
     }));
     this.#trimMs = trimMs;
-    this.#agreement = sharedAgreement(sessions.store, {
-      key: this.#layout.terms,
-      own: partitions,
+    this.#partitionCount = sharedPartitionCount(sessions.store, {
+      key: this.#layout.partitionCount,
+      expected: partitions,
       mismatch: (found) =>
-        mismatch(`${this.#what} has ${found} partitions, not ${partitions}: use the same number in every client`),
+        mismatch(
+          `${this.#description} has ${found} partitions, not ${partitions}: use the same number in every client`,
+        ),
     });
   }
 
@@ -125,9 +127,9 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     }
     const payload = encodeWith(this.#codec, value);
     using ctx = clusterContext(this.#sessions.store, options);
-    if (!this.#agreement.isReached) await this.#agreement.reach(ctx);
+    if (!this.#partitionCount.isVerified) await this.#partitionCount.verify(ctx);
     const published = await this.#publisher.publish(payload, options, ctx);
-    this.#tend();
+    this.#trimIfDue();
     return published;
   }
 
@@ -143,9 +145,9 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     }
     const payloads = values.map((value) => encodeWith(this.#codec, value));
     using ctx = clusterContext(this.#sessions.store, options);
-    if (!this.#agreement.isReached) await this.#agreement.reach(ctx);
+    if (!this.#partitionCount.isVerified) await this.#partitionCount.verify(ctx);
     const published = await this.#publisher.publishInOrder(payloads, options, ctx);
-    this.#tend();
+    this.#trimIfDue();
     return published;
   }
 
@@ -160,10 +162,10 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
         layout,
         group: layout.group(keyPart(name, "a group's name")),
         destination: { ...this.#destination, group: name },
-        what: `${described("group", name)} of ${this.#what}`,
+        description: `${describeNamed("group", name)} of ${this.#description}`,
         decode: (payload) => decodeWith(this.#codec, payload),
-        agree: (ctx) => this.#agreement.reach(ctx),
-        tend: () => this.#tend(),
+        ensurePartitionCount: (ctx) => this.#partitionCount.verify(ctx),
+        trimIfDue: () => this.#trimIfDue(),
       },
       options,
     );
@@ -180,7 +182,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
   /** Returns the number of partitions that the topic's first client fixed, or null if the topic is unused. */
   async storedPartitions(options?: CallOptions): Promise<number | null> {
     options = checkOptions("topic.storedPartitions", options, is.CALL);
-    const [kv] = (await this.#sessions.store.range(rangeRequest(this.#layout.terms), options)).kvs;
+    const [kv] = (await this.#sessions.store.range(rangeRequest(this.#layout.partitionCount), options)).kvs;
     return kv === undefined ? null : Number(kv.value);
   }
 
@@ -198,14 +200,14 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
   async trim(options?: CallOptions): Promise<number> {
     options = checkOptions("topic.trim", options, is.CALL);
     using ctx = clusterContext(this.#sessions.store, options);
-    this.#trimming.startedAt = this.#sessions.store.clock.now();
-    return await this.#trimming.trimmer.trim(ctx);
+    this.#retentionState.startedAt = this.#sessions.store.clock.now();
+    return await this.#retentionState.trimmer.trim(ctx);
   }
 
   /** Retention, now and then; what fails is tried again then. */
-  #tend(): void {
+  #trimIfDue(): void {
     const { clock } = this.#writers.store;
-    if (!this.#trimming.trimmer.isNeeded || clock.now() - this.#trimming.startedAt < this.#trimMs) return;
+    if (!this.#retentionState.trimmer.isNeeded || clock.now() - this.#retentionState.startedAt < this.#trimMs) return;
     this.trim({ timeoutMs: Number.POSITIVE_INFINITY }).catch(() => undefined);
   }
 }

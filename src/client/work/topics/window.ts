@@ -9,14 +9,14 @@
  * that only the one it is counted for is counted.
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import { placeUnder } from "./offset.ts";
+import { previousOffset } from "./offset.ts";
 import type { TopicRecord } from "./record.ts";
 
 export interface Entry {
-  readonly place: ByteString;
+  readonly offset: ByteString;
   readonly record: TopicRecord;
   /** A dead letter that is to be tried again: the position does not depend on it. */
-  readonly isAgain: boolean;
+  readonly isReplay: boolean;
   /** Begun before by one that may have died of it. */
   readonly isSuspect: boolean;
   /** How often it was begun. */
@@ -43,8 +43,8 @@ export class Window {
   #entries: Entry[] = [];
   /** Places of those that are marked behind the position. */
   #marked: ByteString[] = [];
-  #out = 0;
-  #suspectsOut = 0;
+  #inFlight = 0;
+  #suspectsInFlight = 0;
 
   constructor(position: ByteString) {
     this.#position = position;
@@ -66,27 +66,27 @@ export class Window {
   }
 
   /** Those that are marked behind the position. */
-  get marks(): number {
+  get markerCount(): number {
     return this.#marked.length;
   }
 
   /** Handed out, and not settled. */
-  get out(): number {
-    return this.#out;
+  get inFlight(): number {
+    return this.#inFlight;
   }
 
   /** In the order of the partition; dead letters that are tried again come first. */
   add(entries: readonly Entry[]): void {
-    const again = entries.filter(({ isAgain }) => isAgain);
-    const others = entries.filter(({ isAgain }) => !isAgain);
-    this.#readUpTo = others.at(-1)?.place ?? this.#readUpTo;
-    this.#entries = [...again, ...this.#entries, ...others];
-    this.#forget();
+    const replays = entries.filter(({ isReplay }) => isReplay);
+    const others = entries.filter(({ isReplay }) => !isReplay);
+    this.#readUpTo = others.at(-1)?.offset ?? this.#readUpTo;
+    this.#entries = [...replays, ...this.#entries, ...others];
+    this.#prune();
   }
 
   /** Whether a dead letter is being tried again. */
-  hasAgain(place: ByteString): boolean {
-    return this.#entries.some((entry) => entry.isAgain && entry.place === place);
+  hasReplay(offset: ByteString): boolean {
+    return this.#entries.some((entry) => entry.isReplay && entry.offset === offset);
   }
 
   /** Up to `max` that may be begun now; they are out from now on. */
@@ -100,10 +100,10 @@ export class Window {
       const isFirst = key === undefined || !blocked.has(key);
       if (key !== undefined) blocked.add(key);
       if (!isFirst || entry.state === "out" || entry.notBefore > now) continue;
-      if (this.#suspectsOut > 0 || (entry.isSuspect && this.#out > 0)) break;
+      if (this.#suspectsInFlight > 0 || (entry.isSuspect && this.#inFlight > 0)) break;
       entry.state = "out";
-      this.#out += 1;
-      if (entry.isSuspect) this.#suspectsOut += 1;
+      this.#inFlight += 1;
+      if (entry.isSuspect) this.#suspectsInFlight += 1;
       chosen.push(entry);
     }
     return chosen;
@@ -120,35 +120,36 @@ export class Window {
     if (entry.state !== "out") return;
     entry.state = state;
     entry.notBefore = notBefore;
-    this.#out -= 1;
-    if (entry.isSuspect) this.#suspectsOut -= 1;
+    this.#inFlight -= 1;
+    if (entry.isSuspect) this.#suspectsInFlight -= 1;
   }
 
   /** How far it got. */
-  progress(mostMarks: number): Progress {
-    const first = this.#entries.find(({ isAgain, state }) => !isAgain && state !== "done");
-    const position = first === undefined ? this.#readUpTo : placeUnder(first.place);
+  progress(maxMarkers: number): Progress {
+    const first = this.#entries.find(({ isReplay, state }) => !isReplay && state !== "done");
+    const position = first === undefined ? this.#readUpTo : previousOffset(first.offset);
     const unmarked = this.#entries.filter(
-      ({ isAgain, state, isMarked, place }) => state === "done" && !isMarked && (isAgain || place > position),
+      ({ isReplay, state, isMarked, offset }) => state === "done" && !isMarked && (isReplay || offset > position),
     );
-    return { position: position > this.#position ? position : null, unmarked: unmarked.slice(0, mostMarks) };
+    return { position: position > this.#position ? position : null, unmarked: unmarked.slice(0, maxMarkers) };
   }
 
   /** That was written. */
-  written({ position, unmarked }: Progress): void {
+  onCommitted({ position, unmarked }: Progress): void {
     for (const entry of unmarked) entry.isMarked = true;
     if (position !== null) this.#position = position;
-    this.#forget();
+    this.#prune();
   }
 
   /** Those of which the store knows that they are done. */
-  #forget(): void {
-    const isBehind = (place: ByteString): boolean => place > this.#position;
-    const known = this.#entries.filter(
-      ({ state, isMarked, isAgain, place }) => state === "done" && (isMarked || (!isAgain && !isBehind(place))),
+  #prune(): void {
+    const isAfterPosition = (offset: ByteString): boolean => offset > this.#position;
+    const committed = this.#entries.filter(
+      ({ state, isMarked, isReplay, offset }) =>
+        state === "done" && (isMarked || (!isReplay && !isAfterPosition(offset))),
     );
-    if (known.length > 0) this.#entries = this.#entries.filter((entry) => !known.includes(entry));
-    const marked = known.filter(({ isAgain }) => !isAgain).map(({ place }) => place);
-    this.#marked = [...this.#marked, ...marked].filter(isBehind);
+    if (committed.length > 0) this.#entries = this.#entries.filter((entry) => !committed.includes(entry));
+    const marked = committed.filter(({ isReplay }) => !isReplay).map(({ offset }) => offset);
+    this.#marked = [...this.#marked, ...marked].filter(isAfterPosition);
   }
 }

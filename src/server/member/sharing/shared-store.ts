@@ -7,7 +7,7 @@
 import fs from "node:fs";
 import { holdProcess } from "../../../client/connection/connect-store.ts";
 import { storeErrors } from "../../../client/connection/errors.ts";
-import { attentiveClock } from "../../../client/connection/io-first-clock.ts";
+import { ioFirstClock } from "../../../client/connection/io-first-clock.ts";
 import { nodeDiagnostics } from "../../../client/connection/node-diagnostics.ts";
 import type { RemoteLimits, UserCredentials } from "../../../client/connection/remote/options.ts";
 import { RemoteStore } from "../../../client/connection/remote/remote-store.ts";
@@ -82,7 +82,7 @@ export class SharedStore extends RemoteStore {
       firstBackOffMs: 20,
       longestBackOffMs: 100,
       diallers: [dialler],
-      clock: attentiveClock(nodeClock, () => true),
+      clock: ioFirstClock(nodeClock, () => true),
       random: nodeRandom(),
       diagnostics: nodeDiagnostics,
       busy: holdProcess(),

@@ -1,5 +1,5 @@
 import type { Channel, Dialler } from "../../../client/connection/channel.ts";
-import { attentiveClock } from "../../../client/connection/io-first-clock.ts";
+import { ioFirstClock } from "../../../client/connection/io-first-clock.ts";
 import { nodeDiagnostics } from "../../../client/connection/node-diagnostics.ts";
 import type { RemoteLimits } from "../../../client/connection/remote/options.ts";
 import { RemoteStore } from "../../../client/connection/remote/remote-store.ts";
@@ -26,7 +26,7 @@ export class EmbeddedStore extends RemoteStore {
       diagnostics: nodeDiagnostics,
       ...limits,
       diallers: [diallerOf(channel)],
-      clock: attentiveClock(nodeClock, () => channel.poll()),
+      clock: ioFirstClock(nodeClock, () => channel.poll()),
       random: nodeRandom(),
       busy: (isBusy) => (isBusy ? port.ref() : port.unref()),
     });

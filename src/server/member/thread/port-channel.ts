@@ -11,7 +11,13 @@ import {
   type OutboundStream,
   type StreamEvents,
 } from "../../../client/connection/channel.ts";
-import { givenUp, overdue, unavailable, unreadable, unsendable } from "../../../client/connection/no-response.ts";
+import {
+  callCancelled,
+  deadlineExceeded,
+  malformedResponse,
+  unavailable,
+  unsendable,
+} from "../../../client/connection/no-response.ts";
 import { fromQuorate } from "../../../client/connection/no-space.ts";
 import type { Clock, Scheduled } from "../../../environment.ts";
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
@@ -55,7 +61,7 @@ export class PortChannel implements Channel {
       const { endpoint } = this;
       if (this.#closeReason !== null)
         return reject(unavailable(endpoint, this.#closeReason.message, false, this.#closeReason));
-      if (signal?.aborted === true) return reject(givenUp(endpoint, false));
+      if (signal?.aborted === true) return reject(callCancelled(endpoint, false));
       let bytes: Uint8Array;
       try {
         bytes = method.encode(request);
@@ -67,18 +73,18 @@ export class PortChannel implements Channel {
         this.#calls.delete(id);
         timer?.cancel();
         signal?.removeEventListener("abort", abort);
-        if (response === undefined) return reject(failure ?? unreadable(endpoint, method.path, "no message"));
+        if (response === undefined) return reject(failure ?? malformedResponse(endpoint, method.path, "no message"));
         try {
           resolve(method.decode(response));
         } catch (error) {
-          reject(unreadable(endpoint, method.path, error));
+          reject(malformedResponse(endpoint, method.path, error));
         }
       };
       const cancel = (failure: CallFailure): void => {
         this.#batcher.add({ is: "cancel", id });
         end(failure);
       };
-      const abort = (): void => cancel(givenUp(endpoint, true));
+      const abort = (): void => cancel(callCancelled(endpoint, true));
       const id = this.#open(method.path, metadata, {
         reply: (reply) => end(null, reply),
         finalReply: (response) => end(null, response),
@@ -90,7 +96,7 @@ export class PortChannel implements Channel {
       this.#clock.afterEvent(() => {
         if (!this.#calls.has(id)) return;
         if (signal?.aborted === true) return abort();
-        timer = this.#clock.after(timeoutMs, () => cancel(overdue(endpoint, true)));
+        timer = this.#clock.after(timeoutMs, () => cancel(deadlineExceeded(endpoint, true)));
         signal?.addEventListener("abort", abort);
       });
     });
@@ -104,7 +110,7 @@ export class PortChannel implements Channel {
     const stream = new PortStream(method, events, {
       send: (message, bytes) => this.#batcher.add({ ...message, id }, bytes),
       onClosed: () => this.#calls.delete(id),
-      decodeFailure: (error) => unreadable(this.endpoint, method.path, error),
+      decodeFailure: (error) => malformedResponse(this.endpoint, method.path, error),
     });
     const id = this.#open(method.path, metadata, stream);
     const closeReason = this.#closeReason;

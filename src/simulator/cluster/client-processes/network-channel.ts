@@ -11,7 +11,7 @@ import {
   type OutboundStream,
   type StreamEvents,
 } from "../../../client/connection/channel.ts";
-import { givenUp, overdue, unavailable } from "../../../client/connection/no-response.ts";
+import { callCancelled, deadlineExceeded, unavailable } from "../../../client/connection/no-response.ts";
 import { fromQuorate } from "../../../client/connection/no-space.ts";
 import type { Address, Clock, Connection, Network, Scheduled } from "../../../environment.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
@@ -91,7 +91,7 @@ class NetworkChannel implements Channel {
     { timeoutMs, signal, metadata = {} }: ChannelCall,
   ): Promise<Response> {
     if (this.#closed) return Promise.reject(unavailable(this.endpoint, "the connection was lost", false));
-    if (signal?.aborted === true) return Promise.reject(givenUp(this.endpoint, false));
+    if (signal?.aborted === true) return Promise.reject(callCancelled(this.endpoint, false));
     const bytes = method.encode(request);
     const { promise, resolve, reject } = Promise.withResolvers<Response>();
     const id = ++this.#lastCallId;
@@ -108,8 +108,8 @@ class NetworkChannel implements Channel {
       this.#send(id, FrameKind.cancel, NO_PAYLOAD);
       fail(failure);
     };
-    const abort = (): void => cancel(givenUp(this.endpoint, true));
-    const timer = this.#clock.after(timeoutMs, () => cancel(overdue(this.endpoint, true)));
+    const abort = (): void => cancel(callCancelled(this.endpoint, true));
+    const timer = this.#clock.after(timeoutMs, () => cancel(deadlineExceeded(this.endpoint, true)));
     signal?.addEventListener("abort", abort, { once: true });
     this.#open.set(id, {
       fail,

@@ -43,8 +43,8 @@ export class AgentPublisher implements Publisher {
   }
 
   async start(call?: CallOptions): Promise<void> {
-    const { clock, changes, signal, what } = this.local;
-    using ctx = new OperationContext(clock, { ...call, what });
+    const { clock, changes, signal, label } = this.local;
+    using ctx = new OperationContext(clock, { ...call, label });
     ctx.throwIfDone();
     this.stopped = this.#run();
     while (this.storedVersion === 0) {
@@ -61,7 +61,7 @@ export class AgentPublisher implements Publisher {
         await this.#synchronize();
         local.lastError = null;
         backoff.reset();
-        local.changes.ring();
+        local.changes.notifyAll();
         if (this.#stored?.version === local.version) await this.#pause(this.#ttlMs / HEARTBEATS_PER_TTL);
       } catch (error) {
         this.#stored = null;
@@ -77,7 +77,7 @@ export class AgentPublisher implements Publisher {
   async #pause(ms: number): Promise<void> {
     const { clock, changes, signal } = this.local;
     if (signal.aborted) return;
-    const timer = clock.after(ms, () => changes.ring());
+    const timer = clock.after(ms, () => changes.notifyAll());
     await changes.next;
     timer.cancel();
   }
@@ -112,14 +112,14 @@ export class AgentPublisher implements Publisher {
 
   /** Consul has no conditional registration. Of two processes that pass this check at once, the later writer wins. */
   async #assertFree(agent: string): Promise<void> {
-    const { service, id, what } = this.local;
+    const { service, id, label } = this.local;
     const { value } = await this.#api.request<HealthEntry[]>("GET", healthPath(service), { agent, background: true });
     const other = instancesOf(service, value).find(
       (instance) =>
         (instance.id === id || (instance.lease === 0n && instance.id === this.serviceId)) &&
         instance.lease !== this.owner,
     );
-    if (other !== undefined) throw taken(what, other.lease);
+    if (other !== undefined) throw taken(label, other.lease);
   }
 
   /** Retries during an outage until the instance has expired anyway. */

@@ -51,23 +51,23 @@ export function healthPath(service: string): string {
 }
 
 /** @throws QuorateError `INVALID_ARGUMENT` if a field exceeds Consul's limits */
-export function checkLimits({ id, what }: LocalInstance, { zone = "", metadata = {} }: InstanceDescription): void {
+export function checkLimits({ id, label }: LocalInstance, { zone = "", metadata = {} }: InstanceDescription): void {
   const checkSize = (field: string, value: string): void => {
     const size = Buffer.byteLength(value);
     if (size > MAX_VALUE_BYTES)
-      throw invalidArgument(`${field} of ${what} is ${size} bytes, limit on Consul is ${MAX_VALUE_BYTES}: shorten it`);
+      throw invalidArgument(`${field} of ${label} is ${size} bytes, limit on Consul is ${MAX_VALUE_BYTES}: shorten it`);
   };
   checkSize("the id", id);
   checkSize("the zone", zone);
   const entries = Object.entries(metadata);
   if (entries.length > MAX_METADATA_ENTRIES)
     throw invalidArgument(
-      `${what} has ${entries.length} metadata entries, limit on Consul is ${MAX_METADATA_ENTRIES}: remove some`,
+      `${label} has ${entries.length} metadata entries, limit on Consul is ${MAX_METADATA_ENTRIES}: remove some`,
     );
   for (const [key, value] of entries) {
     if (!/^(?!consul-|quorate-)[\w-]{1,128}$/.test(key)) {
       throw invalidArgument(
-        `metadata key ${describe(key)} of ${what} is not valid on Consul: use up to 128 letters, digits, "_" and "-", without the prefix "consul-" or "quorate-"`,
+        `metadata key ${describe(key)} of ${label} is not valid on Consul: use up to 128 letters, digits, "_" and "-", without the prefix "consul-" or "quorate-"`,
       );
     }
     checkSize(`metadata ${describe(key)}`, value);

@@ -24,7 +24,7 @@ export interface HealthEntry {
 /** Returns instances sorted by ID, with unique IDs and weights that the balancers accept. */
 export function instancesOf(service: string, entries: readonly HealthEntry[] = []): readonly Instance[] {
   const live = entries.filter((entry) => (entry.Service.Port ?? 0) > 0 && !isExpired(entry));
-  const heaviest = live.reduce((most, entry) => Math.max(most, weightOf(entry)), 0);
+  const heaviest = live.reduce((max, entry) => Math.max(max, weightOf(entry)), 0);
   const instances = new Map<string, Instance>();
   live.sort((a, b) => a.Service.CreateIndex - b.Service.CreateIndex);
   const counts = new Map<string, number>();

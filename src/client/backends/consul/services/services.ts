@@ -9,11 +9,11 @@ import type { Caller, CallerOptions } from "../../../discovery/registry/caller.t
 import {
   callerOf,
   changeDetector,
+  filterInstances,
   type ServiceDiscovery,
   type ServicesView,
   type ServiceView,
   WATCH,
-  wanted,
 } from "../../../discovery/registry/discovery.ts";
 import { closed, taken } from "../../../discovery/registry/errors.ts";
 import type { Instance, InstanceFilter } from "../../../discovery/registry/instance.ts";
@@ -62,7 +62,7 @@ export class ConsulServices implements ServiceDiscovery {
   async instances(service: string, filter: InstanceFilter = {}, options?: CallOptions): Promise<readonly Instance[]> {
     filter = checkOptions("services.instances", filter, FILTER);
     using ctx = new OperationContext(nodeClock, this.#callOptions("services.instances", options));
-    return wanted(await ctx.race(this.catalog.instances(service, { signal: ctx.signal })), filter);
+    return filterInstances(await ctx.race(this.catalog.instances(service, { signal: ctx.signal })), filter);
   }
 
   async list(options?: CallOptions): Promise<ReadonlyMap<string, readonly Instance[]>> {
@@ -80,7 +80,7 @@ export class ConsulServices implements ServiceDiscovery {
     this.#assertOpen();
     const hasChanged = changeDetector();
     for await (const view of this.catalog.watch(service, options)) {
-      const instances = wanted(view.instances, filter);
+      const instances = filterInstances(view.instances, filter);
       if (hasChanged(instances)) yield { ...view, instances };
     }
   }
@@ -109,7 +109,7 @@ export class ConsulServices implements ServiceDiscovery {
   #publisherOf(local: LocalInstance): AgentPublisher {
     const publisher = new AgentPublisher(this.#api, local, this.#settings.ttlMs);
     for (const other of this.#publishers) {
-      if (other.serviceId === publisher.serviceId && !other.local.signal.aborted) throw taken(local.what, other.owner);
+      if (other.serviceId === publisher.serviceId && !other.local.signal.aborted) throw taken(local.label, other.owner);
     }
     this.#publishers.add(publisher);
     local.signal.addEventListener("abort", () => void publisher.stopped.then(() => this.#publishers.delete(publisher)));
@@ -118,7 +118,7 @@ export class ConsulServices implements ServiceDiscovery {
 
   #callOptions(name: string, options?: CallOptions): ContextOptions {
     this.#assertOpen();
-    return { what: `${name} on Consul`, timeoutMs: this.#settings.timeoutMs, ...checkOptions(name, options, is.CALL) };
+    return { label: `${name} on Consul`, timeoutMs: this.#settings.timeoutMs, ...checkOptions(name, options, is.CALL) };
   }
 
   #assertOpen(): void {

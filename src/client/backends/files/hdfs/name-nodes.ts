@@ -8,7 +8,7 @@ import { bodyOf, errorOf, type WebHdfsBody } from "./responses.ts";
 import type { HdfsSettings } from "./settings.ts";
 
 const FIRST_PAUSE_MS = 50;
-const LONGEST_PAUSE_MS = 1_000;
+const MAX_PAUSE_MS = 1_000;
 
 /** The HTTP method of each operation, and the member that its response must have. */
 const OPERATIONS = {
@@ -55,7 +55,7 @@ export class NameNodes {
           failures.push(failure);
         }
       }
-      const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** round, LONGEST_PAUSE_MS);
+      const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** round, MAX_PAUSE_MS);
       const isMisconfigured = failures.every(({ cause }) => cause !== undefined && protocolRemedy(cause));
       if (isMisconfigured || leftMs() < pauseMs) {
         const reasons = failures.map(({ message }) => message).join(". ");

@@ -42,10 +42,12 @@ export function hdfsSettings(urls: unknown, given: HdfsOptions | undefined): Hdf
   const options = checkOptions("hdfs", given, OPTIONS);
   const parsed = [urls].flat().flatMap(splitList).map(parseNameNode);
   if (parsed.length === 0) throw invalidArgument(`hdfs: urls is empty: give a URL such as ${SYNTAX.example}`);
-  const common = (what: string, of: (url: ParsedUrl) => string): string | undefined => {
+  const common = (description: string, of: (url: ParsedUrl) => string): string | undefined => {
     const values = [...new Set(parsed.map(of))].filter((value) => value !== "");
     if (values.length <= 1) return values[0];
-    throw invalidArgument(`hdfs: the URLs differ in their ${what} (${values.map(describe).join(", ")}): use one`);
+    throw invalidArgument(
+      `hdfs: the URLs differ in their ${description} (${values.map(describe).join(", ")}): use one`,
+    );
   };
   const scheme = common("scheme", (url) => (url.scheme === "https" || url.scheme === "swebhdfs" ? "https" : "http"));
   if (options.tls !== undefined && scheme === "http") {

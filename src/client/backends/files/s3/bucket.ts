@@ -109,8 +109,8 @@ function withUnsignedParts(client: S3Client): S3Client {
   return client;
 }
 
-function translate(what: string, error: SdkError): QuorateError {
-  const message = `${what}: ${reasonOf(error).split("\n", 1)[0]}`;
+function translate(description: string, error: SdkError): QuorateError {
+  const message = `${description}: ${reasonOf(error).split("\n", 1)[0]}`;
   switch (error.name) {
     case "NoSuchKey":
     case "NoSuchUpload":
@@ -141,7 +141,7 @@ function translate(what: string, error: SdkError): QuorateError {
     return storageError("FAILED_PRECONDITION", `${message}; set the option region, or AWS_REGION`, error);
   }
   const status = error.$metadata?.httpStatusCode;
-  if (status === undefined) return connectionFailed(what, error);
+  if (status === undefined) return connectionFailed(description, error);
   const detail = `${message} (${error.name}, HTTP status ${status})`;
   if (status === 429 || (status >= 500 && status !== 501)) return unavailable(`${detail}; retry later`, error);
   return storageError("STORAGE_FAILED", `${detail}; check the endpoint and the bucket's settings`, error);

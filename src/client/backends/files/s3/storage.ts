@@ -78,7 +78,7 @@ class S3Storage implements FileStorage {
     let uploads = await this.#uploads(Prefix, Prefix, ctx);
     // MinIO lists the uploads of one exact key or of the whole bucket, but none for a prefix.
     if (uploads.length === 0) uploads = await this.#uploads(undefined, Prefix, ctx);
-    for (const one of uploads) yield* this.#entry(temporaryKey(one), 0, one.Initiated);
+    for (const pending of uploads) yield* this.#entry(temporaryKey(pending), 0, pending.Initiated);
   }
 
   async delete(name: string, options: StorageCall = {}): Promise<void> {
@@ -86,9 +86,9 @@ class S3Storage implements FileStorage {
     const key = this.#keyOf(name);
     const Key = key.replace(UPLOAD_SUFFIX, "");
     if (Key === key) await this.#bucket.send("DeleteObject", { Key }, ctx).catch(ignoreNotFound);
-    for (const one of await this.#uploads(Key, Key, ctx)) {
-      if (one.Key !== key && temporaryKey(one) !== key) continue;
-      await this.#bucket.send("AbortMultipartUpload", { Key, UploadId: one.UploadId }, ctx).catch(ignoreNotFound);
+    for (const pending of await this.#uploads(Key, Key, ctx)) {
+      if (pending.Key !== key && temporaryKey(pending) !== key) continue;
+      await this.#bucket.send("AbortMultipartUpload", { Key, UploadId: pending.UploadId }, ctx).catch(ignoreNotFound);
     }
   }
 

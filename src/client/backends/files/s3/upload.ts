@@ -8,7 +8,7 @@ import type { Part, UploadId } from "./sdk.ts";
 const MIB = 2 ** 20;
 const MAX_PARTS = 10_000;
 const PART_BYTES = 8 * MIB;
-const LARGEST_GROWN_PART_BYTES = 192 * MIB;
+const MAX_GROWN_PART_BYTES = 192 * MIB;
 const BUFFERED_BYTES = 3 * PART_BYTES;
 /** S3 may take minutes to assemble the parts. */
 const COMPLETION_TIMEOUT_FACTOR = 10;
@@ -16,7 +16,7 @@ const COMPLETION_TIMEOUT_FACTOR = 10;
 /** If the total size is unknown, parts double after every 1,000, so that 1 TiB fits in S3's 10,000 parts. */
 export function partBytes(index: number, totalBytes: number | undefined): number {
   if (totalBytes !== undefined) return Math.max(PART_BYTES, Math.ceil(totalBytes / MAX_PARTS));
-  return Math.min(PART_BYTES * 2 ** Math.floor(index / 1_000), LARGEST_GROWN_PART_BYTES);
+  return Math.min(PART_BYTES * 2 ** Math.floor(index / 1_000), MAX_GROWN_PART_BYTES);
 }
 
 export async function upload(

@@ -22,7 +22,7 @@ const WRONG_TOPOLOGY: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Why a link ends if its server stops responding. */
-export class Silence extends Error {}
+export class ServerSilentError extends Error {}
 
 /** The text of the error reply behind `error`, or null if Redis did not reply. */
 export function replyOf(error: unknown): string | null {
@@ -34,7 +34,7 @@ export function replyOf(error: unknown): string | null {
 }
 
 /** The error for an error reply of `server`. */
-export function refusal(server: string, reply: string): QuorateError {
+export function errorFromReply(server: string, reply: string): QuorateError {
   // Not the library's error: ioredis attaches the arguments of AUTH to it.
   const cause = new Error(reply);
   const error = (code: string, status: GrpcStatus, remedy?: string): QuorateError =>
@@ -65,7 +65,7 @@ export function refusal(server: string, reply: string): QuorateError {
 /** The error for a command that was not sent, because `cause` ended the connection. */
 export function notConnected(server: string, cause: unknown): QuorateError {
   const reply = replyOf(cause);
-  if (reply !== null) return refusal(server, reply);
+  if (reply !== null) return errorFromReply(server, reply);
   const reason = reasonOf(cause);
   if (TLS_CODE.test((cause as NodeJS.ErrnoException | undefined)?.code ?? "")) {
     return unavailable(`TLS with ${server} failed (${reason}); check the certificates, and that the port uses TLS`);
@@ -80,7 +80,7 @@ export function notConnected(server: string, cause: unknown): QuorateError {
       `${server} closed the connection (${reason}); if it requires TLS, use rediss:// and check the client certificate`,
     );
   }
-  return unavailable(`cannot reach ${server}: ${reason}`, cause instanceof Silence ? cause : undefined);
+  return unavailable(`cannot reach ${server}: ${reason}`, cause instanceof ServerSilentError ? cause : undefined);
 }
 
 /** A one-line description of a socket error. */
@@ -109,5 +109,5 @@ export function isTransient(error: unknown): boolean {
 
 /** Whether the server exists but is not ready: it is silent, or replies with LOADING, for example. */
 export function isNotReady(error: unknown): boolean {
-  return isTransient(error) && (replyOf(error) !== null || (error as Error).cause instanceof Silence);
+  return isTransient(error) && (replyOf(error) !== null || (error as Error).cause instanceof ServerSilentError);
 }

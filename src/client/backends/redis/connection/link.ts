@@ -1,6 +1,6 @@
 import type { QuorateError } from "../../../../errors.ts";
 import type { Reply } from "./connection.ts";
-import { notConnected, outcomeUnknown, reasonOf, refusal, replyOf, Silence } from "./errors.ts";
+import { errorFromReply, notConnected, outcomeUnknown, reasonOf, replyOf, ServerSilentError } from "./errors.ts";
 
 /** Silence is counted in ticks, so that a stall of this process is not blamed on the server. */
 const TICK_MS = 500;
@@ -118,7 +118,7 @@ export class Link {
             const reply = replyOf(error);
             if (reply === null) return this.close(error);
             this.#responded(reject);
-            reject(refusal(this.server, reply));
+            reject(errorFromReply(this.server, reply));
           },
         );
       };
@@ -136,7 +136,7 @@ export class Link {
   #tick(): void {
     const limit = this.#unsent === null ? RESPONSE_TICKS : CONNECT_TICKS;
     if (this.#pending.size > 0 && ++this.#silentTicks > limit) {
-      this.close(new Silence(`no response for ${limit * TICK_MS} ms`));
+      this.close(new ServerSilentError(`no response for ${limit * TICK_MS} ms`));
     }
   }
 }

@@ -53,28 +53,28 @@ export function singleAddress(pool: LinkPool, address: string): Topology {
 }
 
 /** Asks the servers in order until one responds. If all fail, a permanent error is preferred to a transient one. */
-export function firstResponse<T>(addresses: readonly string[], ask: (address: string) => Promise<T>): Promise<T> {
+export function firstResponse<T>(addresses: readonly string[], request: (address: string) => Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const remaining = [...addresses];
     const errors: Error[] = [];
     let timer: NodeJS.Timeout | undefined;
-    const askNext = (): void => {
+    const tryNext = (): void => {
       clearTimeout(timer);
       const address = remaining.shift();
       if (address === undefined) return;
-      timer = setTimeout(askNext, STAGGER_MS).unref();
-      ask(address).then(
+      timer = setTimeout(tryNext, STAGGER_MS).unref();
+      request(address).then(
         (response) => {
           remaining.length = 0;
           resolve(response);
         },
         (error: Error) => {
           if (errors.push(error) === addresses.length) reject(errors.find((one) => !isTransient(one)) ?? error);
-          askNext();
+          tryNext();
         },
       );
     };
-    askNext();
+    tryNext();
   });
 }
 

@@ -23,8 +23,8 @@ export class AddressedMember extends ScriptedMember {
       .on(methods.range, () => ({ header: this.header(), result: { kvs: [] } }))
       .on(methods.put, () => ({ header: this.header(), result: { prevKv: null } }))
       .on(methods.leaseGrant, () => ({ header: this.header(), ID: 7n, TTL: 30n }));
-    this.opened = (stream) => {
-      stream.heard = ({ ID }: { ID: bigint }) => stream.say({ header: this.header(this.lag), ID, TTL: 30n });
+    this.onStream = (stream) => {
+      stream.onRequest = ({ ID }: { ID: bigint }) => stream.send({ header: this.header(this.lag), ID, TTL: 30n });
     };
   }
 

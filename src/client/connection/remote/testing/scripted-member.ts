@@ -14,9 +14,9 @@ import {
   type StreamEvents,
 } from "../../channel.ts";
 
-const WAY_MS = 1;
+const LATENCY_MS = 1;
 
-export interface SeenCall {
+export interface ReceivedCall {
   readonly path: string;
   readonly request: unknown;
   readonly metadata: Readonly<Record<string, string>>;
@@ -24,14 +24,14 @@ export interface SeenCall {
 }
 
 /** Answers a call: a response, or throws; a promise may never settle. */
-export type Script = (request: never, call: SeenCall) => unknown;
+export type Script = (request: never, call: ReceivedCall) => unknown;
 
 export function failure(code: string, status: GrpcStatus, mayHaveArrived: boolean): CallFailure {
   return new CallFailure(code, status, `scripted ${code}`, { mayHaveArrived });
 }
 
 /** What a member answers with etcd's text. */
-export function answered(error: QuorateError): CallFailure {
+export function errorResponse(error: QuorateError): CallFailure {
   return CallFailure.answered(error.status, error.message);
 }
 
@@ -41,7 +41,7 @@ export class ScriptedMember implements Dialler {
   readonly #scripts = new Map<string, Script>();
   readonly #channels = new Set<ScriptedChannel>();
   /** Every call that arrived. */
-  readonly calls: SeenCall[] = [];
+  readonly calls: ReceivedCall[] = [];
   /** Every stream that was opened, in order. */
   readonly streams: ScriptedStream[] = [];
   /** Attempts to connect. */
@@ -51,7 +51,7 @@ export class ScriptedMember implements Dialler {
   /** It takes requests and answers nothing; a stream that is used meanwhile stays deaf and dumb for good. */
   frozen = false;
   /** Called with every stream, before the first message on it. */
-  opened: (stream: ScriptedStream) => void = () => undefined;
+  onStream: (stream: ScriptedStream) => void = () => undefined;
 
   constructor(endpoint: string, clock: Clock) {
     this.endpoint = endpoint;
@@ -65,12 +65,12 @@ export class ScriptedMember implements Dialler {
   }
 
   /** All connections break; requests under way may have arrived. */
-  breakAll(why = "broken"): void {
-    for (const channel of this.#channels) channel.lose(new Error(why));
+  breakAll(message = "broken"): void {
+    for (const channel of this.#channels) channel.lose(new Error(message));
   }
 
   /** Calls of one method that arrived. */
-  callsOf(method: { readonly path: string }): SeenCall[] {
+  callsOf(method: { readonly path: string }): ReceivedCall[] {
     return this.calls.filter(({ path }) => path === method.path);
   }
 
@@ -79,7 +79,7 @@ export class ScriptedMember implements Dialler {
     const hangs = this.refusal === "hangs";
     await new Promise<void>((resolve, reject) => {
       signal?.addEventListener("abort", () => reject(failure("UNAVAILABLE", GrpcStatus.unavailable, false)));
-      this.#clock.after(hangs ? timeoutMs : WAY_MS, resolve);
+      this.#clock.after(hangs ? timeoutMs : LATENCY_MS, resolve);
     });
     if (hangs)
       throw new CallFailure("UNAVAILABLE", GrpcStatus.unavailable, "no connection in time", { mayHaveArrived: false });
@@ -96,7 +96,7 @@ export class ScriptedMember implements Dialler {
     return this.#channels.size;
   }
 
-  async answer(call: SeenCall): Promise<unknown> {
+  async handleCall(call: ReceivedCall): Promise<unknown> {
     this.calls.push(call);
     const script = this.#scripts.get(call.path);
     if (script === undefined) throw failure("UNIMPLEMENTED", GrpcStatus.unimplemented, true);
@@ -108,16 +108,16 @@ class ScriptedChannel implements Channel {
   readonly endpoint: string;
   readonly #member: ScriptedMember;
   readonly #clock: Clock;
-  readonly #gone: () => void;
-  readonly #broken = new Set<(error: CallFailure) => void>();
-  #lost: ((reason: Error) => void) | null = null;
-  #over = false;
+  readonly #onClose: () => void;
+  readonly #failureHandlers = new Set<(error: CallFailure) => void>();
+  #onLost: ((reason: Error) => void) | null = null;
+  #isClosed = false;
 
-  constructor(member: ScriptedMember, clock: Clock, gone: () => void) {
+  constructor(member: ScriptedMember, clock: Clock, onClose: () => void) {
     this.endpoint = member.endpoint;
     this.#member = member;
     this.#clock = clock;
-    this.#gone = gone;
+    this.#onClose = onClose;
   }
 
   call<Request, Response>(
@@ -125,10 +125,10 @@ class ScriptedChannel implements Channel {
     request: Request,
     { timeoutMs, signal, metadata = {} }: ChannelCall,
   ): Promise<Response> {
-    if (this.#over) return Promise.reject(failure("UNAVAILABLE", GrpcStatus.unavailable, false));
+    if (this.#isClosed) return Promise.reject(failure("UNAVAILABLE", GrpcStatus.unavailable, false));
     return new Promise((resolve, reject) => {
       const end = (error: CallFailure): void => {
-        this.#broken.delete(end);
+        this.#failureHandlers.delete(end);
         timer.cancel();
         reject(error);
       };
@@ -136,18 +136,18 @@ class ScriptedChannel implements Channel {
         end(failure("DEADLINE_EXCEEDED", GrpcStatus.deadlineExceeded, true)),
       );
       signal?.addEventListener("abort", () => end(failure("CANCELLED", GrpcStatus.cancelled, true)));
-      this.#broken.add(end);
-      const answer = (response: unknown): void => {
-        if (!this.#broken.delete(end)) return;
+      this.#failureHandlers.add(end);
+      const respond = (response: unknown): void => {
+        if (!this.#failureHandlers.delete(end)) return;
         timer.cancel();
         resolve(response as Response);
       };
-      this.#clock.after(WAY_MS, () => {
+      this.#clock.after(LATENCY_MS, () => {
         if (this.#member.frozen) return;
-        this.#member.answer({ path, request, metadata, timeoutMs }).then(
-          (response) => this.#clock.after(WAY_MS, () => answer(response)),
+        this.#member.handleCall({ path, request, metadata, timeoutMs }).then(
+          (response) => this.#clock.after(LATENCY_MS, () => respond(response)),
           (error: unknown) =>
-            this.#clock.after(WAY_MS, () => end(error instanceof CallFailure ? error : unexpected(error))),
+            this.#clock.after(LATENCY_MS, () => end(error instanceof CallFailure ? error : unexpected(error))),
         );
       });
     });
@@ -159,35 +159,35 @@ class ScriptedChannel implements Channel {
     metadata: Readonly<Record<string, string>> = {},
   ): OutboundStream<Request> {
     const stream = new ScriptedStream(path, metadata, events, this.#clock, this.#member);
-    if (this.#over) {
-      this.#clock.after(WAY_MS, () => stream.end(failure("UNAVAILABLE", GrpcStatus.unavailable, false)));
+    if (this.#isClosed) {
+      this.#clock.after(LATENCY_MS, () => stream.end(failure("UNAVAILABLE", GrpcStatus.unavailable, false)));
     } else {
-      this.#broken.add((error) => stream.end(error));
+      this.#failureHandlers.add((error) => stream.end(error));
       this.#member.streams.push(stream);
-      this.#member.opened(stream);
+      this.#member.onStream(stream);
     }
     return stream.outbound;
   }
 
   onLost(handle: (reason: Error) => void): void {
-    this.#lost = handle;
+    this.#onLost = handle;
   }
 
   lose(reason: Error): void {
-    if (this.#over) return;
-    const lost = this.#lost;
-    const broken = [...this.#broken];
+    if (this.#isClosed) return;
+    const onLost = this.#onLost;
+    const handlers = [...this.#failureHandlers];
     this.close();
-    for (const end of broken)
+    for (const end of handlers)
       end(new CallFailure("UNAVAILABLE", GrpcStatus.unavailable, reason.message, { mayHaveArrived: true }));
-    lost?.(reason);
+    onLost?.(reason);
   }
 
   close(): void {
-    this.#over = true;
-    this.#lost = null;
-    this.#broken.clear();
-    this.#gone();
+    this.#isClosed = true;
+    this.#onLost = null;
+    this.#failureHandlers.clear();
+    this.#onClose();
   }
 }
 
@@ -202,14 +202,14 @@ export class ScriptedStream {
   /** What arrived. */
   readonly requests: unknown[] = [];
   /** Called with each request, after it is among `requests`. */
-  heard: (request: never) => void = () => undefined;
+  onRequest: (request: never) => void = () => undefined;
   /** The store has cancelled it. */
   canceled = false;
   readonly outbound: OutboundStream<unknown>;
   readonly #events: StreamEvents<unknown>;
   readonly #clock: Clock;
   readonly #member: ScriptedMember;
-  #over = false;
+  #isClosed = false;
   #isDead = false;
 
   constructor(
@@ -226,42 +226,42 @@ export class ScriptedStream {
     this.#member = member;
     this.outbound = {
       send: (request) => {
-        clock.after(WAY_MS, () => {
-          if (!this.#passes()) return;
+        clock.after(LATENCY_MS, () => {
+          if (!this.#canDeliver()) return;
           this.requests.push(request);
-          this.heard(request as never);
+          this.onRequest(request as never);
         });
       },
       pause: () => undefined,
       resume: () => undefined,
       cancel: () => {
         this.canceled = true;
-        this.#over = true;
+        this.#isClosed = true;
       },
     };
   }
 
-  get isOver(): boolean {
-    return this.#over;
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   /** Sends a message, which takes its time. */
-  say(response: unknown): void {
-    this.#clock.after(WAY_MS, () => {
-      if (this.#passes()) this.#events.reply(response);
+  send(response: unknown): void {
+    this.#clock.after(LATENCY_MS, () => {
+      if (this.#canDeliver()) this.#events.reply(response);
     });
   }
 
   /** Nothing is lost from the middle: once one message is, all later ones are. */
-  #passes(): boolean {
+  #canDeliver(): boolean {
     if (this.#member.frozen) this.#isDead = true;
-    return !this.#over && !this.#isDead;
+    return !this.#isClosed && !this.#isDead;
   }
 
   /** Ends it at once. */
   end(error: CallFailure | null): void {
-    if (this.isOver) return;
-    this.#over = true;
+    if (this.isClosed) return;
+    this.#isClosed = true;
     this.#events.ended(error);
   }
 }

@@ -14,9 +14,9 @@ import { RemoteStore } from "../remote-store.ts";
 import { ScriptedMember } from "./scripted-member.ts";
 
 /** A promise that a test waits for must settle within this virtual time, ms. */
-const PATIENCE_MS = 600_000;
+const MAX_RUN_MS = 600_000;
 
-export class StoreWorld {
+export class StoreFixture {
   readonly timeline: Timeline = new Timeline(settle);
   readonly random: SeededRandom;
   readonly clock: Clock;
@@ -36,19 +36,19 @@ export class StoreWorld {
   }
 
   /** Lets time pass. */
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     await this.timeline.run(ms);
   }
 
   /** Lets time pass until the promise settles. */
-  async play<T>(promise: Promise<T>): Promise<T> {
+  async runUntil<T>(promise: Promise<T>): Promise<T> {
     let settled = false;
-    const note = (): void => {
+    const onSettled = (): void => {
       settled = true;
     };
-    promise.then(note, note);
-    const ended = await this.timeline.run(PATIENCE_MS, () => settled);
-    if (!ended) throw new Error(`nothing came of it within ${PATIENCE_MS} virtual milliseconds`);
+    promise.then(onSettled, onSettled);
+    const ended = await this.timeline.run(MAX_RUN_MS, () => settled);
+    if (!ended) throw new Error(`nothing came of it within ${MAX_RUN_MS} virtual milliseconds`);
     return promise;
   }
 }
@@ -57,21 +57,21 @@ export function header(revision: number): ResponseHeader {
   return { clusterId: 1n, memberId: 1n, revision, raftTerm: 1 };
 }
 
-export function putOf(key: string, value: string, more: Partial<PutRequest> = {}): PutRequest {
-  return { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false, ...more };
+export function putRequest(key: string, value: string, overrides: Partial<PutRequest> = {}): PutRequest {
+  return { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false, ...overrides };
 }
 
-export function watchOf(key: string, more: Partial<WatchRequest> = {}): WatchRequest {
-  return { key, rangeEnd: "", startRevision: 0, prevKv: false, without: [], progress: false, ...more };
+export function watchRequest(key: string, overrides: Partial<WatchRequest> = {}): WatchRequest {
+  return { key, rangeEnd: "", startRevision: 0, prevKv: false, without: [], progress: false, ...overrides };
 }
 
 /** The reply to a range, a put, as they come from the codec. */
-export function ranged(revision: number, value?: string): unknown {
+export function rangeResponse(revision: number, value?: string): unknown {
   const kv = { key: "a", createRevision: 1, modRevision: 1, version: 1, value, lease: 0n };
   const kvs = value === undefined ? [] : [kv];
   return { header: header(revision), result: { kvs, more: false, count: kvs.length, keysOnly: false } };
 }
 
-export function wasPut(revision: number): unknown {
+export function putResponse(revision: number): unknown {
   return { header: header(revision), result: { prevKv: null } };
 }

@@ -22,7 +22,7 @@ interface Creation {
   readonly filters: readonly number[];
 }
 
-type Asked =
+type StreamRequest =
   | { readonly case: "createRequest"; readonly value: Creation }
   | { readonly case: "cancelRequest"; readonly value: { readonly watchId: bigint } }
   | { readonly case: "progressRequest" };
@@ -34,7 +34,7 @@ const NO_DELETE = 1;
 export class WatchCluster {
   readonly log: Command[] = [];
   /** All of it, nothing compacted. */
-  readonly truth: Keyspace = new Keyspace();
+  readonly reference: Keyspace = new Keyspace();
   readonly members: readonly WatchingMember[];
 
   constructor(scripted: readonly ScriptedMember[], random: SeededRandom) {
@@ -42,18 +42,18 @@ export class WatchCluster {
   }
 
   get revision(): number {
-    return this.truth.revision;
+    return this.reference.revision;
   }
 
   commit(command: Command): void {
     this.log.push(command);
-    if (command.type !== "compact") this.truth.apply(encodeCommand(command));
+    if (command.type !== "compact") this.reference.apply(encodeCommand(command));
   }
 
   /** What a watch of all keys from `startRevision` on must give. */
   expected(startRevision: number, without: readonly WatchEvent["type"][]): WatchBatch[] {
     const batches = new Map<number, WatchEvent[]>();
-    const hub = new WatchHub(this.truth);
+    const hub = new WatchHub(this.reference);
     const noPut = without.includes("put");
     const noDelete = without.includes("delete");
     hub.watch(
@@ -62,9 +62,9 @@ export class WatchCluster {
         events: (_, events) => {
           for (const event of events) {
             const { modRevision } = event.kv;
-            const before = batches.get(modRevision);
-            if (before === undefined) batches.set(modRevision, [event]);
-            else before.push(event);
+            const batch = batches.get(modRevision);
+            if (batch === undefined) batches.set(modRevision, [event]);
+            else batch.push(event);
           }
           return true;
         },
@@ -90,7 +90,7 @@ class WatchingMember {
     this.#random = random;
     this.#hub = new WatchHub(this.#keyspace);
     scripted.on(methods.status, () => ({ version: "3.6.0" }));
-    scripted.opened = (stream) => this.#serve(stream);
+    scripted.onStream = (stream) => this.#serve(stream);
   }
 
   /** Applies at most so many more commands. */
@@ -109,24 +109,24 @@ class WatchingMember {
 
   #serve(stream: ScriptedStream): void {
     const watching = new Map<number, Watcher>();
-    const say = (watchId: number, revision: number, more: Partial<WatchResponse> = {}): void =>
-      stream.say({ header: header(revision), watchId, ...NOTHING, ...more });
-    stream.heard = ({ requestUnion: asked }: { readonly requestUnion: Asked }) => {
+    const send = (watchId: number, revision: number, overrides: Partial<WatchResponse> = {}): void =>
+      stream.send({ header: header(revision), watchId, ...EMPTY_RESPONSE, ...overrides });
+    stream.onRequest = ({ requestUnion: streamRequest }: { readonly requestUnion: StreamRequest }) => {
       const { revision } = this.#keyspace;
-      switch (asked.case) {
+      switch (streamRequest.case) {
         case "createRequest":
-          this.#create(asked.value, stream, watching, say);
+          this.#create(streamRequest.value, stream, watching, send);
           break;
         case "cancelRequest": {
-          const id = Number(asked.value.watchId);
+          const id = Number(streamRequest.value.watchId);
           watching.get(id)?.cancel();
-          if (watching.delete(id)) say(id, revision, { canceled: true });
+          if (watching.delete(id)) send(id, revision, { canceled: true });
           break;
         }
         case "progressRequest": {
-          const told = ({ nextRevision, request }: Watcher): boolean =>
+          const isCaughtUp = ({ nextRevision, request }: Watcher): boolean =>
             nextRevision === revision + 1 && request.startRevision <= revision;
-          if ([...watching.values()].every(told)) say(-1, revision);
+          if ([...watching.values()].every(isCaughtUp)) send(-1, revision);
           break;
         }
       }
@@ -137,12 +137,12 @@ class WatchingMember {
     { watchId, key, rangeEnd, startRevision, filters }: Creation,
     stream: ScriptedStream,
     watching: Map<number, Watcher>,
-    say: (watchId: number, revision: number, more?: Partial<WatchResponse>) => void,
+    send: (watchId: number, revision: number, overrides?: Partial<WatchResponse>) => void,
   ): void {
     const id = Number(watchId);
     if (byteString(key) === byteString(rangeEnd) && key[0] !== 0) {
       const cancelReason = "mvcc: watcher range is empty";
-      return say(-1, this.#keyspace.revision, { created: true, canceled: true, cancelReason });
+      return send(-1, this.#keyspace.revision, { created: true, canceled: true, cancelReason });
     }
     const request = {
       key: byteString(key),
@@ -152,16 +152,16 @@ class WatchingMember {
       noPut: filters.includes(NO_PUT),
       noDelete: filters.includes(NO_DELETE),
     };
-    say(id, this.#keyspace.revision, { created: true });
+    send(id, this.#keyspace.revision, { created: true });
     const watcher = this.#hub.watch(request, {
-      events: (told, events, revision) => {
-        if (stream.isOver) told.cancel();
-        else this.#tell(id, events, revision, say);
+      events: (source, events, revision) => {
+        if (stream.isClosed) source.cancel();
+        else this.#sendEvents(id, events, revision, send);
         return true;
       },
       compacted: (_, compactRevision) => {
         watching.delete(id);
-        say(id, 0, { canceled: true, compactRevision });
+        send(id, 0, { canceled: true, compactRevision });
       },
     });
     watching.set(id, watcher);
@@ -169,20 +169,27 @@ class WatchingMember {
   }
 
   /** In one message, or cut anywhere. */
-  #tell(
+  #sendEvents(
     id: number,
     events: readonly WatchEvent[],
     revision: number,
-    say: (watchId: number, revision: number, more?: Partial<WatchResponse>) => void,
+    send: (watchId: number, revision: number, overrides?: Partial<WatchResponse>) => void,
   ): void {
     let rest = events;
     while (rest.length > 1 && this.#random.chance(0.4)) {
       const cut = 1 + this.#random.below(rest.length - 1);
-      say(id, revision, { events: rest.slice(0, cut), fragment: true });
+      send(id, revision, { events: rest.slice(0, cut), fragment: true });
       rest = rest.slice(cut);
     }
-    if (rest.length > 0) say(id, revision, { events: rest });
+    if (rest.length > 0) send(id, revision, { events: rest });
   }
 }
 
-const NOTHING = { created: false, canceled: false, compactRevision: 0, cancelReason: "", fragment: false, events: [] };
+const EMPTY_RESPONSE = {
+  created: false,
+  canceled: false,
+  compactRevision: 0,
+  cancelReason: "",
+  fragment: false,
+  events: [],
+};

@@ -6,7 +6,7 @@ import * as methods from "../../../../shared/wire/methods.ts";
 import type { CallFailure } from "../../channel.ts";
 import type { Watch, WatchBatch } from "../../store.ts";
 import { failure, type ScriptedMember, type ScriptedStream } from "./scripted-member.ts";
-import { header, ranged, StoreWorld } from "./store-fixture.ts";
+import { header, rangeResponse, StoreFixture } from "./store-fixture.ts";
 
 export interface Creation {
   readonly watchId: bigint;
@@ -14,15 +14,15 @@ export interface Creation {
 }
 
 /** The requests of one kind that a stream has heard. */
-export function heard<T = Creation>(stream: ScriptedStream, kind: string): T[] {
+export function receivedRequests<T = Creation>(stream: ScriptedStream, type: string): T[] {
   return (stream.requests as { requestUnion: { case: string; value: T } }[])
-    .filter(({ requestUnion }) => requestUnion.case === kind)
+    .filter(({ requestUnion }) => requestUnion.case === type)
     .map(({ requestUnion }) => requestUnion.value);
 }
 
-export function response(watchId: number, revision: number, more: Partial<WatchResponse> = {}): WatchResponse {
+export function response(watchId: number, revision: number, overrides: Partial<WatchResponse> = {}): WatchResponse {
   const empty = { created: false, canceled: false, compactRevision: 0, cancelReason: "", fragment: false, events: [] };
-  return { header: header(revision), watchId, ...empty, ...more };
+  return { header: header(revision), watchId, ...empty, ...overrides };
 }
 
 export function put(key: string, modRevision: number): WatchEvent {
@@ -31,44 +31,44 @@ export function put(key: string, modRevision: number): WatchEvent {
 }
 
 /** Takes what comes, until the end. */
-export function taking(watch: Watch): { readonly batches: string[]; readonly over: Promise<void> } {
+export function consume(watch: Watch): { readonly batches: string[]; readonly done: Promise<void> } {
   const batches: string[] = [];
   const run = async (): Promise<void> => {
-    for await (const batch of watch) batches.push(shown(batch));
+    for await (const batch of watch) batches.push(formatBatch(batch));
   };
-  const over = run();
-  over.catch(() => undefined);
-  return { batches, over };
+  const done = run();
+  done.catch(() => undefined);
+  return { batches, done };
 }
 
-function shown({ revision, events }: WatchBatch): string {
+function formatBatch({ revision, events }: WatchBatch): string {
   return `${revision}:${events.map(({ kv }) => kv.key).join("")}`;
 }
 
-export interface WatchRoom {
-  readonly world: StoreWorld;
+export interface WatchFixture {
+  readonly world: StoreFixture;
   readonly members: readonly ScriptedMember[];
   /** Where the members are. */
-  readonly at: { revision: number };
+  readonly cluster: { revision: number };
   /** All that were opened, in order, at whichever member. */
   readonly streams: readonly ScriptedStream[];
   stream(this: void, index: number): ScriptedStream;
 }
 
 /** Members that put watches in place at `revision`, if they are not told otherwise. */
-export function room(seed = 1, version = "3.5.21"): WatchRoom {
-  const world = new StoreWorld(seed);
-  const at = { revision: 10 };
+export function watchFixture(seed = 1, version = "3.5.21"): WatchFixture {
+  const world = new StoreFixture(seed);
+  const cluster = { revision: 10 };
   const streams: ScriptedStream[] = [];
   const members = world.members("a:1", "b:1");
   for (const member of members) {
     member.on(methods.status, () => ({ version }));
-    member.on(methods.range, () => ranged(at.revision));
-    member.opened = (stream) => {
+    member.on(methods.range, () => rangeResponse(cluster.revision));
+    member.onStream = (stream) => {
       streams.push(stream);
-      stream.heard = ({ requestUnion }: { requestUnion: { case: string; value: Creation } }) => {
+      stream.onRequest = ({ requestUnion }: { requestUnion: { case: string; value: Creation } }) => {
         if (requestUnion.case !== "createRequest") return;
-        stream.say(response(Number(requestUnion.value.watchId), at.revision, { created: true }));
+        stream.send(response(Number(requestUnion.value.watchId), cluster.revision, { created: true }));
       };
     };
   }
@@ -77,9 +77,9 @@ export function room(seed = 1, version = "3.5.21"): WatchRoom {
     assert.ok(found !== undefined, `there are ${streams.length} streams`);
     return found;
   };
-  return { world, members, at, streams, stream };
+  return { world, members, cluster, streams, stream };
 }
 
-export function broken(): CallFailure {
+export function connectionError(): CallFailure {
   return failure("UNAVAILABLE", GrpcStatus.unavailable, true);
 }

@@ -15,7 +15,15 @@ import type { CallOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Branch, PreparedVote, TransactionName } from "../../participant.ts";
 import { awaitCleanup } from "../cleanup.ts";
-import { branchOver, conflict, outcomeUnknown, refused, settings, tooLong, unavailable } from "../errors.ts";
+import {
+  branchEnded,
+  conflict,
+  outcomeUnknown,
+  refused,
+  settingsError,
+  statementTimedOut,
+  unavailable,
+} from "../errors.ts";
 import { checkQuery } from "../options.ts";
 import { headOf, type Statement, statementsOf } from "../sql-tokens.ts";
 import { ErrorNumber, errorNumber, isConflict, isStatementTimeout, type MariadbResult } from "./driver.ts";
@@ -41,9 +49,9 @@ export interface MariadbHandle {
 }
 
 /** What a branch asks of the participant that it is of. */
-export interface MariadbPlace {
+export interface MariadbBranchHost {
   readonly name: string;
-  beginCall(what: string, call: CallOptions): OperationContext;
+  beginCall(description: string, call: CallOptions): OperationContext;
   /** Keeps the session for the outcome. */
   hold(transaction: TransactionName, session: MariadbSession): void;
   /** Whether a session waits for the outcome of a transaction of this name. */
@@ -51,7 +59,7 @@ export interface MariadbPlace {
   /** Kills the session that owns the branch, if there is one. Never rejects. */
   kill(xid: Xid): Promise<void>;
   /** Whether a session that was lost had prepared the branch. */
-  afterLoss(xid: Xid, ctx: OperationContext): Promise<"prepared" | "unknown">;
+  statusAfterLoss(xid: Xid, ctx: OperationContext): Promise<"prepared" | "unknown">;
 }
 
 const READS = /^[\s(]*(?:select|with|show)\b/i;
@@ -62,34 +70,34 @@ const CHANGES = "SHOW SESSION STATUS WHERE Variable_name IN ('Handler_write', 'H
 
 export class MariadbBranch implements Branch<MariadbHandle> {
   readonly handle: MariadbHandle;
-  readonly #place: MariadbPlace;
+  readonly #host: MariadbBranchHost;
   readonly #session: MariadbSession;
   readonly #guard: RollbackGuard;
   readonly #xid: Xid;
-  readonly #statementMs: number;
+  readonly #statementTimeoutMs: number;
   readonly #deadline: number;
-  readonly #line = new SerialQueue();
-  #isOver = false;
+  readonly #queue = new SerialQueue();
+  #hasEnded = false;
   /** Done when the server's session is told to end. */
-  #severed: Promise<void> | null = null;
+  #killing: Promise<void> | null = null;
   /** What the server refused last, which may be why it refuses to prepare. */
-  #lastRefusal: unknown = null;
-  #statements = 0;
+  #lastError: unknown = null;
+  #statementCount = 0;
   /** The SET TRANSACTION statements that the branch was started with. */
   #characteristics: readonly string[] = [];
   /** Null: something other than reads was done. */
   #changesBefore: string | null = null;
 
-  constructor(place: MariadbPlace, xid: Xid, session: MariadbSession, guard: RollbackGuard, leftMs: number) {
+  constructor(host: MariadbBranchHost, xid: Xid, session: MariadbSession, guard: RollbackGuard, remainingMs: number) {
     this.#guard = guard;
-    this.#place = place;
+    this.#host = host;
     this.#session = session;
     this.#xid = xid;
-    this.#statementMs = leftMs;
-    this.#deadline = nodeClock.now() + leftMs;
+    this.#statementTimeoutMs = remainingMs;
+    this.#deadline = nodeClock.now() + remainingMs;
     this.handle = {
       query: <Row extends object>(sql: string, values?: readonly unknown[], call: CallOptions = {}) =>
-        this.#line.run(() => this.#query(sql, values, call)) as Promise<MariadbResult<Row>>,
+        this.#queue.run(() => this.#query(sql, values, call)) as Promise<MariadbResult<Row>>,
     };
   }
 
@@ -102,7 +110,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     for (const statement of characteristics) await this.#session.query(statement);
     await this.#session.query(`XA START ${xidText(this.#xid)}`);
     // Inside the transaction, where a proxy cannot switch to another server connection.
-    await this.#session.own(ownerLock(this.#xid));
+    await this.#session.acquireOwnerLock(ownerLock(this.#xid));
   }
 
   async prepare(call: CallOptions): Promise<PreparedVote> {
@@ -110,23 +118,23 @@ export class MariadbBranch implements Branch<MariadbHandle> {
       if (!(await this.#hasChanged(ctx))) {
         // XA END fails if the branch lost a deadlock. Nothing commits before the decision, not even a reader.
         await this.#xa(`XA END ${xidText(this.#xid)}`, ctx);
-        await this.#undo(ctx);
+        await this.#rollBackAndRelease(ctx);
         return "readOnly";
       }
       const { transaction } = this.#xid;
-      if (this.#place.holds(transaction)) {
+      if (this.#host.holds(transaction)) {
         const error = new Error(`${transaction} is already prepared in this database`);
-        await this.#undo(ctx);
+        await this.#rollBackAndRelease(ctx);
         throw refused(ctx.what, error);
       }
       await ctx.race(this.#guard.probe());
       await this.#xa(`XA END ${xidText(this.#xid)}`, ctx);
       if ((await this.#xa(`XA PREPARE ${xidText(this.#xid)}`, ctx)) === "lost") {
         this.#session.destroy();
-        if ((await this.#place.afterLoss(this.#xid, ctx)) === "prepared") return "yes";
+        if ((await this.#host.statusAfterLoss(this.#xid, ctx)) === "prepared") return "yes";
         throw unavailable(ctx.what, new Error("the connection was lost, and nothing is prepared"));
       }
-      this.#place.hold(transaction, this.#session);
+      this.#host.hold(transaction, this.#session);
       return "yes";
     });
   }
@@ -140,77 +148,78 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   async #rollback(call: CallOptions): Promise<void> {
-    if (this.#isOver) return await (this.#severed ?? undefined);
-    this.#isOver = true;
-    if (this.#line.count > 0) return await this.#sever();
+    if (this.#hasEnded) return await (this.#killing ?? undefined);
+    this.#hasEnded = true;
+    if (this.#queue.count > 0) return await this.#killSession();
     try {
-      const ctx = this.#place.beginCall(this.#what("rollback"), call);
-      await this.#undo(ctx).finally(() => ctx.release());
+      const ctx = this.#host.beginCall(this.#describe("rollback"), call);
+      await this.#rollBackAndRelease(ctx).finally(() => ctx.release());
     } catch {
-      await this.#sever();
+      await this.#killSession();
     }
   }
 
   async #query(query: string, values: readonly unknown[] | undefined, options: CallOptions): Promise<MariadbResult> {
-    const what = this.#what("a statement");
-    if (this.#isOver) throw branchOver(what);
+    const description = this.#describe("a statement");
+    if (this.#hasEnded) throw branchEnded(description);
     const { sql, strings, call } = checkQuery(query, "sql", values, options);
-    const statements = this.#parse(what, sql, strings);
-    const ctx = this.#place.beginCall(what, { timeoutMs: this.#statementMs, ...call });
+    const statements = this.#parse(description, sql, strings);
+    const ctx = this.#host.beginCall(description, { timeoutMs: this.#statementTimeoutMs, ...call });
     try {
-      const isSetUp = statements.length > 0 && statements.every((one) => headOf(one).startsWith("set transaction "));
-      if (isSetUp && this.#statements === 0) return await ctx.race(this.#restart(what, sql));
-      const needsProbe = await ctx.race(this.#guard.admit(what, statements));
+      const isSetUp =
+        statements.length > 0 && statements.every((statement) => headOf(statement).startsWith("set transaction "));
+      if (isSetUp && this.#statementCount === 0) return await ctx.race(this.#restart(description, sql));
+      const needsProbe = await ctx.race(this.#guard.admit(description, statements));
       if (!READS.test(sql)) this.#changesBefore = null;
-      else if (this.#statements === 0) this.#changesBefore = await this.#changes(ctx);
-      this.#statements++;
+      else if (this.#statementCount === 0) this.#changesBefore = await this.#changes(ctx);
+      this.#statementCount++;
       try {
         return await ctx.race(this.#session.query(query, values));
       } finally {
         if (needsProbe && ctx.reason === null) await ctx.race(this.#guard.probe());
       }
     } catch (error) {
-      if (ctx.reason !== null || this.#session.isLost) void this.#sever();
+      if (ctx.reason !== null || this.#session.isLost) void this.#killSession();
       if (ctx.reason !== null) throw ctx.reason;
       if (error instanceof QuorateError) throw error;
-      if (this.#session.isLost) throw unavailable(what, error);
+      if (this.#session.isLost) throw unavailable(description, error);
       const number = errorNumber(error) ?? 0;
-      const refusal = isConflict(number) ? conflict(what, error) : error;
+      const failure = isConflict(number) ? conflict(description, error) : error;
       // After a deadlock every statement fails with "wrong state", which must not hide the deadlock.
-      if (number !== ErrorNumber.wrongState) this.#lastRefusal = refusal;
-      throw isStatementTimeout(number) ? tooLong(what, error) : refusal;
+      if (number !== ErrorNumber.wrongState) this.#lastError = failure;
+      throw isStatementTimeout(number) ? statementTimedOut(description, error) : failure;
     } finally {
       ctx.release();
     }
   }
 
   /** Refuses what the server would accept but must not run. The server itself refuses COMMIT and DDL in an XA transaction. */
-  #parse(what: string, sql: string, strings: readonly string[]): readonly Statement[] {
+  #parse(description: string, sql: string, strings: readonly string[]): readonly Statement[] {
     const backslashEscapes = !this.#session.variables.get("sql_mode")?.includes("NO_BACKSLASH_ESCAPES");
     if (!backslashEscapes && strings.some((value) => ESCAPED.some((char) => value.includes(char)))) {
-      throw settings(
-        what,
+      throw settingsError(
+        description,
         "sql_mode has NO_BACKSLASH_ESCAPES, so mysql2 cannot escape the quotes, backslashes or control characters in a " +
           "value: remove that mode, or pass the value as a Buffer",
       );
     }
     const statements = statementsOf(sql, { dialect: "mariadb", backslashEscapes });
-    if (statements.some((one) => /^xa (?!recover )/.test(headOf(one)))) {
+    if (statements.some((statement) => /^xa (?!recover )/.test(headOf(statement)))) {
       throw invalidArgument(
-        `${what}: ${describe(sql)} would begin or end a transaction: remove the XA statement from it`,
+        `${description}: ${describe(sql)} would begin or end a transaction: remove the XA statement from it`,
       );
     }
     return statements;
   }
 
   /** The server accepts SET TRANSACTION only before XA START, so the branch, which is still empty, starts again. */
-  async #restart(what: string, setTransaction: string): Promise<MariadbResult> {
+  async #restart(description: string, setTransaction: string): Promise<MariadbResult> {
     try {
       for (const verb of ["END", "ROLLBACK"]) await this.#session.query(`XA ${verb} ${xidText(this.#xid)}`);
       await this.start([...this.#characteristics, setTransaction]);
       return { rows: [], affectedRows: 0, insertId: 0 };
     } catch (error) {
-      const failure = this.#session.isLost ? unavailable(what, error) : refused(what, error);
+      const failure = this.#session.isLost ? unavailable(description, error) : refused(description, error);
       // No transaction is open, so a further statement would commit by itself.
       this.#session.destroy();
       throw failure;
@@ -218,20 +227,20 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   /** The last thing that is done with the session, once its statements are through. */
-  async #end<T>(how: string, call: CallOptions, act: (ctx: OperationContext) => Promise<T>): Promise<T> {
-    const what = this.#what(how);
-    if (this.#isOver) throw branchOver(what);
-    const ctx = this.#place.beginCall(what, call);
-    this.#isOver = true;
+  async #end<T>(operation: string, call: CallOptions, action: (ctx: OperationContext) => Promise<T>): Promise<T> {
+    const description = this.#describe(operation);
+    if (this.#hasEnded) throw branchEnded(description);
+    const ctx = this.#host.beginCall(description, call);
+    this.#hasEnded = true;
     try {
-      return await this.#line.run(() => {
-        if (this.#severed !== null) throw branchOver(what);
+      return await this.#queue.run(() => {
+        if (this.#killing !== null) throw branchEnded(description);
         if (ctx.reason !== null) throw ctx.reason;
-        return act(ctx);
+        return action(ctx);
       });
     } catch (error) {
       // Whatever the session is at, it goes with its connection.
-      if (ctx.reason !== null || this.#session.isLost) void this.#sever();
+      if (ctx.reason !== null || this.#session.isLost) void this.#killSession();
       throw error;
     } finally {
       ctx.release();
@@ -239,7 +248,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   async #hasChanged(ctx: OperationContext): Promise<boolean> {
-    if (this.#statements === 0) return false;
+    if (this.#statementCount === 0) return false;
     return this.#changesBefore === null || (await this.#changes(ctx)) !== this.#changesBefore;
   }
 
@@ -260,7 +269,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
       throw ctx.reason === null ? error : outcomeUnknown(ctx.what, ctx.reason);
     }
     if (ended === "lost") throw outcomeUnknown(ctx.what, new Error("the connection was lost"));
-    this.#session.giveBack();
+    this.#session.release();
   }
 
   /** `lost` only of what can't be undone by the loss. @throws QuorateError that it is refused, and all is undone */
@@ -273,23 +282,23 @@ export class MariadbBranch implements Branch<MariadbHandle> {
       if (this.#session.isLost && statement.startsWith("XA END")) throw unavailable(ctx.what, error);
       if (this.#session.isLost) return "lost";
       const number = errorNumber(error) ?? 0;
-      const isUndone = await this.#undo(ctx);
+      const isRolledBack = await this.#rollBackAndRelease(ctx);
       const isRefusal = isConflict(number) || number === ErrorNumber.rolledBack || statement.startsWith("XA END");
       // An error such as ER_ERROR_DURING_COMMIT can come after the statement has taken effect.
-      if (!isUndone && !isRefusal) return "lost";
-      throw this.#refusal(ctx.what, error);
+      if (!isRolledBack && !isRefusal) return "lost";
+      throw this.#translateXaError(ctx.what, error);
     }
   }
 
   /** After a deadlock the server has rolled the branch back, and says only that its state is wrong: the deadlock says more. */
-  #refusal(what: string, error: unknown): unknown {
-    const cause = errorNumber(error) === ErrorNumber.wrongState ? (this.#lastRefusal ?? error) : error;
-    if (isConflict(errorNumber(error) ?? 0)) return conflict(what, error);
-    return isError(cause) && "retryable" in cause ? cause : refused(what, cause);
+  #translateXaError(description: string, error: unknown): unknown {
+    const cause = errorNumber(error) === ErrorNumber.wrongState ? (this.#lastError ?? error) : error;
+    if (isConflict(errorNumber(error) ?? 0)) return conflict(description, error);
+    return isError(cause) && "retryable" in cause ? cause : refused(description, cause);
   }
 
   /** Rolls back and releases the session. Returns false if that failed, and the connection was closed instead. */
-  async #undo(ctx: OperationContext): Promise<boolean> {
+  async #rollBackAndRelease(ctx: OperationContext): Promise<boolean> {
     const text = xidText(this.#xid);
     try {
       // Fails if the branch has ended, or the server has rolled it back and so forgotten what it could not undo.
@@ -301,23 +310,23 @@ export class MariadbBranch implements Branch<MariadbHandle> {
       );
       const isComplete = await ctx.race(this.#session.rollBack(`XA ROLLBACK ${text}`));
       if (wasActive || !isComplete) this.#guard.observe(isComplete);
-      this.#session.giveBack();
+      this.#session.release();
       return true;
     } catch {
-      void this.#sever();
+      void this.#killSession();
       return false;
     }
   }
 
   /** For a session of which nobody knows what it is at: the server shall not go on with it. Never rejects. */
-  #sever(): Promise<void> {
-    this.#isOver = true;
+  #killSession(): Promise<void> {
+    this.#hasEnded = true;
     this.#session.destroy();
-    this.#severed ??= this.#place.kill(this.#xid);
-    return this.#severed;
+    this.#killing ??= this.#host.kill(this.#xid);
+    return this.#killing;
   }
 
-  #what(how: string): string {
-    return `${this.#place.name}: ${how} in ${this.#xid.transaction}`;
+  #describe(operation: string): string {
+    return `${this.#host.name}: ${operation} in ${this.#xid.transaction}`;
   }
 }

@@ -29,7 +29,7 @@ export class Catalog {
   async unsafeEngine(session: MariadbSession, { database, table }: TableName): Promise<string | null> {
     const { unsafeEngines } = await this.schema(session, database);
     if (unsafeEngines.get(table) === null) return null;
-    const [found] = await tablesOf(session, `${nameOf(database)} AND t.table_name = ${nameOf(table)}`);
+    const [found] = await tablesOf(session, `${nameLiteral(database)} AND t.table_name = ${nameLiteral(table)}`);
     const engine = found?.["unsafe"] ?? null;
     // A table that the cache lacks shows that the schema has changed. Temporary tables are not listed.
     const isNew = found !== undefined && !unsafeEngines.has(found["name"] ?? "");
@@ -38,7 +38,7 @@ export class Catalog {
   }
 
   async #load(session: MariadbSession, database: string | null): Promise<Schema> {
-    const where = nameOf(database);
+    const where = nameLiteral(database);
     const tables = await tablesOf(session, where);
     const [routines, suspectTables] = [new Set<string>(), new Set<string>()];
     if (tables.some(({ unsafe }) => unsafe !== null)) {
@@ -72,6 +72,6 @@ function tablesOf(session: MariadbSession, where: string): ReturnType<MariadbSes
 }
 
 /** A hexadecimal literal means the same in every SQL mode. */
-function nameOf(name: string | null): string {
+function nameLiteral(name: string | null): string {
   return name === null ? "DATABASE()" : `_utf8mb4 X'${Buffer.from(name).toString("hex")}'`;
 }

@@ -78,7 +78,7 @@ export function errorNumber(error: unknown): number | null {
 }
 
 /** The server ends the session: shutdown (1053), network errors (1152 to 1161), KILL (1927, 3169), inactivity (4031). */
-const LAST_WORDS: ReadonlySet<number> = new Set([
+const FATAL_ERRORS: ReadonlySet<number> = new Set([
   1053, 1152, 1153, 1154, 1156, 1158, 1159, 1160, 1161, 1927, 3169, 4031,
 ]);
 
@@ -88,9 +88,9 @@ export function isStatementTimeout(number: number): boolean {
 }
 
 /** Whether there is no session any more. */
-export function isLoss(error: unknown): boolean {
+export function isConnectionLoss(error: unknown): boolean {
   const number = errorNumber(error);
-  return number === null || LAST_WORDS.has(number);
+  return number === null || FATAL_ERRORS.has(number);
 }
 
 /** A deadlock (1614: found when preparing), a lock that did not come in time (1613; 3572: MySQL's NOWAIT), a row that changed meanwhile. */

@@ -24,13 +24,13 @@ import {
   checkTransactionName,
   participantClosed,
   refused,
+  translateError,
   unavailable,
-  understood,
 } from "../errors.ts";
 import { HeldSessions } from "../held-sessions.ts";
 import { checkPoolOptions, type PoolOptionNames, wholeNumber } from "../options.ts";
 import { RECORD_CONNECTIONS, type RecordSession, SqlRecords } from "../sql-records.ts";
-import { MariadbBranch, type MariadbHandle, type MariadbPlace } from "./branch.ts";
+import { MariadbBranch, type MariadbBranchHost, type MariadbHandle } from "./branch.ts";
 import { Catalog } from "./catalog.ts";
 import { ErrorNumber, errorNumber, type MariadbCallbackPool, type MariadbPool } from "./driver.ts";
 import { ownerLock } from "./owner-lock.ts";
@@ -39,7 +39,7 @@ import { type ClosablePool, reservedPool } from "./reserved-pool.ts";
 import { RollbackGuard } from "./rollback-guard.ts";
 import { MariadbSession } from "./session.ts";
 import { checkVersion } from "./variables.ts";
-import { LONGEST_NAME, type RecoverRow, THREE_PHASE_FORMAT, type Xid, xidOf, xidText } from "./xid.ts";
+import { MAX_NAME_LENGTH, type RecoverRow, THREE_PHASE_FORMAT, type Xid, xidOf, xidText } from "./xid.ts";
 
 /** Connection options for `createPool` in `mysql2/promise`. Requires the `mysql2` package. */
 export interface MariadbOptions {
@@ -80,7 +80,7 @@ const POOL_OPTIONS: PoolOptionNames<MariadbOptions> = {
     ssl: is.anything,
     connectionLimit: wholeNumber,
   },
-  passed: `authPlugins authSwitchHandler bigNumberStrings charset charsetNumber compress connectAttributes connectTimeout
+  passThrough: `authPlugins authSwitchHandler bigNumberStrings charset charsetNumber compress connectAttributes connectTimeout
     dateStrings debug decimalNumbers disableEval enableCleartextPlugin enableKeepAlive flags gracefulEnd idleTimeout
     infileStreamFactory insecureAuth jsonStrings keepAliveInitialDelay localAddress maxIdle maxPreparedStatements
     multipleStatements namedPlaceholders nestTables password1 password2 password3 passwordSha1 Promise queryFormat queueLimit
@@ -96,12 +96,12 @@ const POOL_OPTIONS: PoolOptionNames<MariadbOptions> = {
 };
 
 /** Unless a call says otherwise, milliseconds. */
-const CALL_MS = 10_000;
+const DEFAULT_TIMEOUT_MS = 10_000;
 /** Between two looks whether a branch has gone. */
-const AGAIN_MS = 20;
+const POLL_INTERVAL_MS = 20;
 /** A branch that stays where nobody can end it so long is kept by a session that lives; others take a moment to end it. */
-const KEPT_MS = 500;
-const KILL_MS = 2_000;
+const KILL_AFTER_MS = 500;
+const KILL_TIMEOUT_MS = 2_000;
 
 /**
  * Creates a two-phase commit (XA) participant for MariaDB 10.5.2 or later: `tx.on(stock).query("update …")`.
@@ -129,16 +129,21 @@ export function mariadb(
   source: MariadbPool | MariadbCallbackPool | MariadbOptions | string,
   options?: DatabaseOptions,
 ): MariadbParticipant {
-  checkParticipantName(name, LONGEST_NAME);
-  const given = typeof source === "string" ? { uri: is.nonEmptyText(source, "mariadb", "source") } : source;
-  if (!("getConnection" in Object(given))) checkPoolOptions("mariadb", given as MariadbOptions, POOL_OPTIONS);
-  return new MariadbDatabase(name, "promise" in given ? given.promise() : given, isolationOf("mariadb", options));
+  checkParticipantName(name, MAX_NAME_LENGTH);
+  const poolOrOptions = typeof source === "string" ? { uri: is.nonEmptyText(source, "mariadb", "source") } : source;
+  if (!("getConnection" in Object(poolOrOptions)))
+    checkPoolOptions("mariadb", poolOrOptions as MariadbOptions, POOL_OPTIONS);
+  return new MariadbDatabase(
+    name,
+    "promise" in poolOrOptions ? poolOrOptions.promise() : poolOrOptions,
+    isolationOf("mariadb", options),
+  );
 }
 
 /** Like {@link mariadb}, for MySQL 8.0.29 or later. The database user needs the XA_RECOVER_ADMIN privilege. */
 export const mysql: typeof mariadb = mariadb;
 
-class MariadbDatabase implements MariadbParticipant, MariadbPlace {
+class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
   readonly name: string;
   readonly supportsIsolation = true;
   readonly records: TransactionRecords;
@@ -156,8 +161,8 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     this.name = name;
     this.#isolation = isolation;
     this.#source = source;
-    this.records = new SqlRecords(name, MARIADB_RECORDS, (which, what, call, use) =>
-      this.#withRecordSession(which, what, call, use),
+    this.records = new SqlRecords(name, MARIADB_RECORDS, (poolType, description, call, use) =>
+      this.#withRecordSession(poolType, description, call, use),
     );
   }
 
@@ -174,7 +179,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     checkTransactionName(transaction);
     const ctx = this.beginCall(`${this.name}: begin ${transaction}`, call);
     try {
-      return await this.#begun(transaction, isolation, ctx);
+      return await this.#startBranch(transaction, isolation, ctx);
     } finally {
       ctx.release();
     }
@@ -191,14 +196,14 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   async status(transaction: TransactionName, call: CallOptions): Promise<BranchStatus> {
     checkTransactionName(transaction);
     const ctx = this.beginCall(`${this.name}: status of ${transaction}`, call);
-    const xids = await this.#on(ctx, (session) => this.#prepared(session)).finally(() => ctx.release());
+    const xids = await this.#withSession(ctx, (session) => this.#listPrepared(session)).finally(() => ctx.release());
     return xids.some((xid) => xid.transaction === transaction) ? "prepared" : "unknown";
   }
 
   async inDoubt(call: CallOptions): Promise<readonly TransactionName[]> {
     const ctx = this.beginCall(`${this.name}: list in-doubt transactions`, call);
     try {
-      const xids = await this.#on(ctx, (session) => this.#prepared(session));
+      const xids = await this.#withSession(ctx, (session) => this.#listPrepared(session));
       const own = new Set<TransactionName>();
       for (const { transaction, formatId } of xids) {
         if (formatId === (await this.#formatId(transaction, ctx))) own.add(transaction);
@@ -209,9 +214,9 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     }
   }
 
-  beginCall(what: string, { timeoutMs = CALL_MS, signal }: CallOptions): OperationContext {
-    if (this.#inFlight.closed) throw participantClosed(what);
-    return this.#inFlight.begin(what, timeoutMs, signal === undefined ? {} : { signal });
+  beginCall(description: string, { timeoutMs = DEFAULT_TIMEOUT_MS, signal }: CallOptions): OperationContext {
+    if (this.#inFlight.closed) throw participantClosed(description);
+    return this.#inFlight.begin(description, timeoutMs, signal === undefined ? {} : { signal });
   }
 
   hold(transaction: TransactionName, session: MariadbSession): void {
@@ -224,22 +229,24 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
 
   async kill(xid: Xid): Promise<void> {
     try {
-      const ctx = this.beginCall(`${this.name}: kill the session of ${xid.transaction}`, { timeoutMs: KILL_MS });
-      await this.#on(ctx, (session) => this.#kill(session, xid)).finally(() => ctx.release());
+      const ctx = this.beginCall(`${this.name}: kill the session of ${xid.transaction}`, {
+        timeoutMs: KILL_TIMEOUT_MS,
+      });
+      await this.#withSession(ctx, (session) => this.#kill(session, xid)).finally(() => ctx.release());
     } catch {
       // Then it ends by its own limits: those of a wait for a lock, or for the next statement.
     }
   }
 
-  async afterLoss(xid: Xid, ctx: OperationContext): Promise<"prepared" | "unknown"> {
-    for (; ; await ctx.sleep(AGAIN_MS, { background: true })) {
+  async statusAfterLoss(xid: Xid, ctx: OperationContext): Promise<"prepared" | "unknown"> {
+    for (; ; await ctx.sleep(POLL_INTERVAL_MS, { background: true })) {
       try {
-        const { isPrepared, isAlive } = await this.#on(ctx, async (session) => {
+        const { isPrepared, isAlive } = await this.#withSession(ctx, async (session) => {
           const alive = await session.rows(ownerLock(xid).isHeld);
-          const prepared = await this.#prepared(session);
+          const prepared = await this.#listPrepared(session);
           return {
             isAlive: alive.length > 0,
-            isPrepared: prepared.some((one) => xidText(one) === xidText(xid)),
+            isPrepared: prepared.some((other) => xidText(other) === xidText(xid)),
           };
         });
         if (isPrepared) return "prepared";
@@ -253,7 +260,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   }
 
   async close(): Promise<void> {
-    this.#held.letAllGo();
+    this.#held.releaseAll();
     this.#inFlight.close(null);
     const pool = await this.#ownPool?.catch(() => null);
     this.#ownPool = null;
@@ -266,7 +273,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     await this.close();
   }
 
-  async #begun(
+  async #startBranch(
     transaction: TransactionName,
     isolation: IsolationLevel | undefined,
     ctx: OperationContext,
@@ -275,28 +282,28 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     const session = await this.#open(ctx);
     try {
       checkVersion(ctx.what, session.variables);
-      await ctx.race(session.limitTo(ctx.remainingMs));
+      await ctx.race(session.applyTimeouts(ctx.remainingMs));
       const guard = new RollbackGuard(session, this.#catalog, await ctx.race(this.#catalog.schema(session, null)));
       const xid = { transaction, participant: this.name, thread: session.thread, formatId };
       const branch = new MariadbBranch(this, xid, session, guard, Math.max(1, ctx.remainingMs));
       await ctx.race(branch.start(isolation === undefined ? [] : [`SET TRANSACTION ISOLATION LEVEL ${isolation}`]));
       return branch;
     } catch (error) {
-      const said = understood(ctx, session, error);
+      const failure = translateError(ctx, session, error);
       session.destroy();
-      throw said;
+      throw failure;
     }
   }
 
-  async #finish(transaction: TransactionName, how: "COMMIT" | "ROLLBACK", call: CallOptions): Promise<void> {
+  async #finish(transaction: TransactionName, command: "COMMIT" | "ROLLBACK", call: CallOptions): Promise<void> {
     checkTransactionName(transaction);
-    const ctx = this.beginCall(`${this.name}: ${how.toLowerCase()} ${transaction}`, call);
+    const ctx = this.beginCall(`${this.name}: ${command.toLowerCase()} ${transaction}`, call);
     try {
       const held = this.#held.take(transaction);
-      if (held !== null && (await this.#endedBy(held, transaction, how, ctx))) return;
+      if (held !== null && (await this.#finishOnOwnSession(held, transaction, command, ctx))) return;
       const since = nodeClock.now();
-      while (!(await this.#endedByName(transaction, how, ctx, nodeClock.now() - since > KEPT_MS))) {
-        await ctx.sleep(AGAIN_MS, { background: true });
+      while (!(await this.#finishByName(transaction, command, ctx, nodeClock.now() - since > KILL_AFTER_MS))) {
+        await ctx.sleep(POLL_INTERVAL_MS, { background: true });
       }
     } finally {
       ctx.release();
@@ -304,19 +311,19 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   }
 
   /** By the session that prepared it. False: it was lost meanwhile. */
-  async #endedBy(
+  async #finishOnOwnSession(
     session: MariadbSession,
     transaction: TransactionName,
-    how: "COMMIT" | "ROLLBACK",
+    command: "COMMIT" | "ROLLBACK",
     ctx: OperationContext,
   ): Promise<boolean> {
     try {
       const formatId = await this.#formatId(transaction, ctx);
       const xid = { transaction, participant: this.name, thread: session.thread, formatId };
       // The outcome is decided, so the timeouts of the transaction must not interrupt it.
-      await ctx.race(session.restoreLimits());
-      const ended = await ctx.race(this.#end(session, xid, how, ctx));
-      session.giveBack();
+      await ctx.race(session.restoreTimeouts());
+      const ended = await ctx.race(this.#end(session, xid, command, ctx));
+      session.release();
       return ended;
     } catch (error) {
       const { isLost } = session;
@@ -328,30 +335,35 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   }
 
   /** From any session. False: not now. @param killing whoever keeps it is ended */
-  async #endedByName(
+  async #finishByName(
     transaction: TransactionName,
-    how: "COMMIT" | "ROLLBACK",
+    command: "COMMIT" | "ROLLBACK",
     ctx: OperationContext,
-    killing: boolean,
+    mayKill: boolean,
   ): Promise<boolean> {
-    return await this.#on(ctx, async (session) => {
-      const xids = (await this.#prepared(session)).filter((xid) => xid.transaction === transaction);
-      let isOver = true;
+    return await this.#withSession(ctx, async (session) => {
+      const xids = (await this.#listPrepared(session)).filter((xid) => xid.transaction === transaction);
+      let isFinished = true;
       for (const xid of xids) {
-        if (await this.#end(session, xid, how, ctx)) continue;
-        isOver = false;
+        if (await this.#end(session, xid, command, ctx)) continue;
+        isFinished = false;
         ctx.lastFailure = unavailable(ctx.what, new Error(`server session ${xid.thread} still holds the branch`));
         // An owner that is not idle is finishing the branch itself.
-        if (killing && (await session.rows(ownerLock(xid).isIdle)).length > 0) await this.#kill(session, xid);
+        if (mayKill && (await session.rows(ownerLock(xid).isIdle)).length > 0) await this.#kill(session, xid);
       }
-      return isOver;
+      return isFinished;
     });
   }
 
   /** False: the server does not know it, or another session keeps it. */
-  async #end(session: MariadbSession, xid: Xid, how: "COMMIT" | "ROLLBACK", ctx: OperationContext): Promise<boolean> {
+  async #end(
+    session: MariadbSession,
+    xid: Xid,
+    command: "COMMIT" | "ROLLBACK",
+    ctx: OperationContext,
+  ): Promise<boolean> {
     try {
-      await session.query(`XA ${how} ${xidText(xid)}`);
+      await session.query(`XA ${command} ${xidText(xid)}`);
       return true;
     } catch (error) {
       switch (errorNumber(error)) {
@@ -379,7 +391,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
   }
 
   /** All of this participant. */
-  async #prepared(session: MariadbSession): Promise<readonly Xid[]> {
+  async #listPrepared(session: MariadbSession): Promise<readonly Xid[]> {
     const rows = await session.rows("XA RECOVER");
     const xids = rows.map((row) => xidOf(row as unknown as RecoverRow));
     return xids.filter((xid) => xid !== null).filter(({ participant }) => participant === this.name);
@@ -390,43 +402,47 @@ class MariadbDatabase implements MariadbParticipant, MariadbPlace {
     if (!isThreePhase(transaction)) return undefined;
     if (this.#threePhaseFormat === undefined) {
       const pool = await this.#recordPool("reserved", ctx);
-      const [row] = await this.#on(ctx, (session) => session.rows(THREE_PHASE_FORMAT), pool);
+      const [row] = await this.#withSession(ctx, (session) => session.rows(THREE_PHASE_FORMAT), pool);
       this.#threePhaseFormat = Number(row?.["id"]);
     }
     return this.#threePhaseFormat;
   }
 
-  async #recordPool(which: "shared" | "reserved", ctx: OperationContext): Promise<MariadbPool> {
+  async #recordPool(poolType: "shared" | "reserved", ctx: OperationContext): Promise<MariadbPool> {
     const shared = await ctx.race(this.#pool());
-    if (which === "reserved") this.#reservedPool ??= reservedPool(shared, RECORD_CONNECTIONS);
+    if (poolType === "reserved") this.#reservedPool ??= reservedPool(shared, RECORD_CONNECTIONS);
     return this.#reservedPool ?? shared;
   }
 
   async #withRecordSession<T>(
-    which: "shared" | "reserved",
-    what: string,
+    poolType: "shared" | "reserved",
+    description: string,
     call: CallOptions,
     use: (session: RecordSession) => Promise<T>,
   ): Promise<T> {
-    const ctx = this.beginCall(`${this.name}: ${what}`, call);
+    const ctx = this.beginCall(`${this.name}: ${description}`, call);
     try {
-      const pool = await this.#recordPool(which, ctx);
-      return await this.#on(ctx, (session) => use(recordSession(session, pool === this.#reservedPool)), pool);
+      const pool = await this.#recordPool(poolType, ctx);
+      return await this.#withSession(ctx, (session) => use(recordSession(session, pool === this.#reservedPool)), pool);
     } finally {
       ctx.release();
     }
   }
 
-  async #on<T>(ctx: OperationContext, ask: (session: MariadbSession) => Promise<T>, pool?: MariadbPool): Promise<T> {
+  async #withSession<T>(
+    ctx: OperationContext,
+    use: (session: MariadbSession) => Promise<T>,
+    pool?: MariadbPool,
+  ): Promise<T> {
     const session = await this.#open(ctx, pool);
     try {
-      const answer = await ctx.race(ask(session));
-      session.giveBack();
-      return answer;
+      const result = await ctx.race(use(session));
+      session.release();
+      return result;
     } catch (error) {
-      const said = understood(ctx, session, error);
+      const failure = translateError(ctx, session, error);
       session.destroy();
-      throw said;
+      throw failure;
     }
   }
 

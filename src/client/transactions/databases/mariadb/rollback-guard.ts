@@ -5,7 +5,7 @@
  * multi-table statement cannot be foreseen. The server reveals it only by a warning on rollback, so the guard rolls back to
  * an empty savepoint after a suspect statement and before the branch is prepared.
  */
-import { settings } from "../errors.ts";
+import { settingsError } from "../errors.ts";
 import { headOf, type Statement } from "../sql-tokens.ts";
 import type { Catalog, Schema } from "./catalog.ts";
 import type { MariadbSession } from "./session.ts";
@@ -38,7 +38,7 @@ export class RollbackGuard {
    * Call before the statements run. Returns whether `probe` has to follow them.
    * @throws QuorateError `DATABASE_SETTINGS` if one would write to a non-transactional table
    */
-  async admit(what: string, statements: readonly Statement[]): Promise<boolean> {
+  async admit(description: string, statements: readonly Statement[]): Promise<boolean> {
     let isSuspect = false;
     for (const statement of statements) {
       const target = writtenTable(statement);
@@ -46,8 +46,8 @@ export class RollbackGuard {
         const engine = await this.#catalog.unsafeEngine(this.#session, target);
         if (engine !== null) {
           const problem = `table ${JSON.stringify(target.table)} uses the ${engine} engine, which cannot roll back`;
-          throw settings(
-            what,
+          throw settingsError(
+            description,
             `${problem}: convert it with ALTER TABLE … ENGINE=InnoDB, or write to it outside the transaction`,
           );
         }

@@ -5,7 +5,7 @@ import {
   type DriverResult,
   ErrorNumber,
   errorNumber,
-  isLoss,
+  isConnectionLoss,
   type MariadbConnection,
   type MariadbPool,
   type MariadbResult,
@@ -15,7 +15,7 @@ import type { OwnerLock } from "./owner-lock.ts";
 import { checkDurability, SHOW_VARIABLES, setTimeouts, type Variables } from "./variables.ts";
 
 /** What was found on a connection when it was used first. */
-const known = new WeakMap<object, Variables>();
+const variablesByConnection = new WeakMap<object, Variables>();
 
 /** Query options of mysql2 that override a pool's row format. */
 const PLAIN_ROWS = {
@@ -28,8 +28,8 @@ const PLAIN_ROWS = {
 export class MariadbSession {
   readonly #connection: MariadbConnection;
   #isLost = false;
-  #isOurs = true;
-  #limited = false;
+  #isBorrowed = true;
+  #hasTimeouts = false;
   #hasEnabledAutocommit = false;
   #ownerLock: OwnerLock | null = null;
 
@@ -43,7 +43,7 @@ export class MariadbSession {
     let session: MariadbSession | null = null;
     try {
       session = new MariadbSession(await ctx.race(opening));
-      await ctx.race(session.#look(ctx.what));
+      await ctx.race(session.#checkServer(ctx.what));
       await ctx.race(session.#enableAutocommit());
       return session;
     } catch (error) {
@@ -58,8 +58,8 @@ export class MariadbSession {
       if (ctx.reason !== null) throw ctx.reason;
       if (error instanceof QuorateError) throw error;
       const number = errorNumber(error);
-      const isStranger = number === ErrorNumber.accessDenied || number === ErrorNumber.databaseDenied;
-      throw isStranger ? unauthenticated(ctx.what, error) : unavailable(ctx.what, error);
+      const isAuthFailure = number === ErrorNumber.accessDenied || number === ErrorNumber.databaseDenied;
+      throw isAuthFailure ? unauthenticated(ctx.what, error) : unavailable(ctx.what, error);
     }
   }
 
@@ -74,7 +74,7 @@ export class MariadbSession {
   }
 
   get variables(): Variables {
-    return known.get(keyOf(this.#connection)) ?? new Map<string, string>();
+    return variablesByConnection.get(keyOf(this.#connection)) ?? new Map<string, string>();
   }
 
   /** Rows come in the format that the pool is configured with. */
@@ -112,7 +112,7 @@ export class MariadbSession {
       // Named placeholders take an object.
       return await this.#connection.query(sql, Symbol.iterator in values ? [...values] : values);
     } catch (error) {
-      if (isLoss(error)) this.#isLost = true;
+      if (isConnectionLoss(error)) this.#isLost = true;
       throw error;
     }
   }
@@ -121,23 +121,23 @@ export class MariadbSession {
    * Limits that the server keeps, even if this process is frozen or killed while the server is at it: how long a statement
    * runs or waits for a lock, and how long it waits for the next statement. Undone before the connection is given back.
    */
-  async limitTo(longestMs: number): Promise<void> {
-    if (!Number.isFinite(longestMs)) return;
-    const seconds = Math.max(1, Math.ceil(longestMs / 1_000));
-    this.#limited = true;
+  async applyTimeouts(timeoutMs: number): Promise<void> {
+    if (!Number.isFinite(timeoutMs)) return;
+    const seconds = Math.max(1, Math.ceil(timeoutMs / 1_000));
+    this.#hasTimeouts = true;
     await this.query(setTimeouts(this.variables, seconds));
   }
 
   /** Marks the session as a branch's owner until it is given back. */
-  async own(lock: OwnerLock): Promise<void> {
+  async acquireOwnerLock(lock: OwnerLock): Promise<void> {
     if (this.#ownerLock !== null) return;
     this.#ownerLock = lock;
     await this.query(lock.acquire);
   }
 
-  async restoreLimits(): Promise<void> {
-    if (this.#limited) await this.query(setTimeouts(this.variables, null));
-    this.#limited = false;
+  async restoreTimeouts(): Promise<void> {
+    if (this.#hasTimeouts) await this.query(setTimeouts(this.variables, null));
+    this.#hasTimeouts = false;
   }
 
   /** Without autocommit the server refuses to end a detached branch, and any query opens a transaction that blocks XA START. */
@@ -150,12 +150,12 @@ export class MariadbSession {
   }
 
   /** Back into the pool, if it is still good. Only when no transaction is open on it. */
-  giveBack(): void {
+  release(): void {
     if (this.#isLost) return this.destroy();
-    if (!this.#isOurs) return;
-    this.#isOurs = false;
+    if (!this.#isBorrowed) return;
+    this.#isBorrowed = false;
     const connection = this.#connection;
-    if (!this.#limited && !this.#hasEnabledAutocommit && this.#ownerLock === null) return connection.release();
+    if (!this.#hasTimeouts && !this.#hasEnabledAutocommit && this.#ownerLock === null) return connection.release();
     this.#restore().then(
       (isReusable) => (isReusable ? connection.release() : connection.destroy()),
       () => connection.destroy(),
@@ -165,32 +165,36 @@ export class MariadbSession {
   /** Ends the connection. What is prepared stays so, and any session can end it from then on; all else is undone. */
   destroy(): void {
     this.#isLost = true;
-    if (!this.#isOurs) return;
-    this.#isOurs = false;
+    if (!this.#isBorrowed) return;
+    this.#isBorrowed = false;
     this.#connection.destroy();
   }
 
   /** False: another session is about to kill this one. */
   async #restore(): Promise<boolean> {
     if (this.#ownerLock !== null && (await this.rows(this.#ownerLock.release))[0]?.["reusable"] !== "1") return false;
-    await this.restoreLimits();
+    await this.restoreTimeouts();
     if (this.#hasEnabledAutocommit) await this.query("SET autocommit = 0");
     return true;
   }
 
-  async #look(what: string): Promise<void> {
-    if (known.has(keyOf(this.#connection))) return;
+  async #checkServer(description: string): Promise<void> {
+    if (variablesByConnection.has(keyOf(this.#connection))) return;
     const rows = await this.rows(SHOW_VARIABLES);
     const variables = new Map(rows.map((row) => [String(row["Variable_name"]), String(row["Value"])]));
-    checkDurability(what, variables);
+    checkDurability(description, variables);
     try {
       await this.rows("XA RECOVER");
     } catch (error) {
       if (errorNumber(error) !== ErrorNumber.managerFailed) throw error;
       // Said before anything is prepared, since nobody could finish that when this process dies.
-      throw permissionDenied(what, "grant XA_RECOVER_ADMIN, which MySQL requires to list prepared transactions", error);
+      throw permissionDenied(
+        description,
+        "grant XA_RECOVER_ADMIN, which MySQL requires to list prepared transactions",
+        error,
+      );
     }
-    known.set(keyOf(this.#connection), variables);
+    variablesByConnection.set(keyOf(this.#connection), variables);
   }
 }
 

@@ -1,5 +1,5 @@
 /** The server variables that a branch depends on: requirements, and timeouts. */
-import { settings } from "../errors.ts";
+import { settingsError } from "../errors.ts";
 
 /** Values as they were when the connection was first used. A variable that the server does not have is absent. */
 export type Variables = ReadonlyMap<string, string>;
@@ -31,34 +31,37 @@ export function setTimeouts(original: Variables, seconds: number | null): string
   const assignments = TIMEOUTS.filter(({ name }) => original.has(name)).map(({ name, perSecond, keepsLower }) => {
     const before = Number(original.get(name));
     // 0 means "do not wait" for lock_wait_timeout, and "no limit" for the statement timeouts.
-    const most = keepsLower && (before > 0 || name === "lock_wait_timeout") ? before : Number.POSITIVE_INFINITY;
-    return `${name} = ${seconds === null ? before : Math.min(most, seconds * perSecond)}`;
+    const maxValue = keepsLower && (before > 0 || name === "lock_wait_timeout") ? before : Number.POSITIVE_INFINITY;
+    return `${name} = ${seconds === null ? before : Math.min(maxValue, seconds * perSecond)}`;
   });
   return `SET SESSION ${assignments.join(", ")}`;
 }
 
 /** @throws QuorateError `DATABASE_SETTINGS` if the server is too old */
-export function checkVersion(what: string, variables: Variables): void {
+export function checkVersion(description: string, variables: Variables): void {
   const version = variables.get("version") ?? "";
   const isMariadb = /mariadb/i.test(version) || variables.has("idle_transaction_timeout");
-  const [product, least] = isMariadb ? ["MariaDB", "10.5.2"] : ["MySQL", "8.0.29"];
-  if (ordinal(version) < ordinal(least)) {
-    throw settings(what, `${product} ${version} is too old for two-phase commit: upgrade to ${least} or later`);
+  const [product, minVersion] = isMariadb ? ["MariaDB", "10.5.2"] : ["MySQL", "8.0.29"];
+  if (versionNumber(version) < versionNumber(minVersion)) {
+    throw settingsError(
+      description,
+      `${product} ${version} is too old for two-phase commit: upgrade to ${minVersion} or later`,
+    );
   }
 }
 
 /** @throws QuorateError `DATABASE_SETTINGS` if a crash could lose a prepare or a commit */
-export function checkDurability(what: string, variables: Variables): void {
+export function checkDurability(description: string, variables: Variables): void {
   const flush = variables.get("innodb_flush_log_at_trx_commit");
   if (flush !== "1" && flush !== "3") {
-    throw settings(
-      what,
+    throw settingsError(
+      description,
       `innodb_flush_log_at_trx_commit is ${flush}, so a crash can lose prepared transactions: set it to 1`,
     );
   }
 }
 
-function ordinal(version: string): number {
+function versionNumber(version: string): number {
   const [major = 0, minor = 0, patch = 0] = version.split(".").map((part) => Number.parseInt(part, 10));
   return (major * 1_000 + minor) * 1_000 + patch;
 }

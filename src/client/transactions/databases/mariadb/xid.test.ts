@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { LONGEST_NAME, type Xid, xidOf, xidText } from "./xid.ts";
+import { MAX_NAME_LENGTH, type Xid, xidOf, xidText } from "./xid.ts";
 
 /** What `XA RECOVER` shows of a branch that was named so. */
-function recovered(text: string) {
+function recoverRowOf(text: string) {
   const [, gtrid = "", bqual = "", format = ""] = /^'(.*)','(.*)',(\d+)$/.exec(text) ?? [];
   assert.ok(Buffer.byteLength(gtrid) <= 64 && Buffer.byteLength(bqual) <= 64, `${text} is too long for XA`);
   return { formatID: Number(format), gtrid_length: gtrid.length, bqual_length: bqual.length, data: gtrid + bqual };
@@ -12,12 +12,12 @@ function recovered(text: string) {
 describe("names of XA branches", () => {
   const xids: Xid[] = [
     { transaction: "t-1", participant: "stock", thread: 7 },
-    { transaction: "t".repeat(60), participant: "n".repeat(LONGEST_NAME), thread: 2 ** 32 - 1 },
+    { transaction: "t".repeat(60), participant: "n".repeat(MAX_NAME_LENGTH), thread: 2 ** 32 - 1 },
     { transaction: "1", participant: "a/b_c.d-e", thread: 0 },
   ];
   for (const xid of xids) {
     test(`${xid.transaction} at ${xid.participant} is found again, as text and as bytes`, () => {
-      const row = recovered(xidText(xid));
+      const row = recoverRowOf(xidText(xid));
       assert.deepEqual(xidOf(row), xid);
       assert.deepEqual(xidOf({ ...row, data: Buffer.from(row.data) }), xid);
       assert.deepEqual(xidOf({ ...row, formatID: String(row.formatID), gtrid_length: String(row.gtrid_length) }), xid);
@@ -25,7 +25,7 @@ describe("names of XA branches", () => {
   }
 
   test("those of others are not", () => {
-    const row = recovered(xidText({ transaction: "t-1", participant: "stock", thread: 7 }));
+    const row = recoverRowOf(xidText({ transaction: "t-1", participant: "stock", thread: 7 }));
     assert.equal(xidOf({ ...row, formatID: 1 }), null);
     assert.equal(xidOf({ ...row, data: "t-1stock" }), null);
     assert.equal(xidOf({ ...row, data: "t-1stock#x" }), null);

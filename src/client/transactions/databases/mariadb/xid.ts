@@ -18,9 +18,9 @@ import type { TransactionName } from "../../participant.ts";
 /** "QRMT", as a number. */
 const FORMAT_ID = 0x51524d54;
 /** Of numbers of sessions: 32 bits. */
-const MOST_DIGITS = 10;
+const MAX_THREAD_ID_DIGITS = 10;
 
-export const LONGEST_NAME: number = 64 - "#".length - MOST_DIGITS;
+export const MAX_NAME_LENGTH: number = 64 - "#".length - MAX_THREAD_ID_DIGITS;
 
 /** Selects the format ID of three-phase branches, which must fit in 31 bits. */
 export const THREE_PHASE_FORMAT = "SELECT CRC32(COALESCE(DATABASE(), '')) >> 1 AS id";

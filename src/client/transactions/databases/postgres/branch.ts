@@ -14,10 +14,18 @@ import type { CallOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Branch, PreparedVote, TransactionName } from "../../participant.ts";
 import { awaitCleanup } from "../cleanup.ts";
-import { branchOver, conflict, outcomeUnknown, refused, settings, tooLong, unavailable } from "../errors.ts";
+import {
+  branchEnded,
+  conflict,
+  outcomeUnknown,
+  refused,
+  settingsError,
+  statementTimedOut,
+  unavailable,
+} from "../errors.ts";
 import { checkQuery } from "../options.ts";
 import type { BackendProcess } from "./backend.ts";
-import { isConflict, leavesOutcomeOpen, type PostgresResult, SqlState, sqlState } from "./driver.ts";
+import { isConflict, isOutcomeUnknown, type PostgresResult, SqlState, sqlState } from "./driver.ts";
 import type { PostgresSession } from "./session.ts";
 import { ACTIVITY, type Activity, globalId, isControl, mentions, PIN, withLockTimeout } from "./statements.ts";
 
@@ -38,16 +46,16 @@ export interface PostgresHandle {
 }
 
 /** What a branch asks of the participant that it is of. */
-export interface PostgresPlace {
+export interface PostgresBranchHost {
   readonly name: string;
-  beginCall(what: string, call: CallOptions): OperationContext;
+  beginCall(description: string, call: CallOptions): OperationContext;
   commit(transaction: TransactionName, call: CallOptions): Promise<void>;
   /** Keeps the session for the outcome. */
   hold(transaction: TransactionName, session: PostgresSession): void;
   /** Terminates the process if it still runs the branch. Never rejects. */
   terminate(backend: BackendProcess): Promise<void>;
   /** Waits until the process no longer runs the branch, and says whether it has prepared it. */
-  afterLoss(
+  statusAfterLoss(
     backend: BackendProcess,
     transaction: TransactionName,
     ctx: OperationContext,
@@ -57,40 +65,40 @@ export interface PostgresPlace {
 export class PostgresBranch implements Branch<PostgresHandle> {
   readonly handle: PostgresHandle;
   irreversibleChanges: string | null = null;
-  readonly #place: PostgresPlace;
+  readonly #host: PostgresBranchHost;
   readonly #transaction: TransactionName;
   readonly #session: PostgresSession;
   readonly #backend: BackendProcess;
-  readonly #statementMs: number;
+  readonly #statementTimeoutMs: number;
   readonly #deadline: number;
-  readonly #line = new SerialQueue();
-  #isOver = false;
+  readonly #queue = new SerialQueue();
+  #hasEnded = false;
   /** Done when the server's process is told to end. */
-  #severed: Promise<void> | null = null;
+  #terminating: Promise<void> | null = null;
   /** What PostgreSQL refused first, which is why it refuses the rest. */
-  #firstRefusal: unknown = null;
-  #statements = 0;
+  #firstError: unknown = null;
+  #statementCount = 0;
   #hasWritten = false;
   #hasNotified = false;
   /** Whether a statement that ends the transaction has been sent. */
   #isEnding = false;
 
   constructor(
-    place: PostgresPlace,
+    host: PostgresBranchHost,
     transaction: TransactionName,
     session: PostgresSession,
     backend: BackendProcess,
-    leftMs: number,
+    remainingMs: number,
   ) {
-    this.#place = place;
+    this.#host = host;
     this.#transaction = transaction;
     this.#session = session;
     this.#backend = backend;
-    this.#statementMs = leftMs;
-    this.#deadline = nodeClock.now() + leftMs;
+    this.#statementTimeoutMs = remainingMs;
+    this.#deadline = nodeClock.now() + remainingMs;
     this.handle = {
       query: <Row extends object>(text: string, values?: readonly unknown[], call: CallOptions = {}) =>
-        this.#line.run(() => this.#query(text, values, call)) as Promise<PostgresResult<Row>>,
+        this.#queue.run(() => this.#query(text, values, call)) as Promise<PostgresResult<Row>>,
     };
   }
 
@@ -101,26 +109,26 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   async prepare(call: CallOptions): Promise<PreparedVote> {
     const prepared = await this.#end("prepare", call, async (ctx) => {
       const activity = this.#hasWritten ? "write" : await this.#activity(ctx);
-      if (this.#statements === 0 || (activity === "unpreparable read" && !this.#hasNotified)) {
-        if ((await this.#lastStatement("ROLLBACK", ctx)) === "lost") throw unavailable(ctx.what, connectionLost());
-        this.#session.giveBack();
+      if (this.#statementCount === 0 || (activity === "unpreparable read" && !this.#hasNotified)) {
+        if ((await this.#runFinalStatement("ROLLBACK", ctx)) === "lost") throw unavailable(ctx.what, connectionLost());
+        this.#session.release();
         return null;
       }
-      const statement = `PREPARE TRANSACTION '${globalId(this.#transaction, this.#place.name)}'`;
+      const statement = `PREPARE TRANSACTION '${globalId(this.#transaction, this.#host.name)}'`;
       // A pooler would take the server connection back now. Clients that wait for the branch's locks could then fill its
       // pool, and the commit would never run.
       const pins = this.#backend.needsPin;
-      if ((await this.#lastStatement(pins ? [statement, ...PIN].join("; ") : statement, ctx)) === "lost") {
-        const became = await this.#place.afterLoss(this.#backend, this.#transaction, ctx);
-        if (became === "prepared") return activity;
+      if ((await this.#runFinalStatement(pins ? [statement, ...PIN].join("; ") : statement, ctx)) === "lost") {
+        const status = await this.#host.statusAfterLoss(this.#backend, this.#transaction, ctx);
+        if (status === "prepared") return activity;
         throw unavailable(ctx.what, new Error("the connection was lost, and nothing is prepared"));
       }
       if (pins) this.#session.markPinned();
-      this.#place.hold(this.#transaction, this.#session);
+      this.#host.hold(this.#transaction, this.#session);
       return activity;
     });
     // Committed, not rolled back: serializable isolation protects only the reads of transactions that commit.
-    if (prepared === "read") await this.#place.commit(this.#transaction, call);
+    if (prepared === "read") await this.#host.commit(this.#transaction, call);
     return prepared === null || prepared === "read" ? "readOnly" : "yes";
   }
 
@@ -130,11 +138,11 @@ export class PostgresBranch implements Branch<PostgresHandle> {
         // Foreign servers commit one by one, before the local transaction does.
         this.irreversibleChanges ??= "writes to foreign tables may have been committed before COMMIT failed";
       }
-      const ended = await this.#lastStatement("COMMIT", ctx).catch((error: unknown) => {
+      const ended = await this.#runFinalStatement("COMMIT", ctx).catch((error: unknown) => {
         throw ctx.reason === null ? error : outcomeUnknown(ctx.what, ctx.reason);
       });
       if (ended === "lost") throw outcomeUnknown(ctx.what, connectionLost());
-      this.#session.giveBack();
+      this.#session.release();
     });
   }
 
@@ -143,66 +151,66 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   }
 
   async #rollback(call: CallOptions): Promise<void> {
-    if (this.#isOver) return await (this.#severed ?? undefined);
-    this.#isOver = true;
-    if (this.#line.count > 0) return await this.#sever();
+    if (this.#hasEnded) return await (this.#terminating ?? undefined);
+    this.#hasEnded = true;
+    if (this.#queue.count > 0) return await this.#terminateSession();
     try {
-      const ctx = this.#place.beginCall(this.#what("rollback"), call);
+      const ctx = this.#host.beginCall(this.#describe("rollback"), call);
       this.#isEnding = true;
       await ctx.race(this.#session.query("ROLLBACK")).finally(() => ctx.release());
-      this.#session.giveBack();
+      this.#session.release();
     } catch {
-      await this.#sever();
+      await this.#terminateSession();
     }
   }
 
   async #query(text: string, values: readonly unknown[] | undefined, options: CallOptions): Promise<PostgresResult> {
-    const what = this.#what("a statement");
-    if (this.#isOver) throw branchOver(what);
+    const description = this.#describe("a statement");
+    if (this.#hasEnded) throw branchEnded(description);
     const { sql, call } = checkQuery(text, "text", values, options);
-    const ctx = this.#place.beginCall(what, { timeoutMs: this.#statementMs, ...call });
+    const ctx = this.#host.beginCall(description, { timeoutMs: this.#statementTimeoutMs, ...call });
     try {
       if (await this.#isControl(sql, ctx)) {
         throw invalidArgument(
-          `${what}: ${describe(sql)} would begin or end a transaction: remove BEGIN, COMMIT and ROLLBACK from it`,
+          `${description}: ${describe(sql)} would begin or end a transaction: remove BEGIN, COMMIT and ROLLBACK from it`,
         );
       }
-      this.#statements++;
+      this.#statementCount++;
       this.#hasNotified ||= mentions(sql, "notify", "pg_notify", "listen", "unlisten");
       if (mentions(sql, "dblink_exec"))
         this.irreversibleChanges = "dblink_exec may have committed on its own connection";
       const result = await ctx.race(this.#session.query(text, values));
-      if (result.command) this.#firstRefusal = null;
+      if (result.command) this.#firstError = null;
       // What reads may call functions that write, so only this much is certain.
       if (/^(?:INSERT|UPDATE|DELETE|MERGE)$/.test(result.command) && (result.rowCount ?? 0) > 0)
         this.#hasWritten = true;
       return result;
     } catch (error) {
-      if (ctx.reason !== null || this.#session.isLost) void this.#sever();
+      if (ctx.reason !== null || this.#session.isLost) void this.#terminateSession();
       if (ctx.reason !== null) throw ctx.reason;
-      if (this.#session.isLost) throw unavailable(what, error);
-      if (sqlState(error) !== null) this.#firstRefusal ??= error;
-      throw understood(what, error);
+      if (this.#session.isLost) throw unavailable(description, error);
+      if (sqlState(error) !== null) this.#firstError ??= error;
+      throw translateStatementError(description, error);
     } finally {
       ctx.release();
     }
   }
 
   /** The last thing that is done with the session, once its statements are through. */
-  async #end<T>(how: string, call: CallOptions, act: (ctx: OperationContext) => Promise<T>): Promise<T> {
-    const what = this.#what(how);
-    if (this.#isOver) throw branchOver(what);
-    const ctx = this.#place.beginCall(what, call);
-    this.#isOver = true;
+  async #end<T>(operation: string, call: CallOptions, action: (ctx: OperationContext) => Promise<T>): Promise<T> {
+    const description = this.#describe(operation);
+    if (this.#hasEnded) throw branchEnded(description);
+    const ctx = this.#host.beginCall(description, call);
+    this.#hasEnded = true;
     try {
-      return await this.#line.run(() => {
-        if (this.#severed !== null) throw branchOver(what);
+      return await this.#queue.run(() => {
+        if (this.#terminating !== null) throw branchEnded(description);
         if (ctx.reason !== null) throw ctx.reason;
-        return act(ctx);
+        return action(ctx);
       });
     } catch (error) {
       // Whatever the session is at, it goes with its connection, or with the process behind it.
-      if (ctx.reason !== null || this.#session.isLost) void this.#sever();
+      if (ctx.reason !== null || this.#session.isLost) void this.#terminateSession();
       throw error;
     } finally {
       ctx.release();
@@ -218,20 +226,20 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   }
 
   async #activity(ctx: OperationContext): Promise<Activity> {
-    if (this.#statements === 0) return "read";
+    if (this.#statementCount === 0) return "read";
     try {
       return String((await ctx.race(this.#session.query(ACTIVITY))).rows[0]?.["activity"]) as Activity;
     } catch (error) {
       if (ctx.reason !== null) throw ctx.reason;
       if (this.#session.isLost) throw unavailable(ctx.what, error);
       // The transaction has failed, so its last statement will be refused.
-      this.#firstRefusal ??= error;
+      this.#firstError ??= error;
       return "write";
     }
   }
 
   /** @throws QuorateError that it is refused, and the session is clean and given back; or why the call is over */
-  async #lastStatement(text: string, ctx: OperationContext): Promise<"done" | "lost"> {
+  async #runFinalStatement(text: string, ctx: OperationContext): Promise<"done" | "lost"> {
     const session = this.#session;
     this.#isEnding = true;
     try {
@@ -241,48 +249,51 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     } catch (error) {
       if (ctx.reason !== null) throw ctx.reason;
       const state = sqlState(error) ?? "";
-      if (session.isLost || leavesOutcomeOpen(state)) {
+      if (session.isLost || isOutcomeUnknown(state)) {
         session.destroy();
         return "lost";
       }
       await ctx.race(session.query("ROLLBACK")).catch(() => session.destroy());
-      session.giveBack();
-      throw this.#refusal(ctx.what, state === SqlState.inFailedTransaction ? (this.#firstRefusal ?? error) : error);
+      session.release();
+      throw this.#translateFinalError(
+        ctx.what,
+        state === SqlState.inFailedTransaction ? (this.#firstError ?? error) : error,
+      );
     }
   }
 
-  #refusal(what: string, error: unknown): Error {
-    if (isConflict(sqlState(error) ?? "")) return conflict(what, error);
-    if (sqlState(error) === SqlState.queryCanceled) return tooLong(what, error);
+  #translateFinalError(description: string, error: unknown): Error {
+    if (isConflict(sqlState(error) ?? "")) return conflict(description, error);
+    if (sqlState(error) === SqlState.queryCanceled) return statementTimedOut(description, error);
     // The codes below mean something else when a statement of the application caused them.
-    if (error === this.#firstRefusal) return refused(what, error);
+    if (error === this.#firstError) return refused(description, error);
     switch (sqlState(error)) {
       case SqlState.duplicateObject:
-        return refused(`${what}: ${this.#transaction} is already prepared in this database`, error);
+        return refused(`${description}: ${this.#transaction} is already prepared in this database`, error);
       case SqlState.outOfMemory:
       case SqlState.notInPrerequisiteState:
-        return settings(
-          what,
+        return settingsError(
+          description,
           "PostgreSQL has reached its limit of prepared transactions: raise max_prepared_transactions in postgresql.conf and restart, or resolve those in pg_prepared_xacts",
           error,
         );
       default:
-        return refused(what, error);
+        return refused(description, error);
     }
   }
 
   /** For a session of which nobody knows what it is at: the server shall not go on with it. Never rejects. */
-  #sever(): Promise<void> {
-    this.#isOver = true;
+  #terminateSession(): Promise<void> {
+    this.#hasEnded = true;
     this.#session.destroy();
     // Once the transaction can end, a pooler can lend the process to another client. The server's timeouts still apply.
-    const isOurs = this.#backend.isDedicated || !this.#isEnding;
-    this.#severed ??= isOurs ? this.#place.terminate(this.#backend) : Promise.resolve();
-    return this.#severed;
+    const canTerminate = this.#backend.isDedicated || !this.#isEnding;
+    this.#terminating ??= canTerminate ? this.#host.terminate(this.#backend) : Promise.resolve();
+    return this.#terminating;
   }
 
-  #what(how: string): string {
-    return `${this.#place.name}: ${how} in ${this.#transaction}`;
+  #describe(operation: string): string {
+    return `${this.#host.name}: ${operation} in ${this.#transaction}`;
   }
 }
 
@@ -291,8 +302,8 @@ function connectionLost(): Error {
 }
 
 /** What a program can act on without knowing PostgreSQL is said in Quorate's words. */
-function understood(what: string, error: unknown): unknown {
+function translateStatementError(description: string, error: unknown): unknown {
   const state = sqlState(error) ?? "";
-  if (isConflict(state)) return conflict(what, error);
-  return state === SqlState.queryCanceled ? tooLong(what, error) : error;
+  if (isConflict(state)) return conflict(description, error);
+  return state === SqlState.queryCanceled ? statementTimedOut(description, error) : error;
 }

@@ -34,7 +34,7 @@ export function sqlState(error: unknown): string | null {
 }
 
 /** Connection exceptions (class 08, from a proxy or a foreign server) and statement_completion_unknown. */
-export function leavesOutcomeOpen(state: string): boolean {
+export function isOutcomeUnknown(state: string): boolean {
   return state.startsWith("08") || state === "40003";
 }
 
@@ -58,6 +58,6 @@ export function isConflict(state: string): boolean {
 }
 
 /** Who may not come in (class 28). */
-export function isStranger(state: string): boolean {
+export function isAuthFailure(state: string): boolean {
   return state.startsWith("28");
 }

@@ -8,7 +8,7 @@
 import { SerialQueue } from "../../../../shared/node/serial-queue.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { TransactionName } from "../../participant.ts";
-import { understood } from "../errors.ts";
+import { translateError } from "../errors.ts";
 import type { HeldSessions } from "../held-sessions.ts";
 import type { RecordSession } from "../sql-records.ts";
 import type { PostgresResult } from "./driver.ts";
@@ -87,7 +87,7 @@ export class PinnedRecords {
       this.#held.hold(transaction, session);
       return { value };
     } catch (error) {
-      const failure = understood(ctx, session, error);
+      const failure = translateError(ctx, session, error);
       session.destroy();
       throw failure;
     }

@@ -5,7 +5,7 @@
 
 import type { QuorateError } from "../../../../errors.ts";
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
-import { settings, unauthenticated } from "../errors.ts";
+import { settingsError, unauthenticated } from "../errors.ts";
 import { type PostgresClient, SqlState, sqlState } from "./driver.ts";
 
 /** The members of a `pg.Client` that are used here. A pool wrapper or the native client may lack them. */
@@ -50,16 +50,16 @@ export function warnOfFullPool(participant: string): void {
 }
 
 /** PgBouncer reports all its own errors as protocol violations, so only the text tells them apart. Null: none that is known. */
-export function poolerRefusal(what: string, error: unknown): QuorateError | null {
+export function translatePoolerError(description: string, error: unknown): QuorateError | null {
   if (sqlState(error) !== SqlState.protocolViolation) return null;
   const { message } = error as Error;
   if (/statement pooling/.test(message)) {
     const advice = `the connection pooler is in statement mode, which allows no transactions: set its pool_mode to transaction or session`;
-    return settings(what, advice, error);
+    return settingsError(description, advice, error);
   }
   if (/unsupported startup parameter/.test(message)) {
     const advice = `the connection pooler refused the login (${message}): remove that option from the pool, and set it with ALTER ROLE … SET`;
-    return settings(what, advice, error);
+    return settingsError(description, advice, error);
   }
-  return /authentication failed/.test(message) ? unauthenticated(what, error) : null;
+  return /authentication failed/.test(message) ? unauthenticated(description, error) : null;
 }

@@ -22,21 +22,21 @@ import {
   participantClosed,
   permissionDenied,
   refused,
-  settings,
-  understood,
+  settingsError,
+  translateError,
 } from "../errors.ts";
 import { HeldSessions } from "../held-sessions.ts";
 import { checkPoolOptions, type PoolOptionNames, wholeNumber } from "../options.ts";
 import { RECORD_CONNECTIONS, type RecordSession, SqlRecords } from "../sql-records.ts";
 import { type BackendProcess, IS_RUNNING, identityOf, TERMINATE } from "./backend.ts";
-import { PostgresBranch, type PostgresHandle, type PostgresPlace } from "./branch.ts";
+import { PostgresBranch, type PostgresBranchHost, type PostgresHandle } from "./branch.ts";
 import { type PostgresPool, SqlState, sqlState } from "./driver.ts";
 import { PinnedRecords } from "./pinned-records.ts";
-import { poolerRefusal, warnOfFullPool } from "./pooler.ts";
+import { translatePoolerError, warnOfFullPool } from "./pooler.ts";
 import { POSTGRES_RECORDS, recordSession } from "./records.ts";
 import { type DriverPool, reservedPool } from "./reserved-pool.ts";
 import { PostgresSession } from "./session.ts";
-import * as say from "./statements.ts";
+import * as sql from "./statements.ts";
 
 /** Connection options for `new pg.Pool(…)`. Requires the `pg` package. */
 export interface PostgresOptions {
@@ -82,7 +82,7 @@ const POOL_OPTIONS: PoolOptionNames<PostgresOptions> = {
     ssl: is.anything,
     max: wholeNumber,
   },
-  passed: `min poolSize maxUses maxLifetimeSeconds idleTimeoutMillis connectionTimeoutMillis allowExitOnIdle log verify
+  passThrough: `min poolSize maxUses maxLifetimeSeconds idleTimeoutMillis connectionTimeoutMillis allowExitOnIdle log verify
     onConnect Client Promise types stream binary options keepAlive keepAliveInitialDelayMillis enableChannelBinding pipeline
     sslnegotiation client_encoding application_name fallback_application_name statement_timeout query_timeout lock_timeout
     idle_in_transaction_session_timeout`,
@@ -98,14 +98,14 @@ const POOL_OPTIONS: PoolOptionNames<PostgresOptions> = {
 };
 
 /** The first version with `pg_current_xact_id_if_assigned`. */
-const LEAST_VERSION = 13;
-const LONGEST_NAME = 60;
+const MIN_VERSION = 13;
+const MAX_NAME_LENGTH = 60;
 /** Unless a call says otherwise, milliseconds. */
-const CALL_MS = 10_000;
+const DEFAULT_TIMEOUT_MS = 10_000;
 /** Between two questions whether a process of the server has ended, or whether who ends a transaction is done. */
-const AGAIN_MS = 20;
+const POLL_INTERVAL_MS = 20;
 /** For ending a process of the server whose work nobody wants any more. */
-const TERMINATE_MS = 2_000;
+const TERMINATE_TIMEOUT_MS = 2_000;
 
 /**
  * Creates a two-phase commit participant for PostgreSQL: `tx.on(orders).query("insert into …")`.
@@ -132,23 +132,23 @@ export function postgres(
   source: PostgresPool | PostgresOptions | string,
   options?: DatabaseOptions,
 ): PostgresParticipant {
-  checkParticipantName(name, LONGEST_NAME);
-  const given =
+  checkParticipantName(name, MAX_NAME_LENGTH);
+  const poolOrOptions =
     typeof source === "string" ? { connectionString: is.nonEmptyText(source, "postgres", "source") } : source;
   // A single `pg.Client` has `connect` too.
-  const isPool = "connect" in Object(given) && !("connectionParameters" in given);
-  if (!isPool) checkPoolOptions("postgres", given as PostgresOptions, POOL_OPTIONS);
-  return new PostgresDatabase(name, given, isolationOf("postgres", options));
+  const isPool = "connect" in Object(poolOrOptions) && !("connectionParameters" in poolOrOptions);
+  if (!isPool) checkPoolOptions("postgres", poolOrOptions as PostgresOptions, POOL_OPTIONS);
+  return new PostgresDatabase(name, poolOrOptions, isolationOf("postgres", options));
 }
 
-class PostgresDatabase implements PostgresParticipant, PostgresPlace {
+class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
   readonly name: string;
   readonly supportsIsolation = true;
   readonly records: TransactionRecords;
   readonly #isolation: IsolationLevel | undefined;
   readonly #source: PostgresPool | PostgresOptions;
   readonly #inFlight = new InFlightCalls(nodeClock);
-  readonly #held = new HeldSessions<PostgresSession>(nodeClock, (session) => session.giveBack());
+  readonly #held = new HeldSessions<PostgresSession>(nodeClock, (session) => session.release());
   readonly #pinned = new PinnedRecords(this.#held);
   #ownPool: Promise<OwnPool> | null = null;
   #reservedPool: DriverPool | null = null;
@@ -179,7 +179,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     checkTransactionName(transaction);
     const ctx = this.beginCall(`${this.name}: begin ${transaction}`, call);
     try {
-      const { session, backend } = await this.#begun(isolation, ctx);
+      const { session, backend } = await this.#startBranch(isolation, ctx);
       this.#isBehindPooler = backend.needsPin;
       if (backend.needsPin && isThreePhase(transaction)) this.#pinned.add(transaction, session);
       return new PostgresBranch(this, transaction, session, backend, Math.max(1, ctx.remainingMs));
@@ -198,22 +198,22 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
 
   async status(transaction: TransactionName, call: CallOptions): Promise<BranchStatus> {
     checkTransactionName(transaction);
-    return await this.#ask(`status of ${transaction}`, call, async (session) => {
-      const { rows } = await session.query(say.IS_PREPARED, [say.globalId(transaction, this.name)]);
+    return await this.#callWithSession(`status of ${transaction}`, call, async (session) => {
+      const { rows } = await session.query(sql.IS_PREPARED, [sql.globalId(transaction, this.name)]);
       return rows.length > 0 ? "prepared" : "unknown";
     });
   }
 
   async inDoubt(call: CallOptions): Promise<readonly TransactionName[]> {
-    return await this.#ask("list in-doubt transactions", call, async (session) => {
-      const { rows } = await session.query(say.PREPARED);
-      return rows.flatMap(({ gid }) => say.transactionOf(String(gid), this.name) ?? []);
+    return await this.#callWithSession("list in-doubt transactions", call, async (session) => {
+      const { rows } = await session.query(sql.PREPARED);
+      return rows.flatMap(({ gid }) => sql.transactionOf(String(gid), this.name) ?? []);
     });
   }
 
-  beginCall(what: string, { timeoutMs = CALL_MS, signal }: CallOptions): OperationContext {
-    if (this.#inFlight.closed) throw participantClosed(what);
-    return this.#inFlight.begin(what, timeoutMs, signal === undefined ? {} : { signal });
+  beginCall(description: string, { timeoutMs = DEFAULT_TIMEOUT_MS, signal }: CallOptions): OperationContext {
+    if (this.#inFlight.closed) throw participantClosed(description);
+    return this.#inFlight.begin(description, timeoutMs, signal === undefined ? {} : { signal });
   }
 
   hold(transaction: TransactionName, session: PostgresSession): void {
@@ -223,7 +223,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
 
   async terminate(backend: BackendProcess): Promise<void> {
     try {
-      await this.#ask(`terminate backend ${backend.pid}`, { timeoutMs: TERMINATE_MS }, (session) =>
+      await this.#callWithSession(`terminate backend ${backend.pid}`, { timeoutMs: TERMINATE_TIMEOUT_MS }, (session) =>
         session.query(TERMINATE, identityOf(backend)),
       );
     } catch {
@@ -231,32 +231,32 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     }
   }
 
-  async afterLoss(
+  async statusAfterLoss(
     backend: BackendProcess,
     transaction: TransactionName,
     ctx: OperationContext,
   ): Promise<"prepared" | "unknown"> {
     for (;;) {
       try {
-        const became = await this.#on(ctx, async (session) => {
+        const status = await this.#withSession(ctx, async (session) => {
           const isAlive = (await session.query(IS_RUNNING, identityOf(backend))).rows.length > 0;
-          const gid = say.globalId(transaction, this.name);
-          if ((await session.query(say.IS_PREPARED, [gid])).rows.length > 0) return "prepared";
+          const gid = sql.globalId(transaction, this.name);
+          if ((await session.query(sql.IS_PREPARED, [gid])).rows.length > 0) return "prepared";
           return isAlive ? null : "unknown";
         });
-        if (became !== null) return became;
+        if (status !== null) return status;
         // A pooler's process may prepare at any moment, and then serve another client.
         if (backend.isDedicated) await ctx.race(this.terminate(backend));
       } catch (error) {
         // The server may be starting again.
         if (ctx.reason !== null) throw error;
       }
-      await ctx.sleep(AGAIN_MS, { background: true });
+      await ctx.sleep(POLL_INTERVAL_MS, { background: true });
     }
   }
 
   async close(): Promise<void> {
-    this.#held.letAllGo();
+    this.#held.releaseAll();
     this.#inFlight.close(null);
     const pool = await this.#ownPool?.catch(() => null);
     this.#ownPool = null;
@@ -269,20 +269,20 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     await this.close();
   }
 
-  async #begun(
+  async #startBranch(
     isolation: IsolationLevel | undefined,
     ctx: OperationContext,
   ): Promise<{ session: PostgresSession; backend: BackendProcess }> {
     const session = await this.#open(ctx);
     try {
-      const results = await ctx.race(session.results(say.beginStatement(ctx.remainingMs, isolation)));
+      const results = await ctx.race(session.results(sql.beginStatement(ctx.remainingMs, isolation)));
       const { pid, startedAt, slots, version, versionNumber, lockSeconds, hasForeignTables } =
         results.flatMap(({ rows }) => rows)[0] ?? {};
-      if (Number(versionNumber) < LEAST_VERSION * 10_000) {
-        throw settings(ctx.what, `PostgreSQL ${String(version)} is too old: upgrade to ${LEAST_VERSION} or later`);
+      if (Number(versionNumber) < MIN_VERSION * 10_000) {
+        throw settingsError(ctx.what, `PostgreSQL ${String(version)} is too old: upgrade to ${MIN_VERSION} or later`);
       }
       if (Number(slots) === 0) {
-        throw settings(
+        throw settingsError(
           ctx.what,
           "max_prepared_transactions is 0, which disables two-phase commit: set it in postgresql.conf to at least the number of concurrent transactions (for example, max_connections), and restart PostgreSQL",
         );
@@ -300,36 +300,36 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
         },
       };
     } catch (error) {
-      const said = poolerRefusal(ctx.what, error) ?? understood(ctx, session, error);
+      const failure = translatePoolerError(ctx.what, error) ?? translateError(ctx, session, error);
       session.destroy();
-      throw said;
+      throw failure;
     }
   }
 
-  async #finish(transaction: TransactionName, how: "COMMIT" | "ROLLBACK", call: CallOptions): Promise<void> {
+  async #finish(transaction: TransactionName, command: "COMMIT" | "ROLLBACK", call: CallOptions): Promise<void> {
     checkTransactionName(transaction);
-    const ctx = this.beginCall(`${this.name}: ${how.toLowerCase()} ${transaction}`, call);
-    const statement = `${how} PREPARED '${say.globalId(transaction, this.name)}'`;
+    const ctx = this.beginCall(`${this.name}: ${command.toLowerCase()} ${transaction}`, call);
+    const statement = `${command} PREPARED '${sql.globalId(transaction, this.name)}'`;
     try {
       const held = await this.#pinned.take(transaction, ctx);
-      if (held !== null && (await this.#carriedOut(held, statement, ctx))) return;
-      while (!(await this.#carriedOut(await this.#open(ctx), statement, ctx)))
-        await ctx.sleep(AGAIN_MS, { background: true });
+      if (held !== null && (await this.#tryFinish(held, statement, ctx))) return;
+      while (!(await this.#tryFinish(await this.#open(ctx), statement, ctx)))
+        await ctx.sleep(POLL_INTERVAL_MS, { background: true });
     } finally {
       this.#release(ctx);
     }
   }
 
   /** False: not now, it may be the next time. */
-  async #carriedOut(session: PostgresSession, statement: string, ctx: OperationContext): Promise<boolean> {
+  async #tryFinish(session: PostgresSession, statement: string, ctx: OperationContext): Promise<boolean> {
     try {
       await ctx.race(session.query(statement));
-      session.giveBack();
+      session.release();
       return true;
     } catch (error) {
       // A pooler that reorders the batch of a pinned session leaves its transaction open.
       if (ctx.reason !== null || sqlState(error) === SqlState.activeTransaction) session.destroy();
-      else session.giveBack();
+      else session.release();
       if (ctx.reason !== null) throw ctx.reason;
       if (session.isLost) return false;
       switch (sqlState(error)) {
@@ -350,30 +350,34 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     }
   }
 
-  async #ask<T>(what: string, call: CallOptions, ask: (session: PostgresSession) => Promise<T>): Promise<T> {
-    const ctx = this.beginCall(`${this.name}: ${what}`, call);
+  async #callWithSession<T>(
+    description: string,
+    call: CallOptions,
+    use: (session: PostgresSession) => Promise<T>,
+  ): Promise<T> {
+    const ctx = this.beginCall(`${this.name}: ${description}`, call);
     try {
-      return await this.#on(ctx, ask);
+      return await this.#withSession(ctx, use);
     } finally {
       ctx.release();
     }
   }
 
   async #withRecordSession<T>(
-    which: "shared" | "reserved",
-    what: string,
+    poolType: "shared" | "reserved",
+    description: string,
     call: CallOptions,
     use: (session: RecordSession) => Promise<T>,
     transaction?: TransactionName,
   ): Promise<T> {
-    const ctx = this.beginCall(`${this.name}: ${what}`, call);
+    const ctx = this.beginCall(`${this.name}: ${description}`, call);
     try {
       const own = transaction === undefined ? null : await this.#pinned.run(transaction, ctx, use);
       if (own !== null) return own.value;
       const shared = await ctx.race(this.#pool());
-      if (which === "reserved") this.#reservedPool ??= reservedPool(shared, RECORD_CONNECTIONS);
+      if (poolType === "reserved") this.#reservedPool ??= reservedPool(shared, RECORD_CONNECTIONS);
       const pool = this.#reservedPool ?? shared;
-      return await this.#on(ctx, (session) => use(recordSession(session)), pool);
+      return await this.#withSession(ctx, (session) => use(recordSession(session)), pool);
     } finally {
       this.#release(ctx);
     }
@@ -385,16 +389,20 @@ class PostgresDatabase implements PostgresParticipant, PostgresPlace {
     ctx.release();
   }
 
-  async #on<T>(ctx: OperationContext, ask: (session: PostgresSession) => Promise<T>, pool?: PostgresPool): Promise<T> {
+  async #withSession<T>(
+    ctx: OperationContext,
+    use: (session: PostgresSession) => Promise<T>,
+    pool?: PostgresPool,
+  ): Promise<T> {
     const session = await this.#open(ctx, pool);
     try {
-      const answer = await ctx.race(ask(session));
-      session.giveBack();
-      return answer;
+      const result = await ctx.race(use(session));
+      session.release();
+      return result;
     } catch (error) {
-      const said = understood(ctx, session, error);
+      const failure = translateError(ctx, session, error);
       session.destroy();
-      throw said;
+      throw failure;
     }
   }
 

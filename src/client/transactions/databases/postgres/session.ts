@@ -1,7 +1,7 @@
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { unauthenticated, unavailable } from "../errors.ts";
-import { isStranger, type PostgresClient, type PostgresPool, type PostgresResult, sqlState } from "./driver.ts";
-import { afterRollback, canBatch, isDirect, poolerRefusal } from "./pooler.ts";
+import { isAuthFailure, type PostgresClient, type PostgresPool, type PostgresResult, sqlState } from "./driver.ts";
+import { afterRollback, canBatch, isDirect, translatePoolerError } from "./pooler.ts";
 import { PIN } from "./statements.ts";
 
 /** A connection that is ours until it is given back: clean, or not at all. */
@@ -10,7 +10,7 @@ export class PostgresSession {
   onRelease: (() => void) | null = null;
   readonly #client: PostgresClient;
   #isLost = false;
-  #isOurs = true;
+  #isBorrowed = true;
   #isPinned = false;
   /** A connection that breaks between two statements would otherwise end the program. */
   readonly #onError = (): void => {
@@ -36,8 +36,8 @@ export class PostgresSession {
         );
         throw ctx.reason;
       }
-      if (isStranger(sqlState(error) ?? "")) throw unauthenticated(ctx.what, error);
-      throw poolerRefusal(ctx.what, error) ?? unavailable(ctx.what, error);
+      if (isAuthFailure(sqlState(error) ?? "")) throw unauthenticated(ctx.what, error);
+      throw translatePoolerError(ctx.what, error) ?? unavailable(ctx.what, error);
     }
   }
 
@@ -88,7 +88,7 @@ export class PostgresSession {
   }
 
   /** Back into the pool, if it is still good. Only when no transaction is open on it. */
-  giveBack(): void {
+  release(): void {
     this.#release(this.#isLost || this.#isPinned);
   }
 
@@ -105,8 +105,8 @@ export class PostgresSession {
   }
 
   #release(destroy: boolean): void {
-    if (!this.#isOurs) return;
-    this.#isOurs = false;
+    if (!this.#isBorrowed) return;
+    this.#isBorrowed = false;
     this.#client.release(destroy);
     // The pool listens by now.
     this.#client.removeListener("error", this.#onError);

@@ -32,8 +32,8 @@ const BACKEND = `SELECT pg_backend_pid()::text AS pid, to_json(statement_timesta
  * has a transaction of its own, because a query would fix the branch's snapshot and isolation level. Both are sent in one
  * message, so they run in the same process even behind a pooler, and have the same start time.
  */
-export function beginStatement(longestMs: number, isolation?: IsolationLevel): string {
-  const ms = timeoutSetting(longestMs);
+export function beginStatement(timeoutMs: number, isolation?: IsolationLevel): string {
+  const ms = timeoutSetting(timeoutMs);
   return [
     `BEGIN ISOLATION LEVEL REPEATABLE READ; ${BACKEND}; ROLLBACK`,
     isolation === undefined ? "BEGIN" : `BEGIN ISOLATION LEVEL ${isolation}`,
@@ -43,8 +43,8 @@ export function beginStatement(longestMs: number, isolation?: IsolationLevel): s
 }
 
 /** `statement_timeout` does not cover the deferred constraints that PREPARE and COMMIT check, but `lock_timeout` does. */
-export function withLockTimeout(statement: string, longestMs: number): string {
-  return `SET LOCAL lock_timeout = ${timeoutSetting(longestMs)}; ${statement}`;
+export function withLockTimeout(statement: string, timeoutMs: number): string {
+  return `SET LOCAL lock_timeout = ${timeoutSetting(timeoutMs)}; ${statement}`;
 }
 
 /** An empty transaction, which keeps a pooler from lending the server connection to another client. */

@@ -5,12 +5,12 @@
 import type { Observed } from "./model.ts";
 import type { Plan } from "./plan.ts";
 import { check, type Fault } from "./properties.ts";
-import { Numbers } from "./tables.ts";
+import { Int32List } from "./tables.ts";
 import { World } from "./world.ts";
 
 export interface Violation {
   readonly property: string;
-  readonly what: string;
+  readonly description: string;
   /** All that happened, one line a step. */
   readonly steps: readonly string[];
 }
@@ -28,11 +28,11 @@ export interface Exploration {
 export class Explorer {
   readonly world: World;
   /** With `plan.graph`: three numbers an edge, from, to, kind. */
-  readonly edges: Numbers = new Numbers();
+  readonly edges: Int32List = new Int32List();
   readonly #states: string[] = [];
   readonly #index = new Map<string, number>();
   /** Of each state, whence it was first reached. */
-  readonly #parents = new Numbers();
+  readonly #parents = new Int32List();
 
   constructor(plan: Plan) {
     this.world = new World(plan);
@@ -59,14 +59,14 @@ export class Explorer {
     for (let state = 0; state < this.#states.length && violation === null; state++) {
       if (this.#states.length > maxStates) throw new Error(`${plan.name} has more than ${maxStates} states`);
       const from = this.wordsOf(state);
-      if (world.isOver(from)) continue;
-      world.forEach(from, ({ words, kind, story, fault: ofStep }) => {
+      if (world.isFinal(from)) continue;
+      world.forEach(from, ({ words, kind, describeStep, fault: stepFault }) => {
         transitions++;
         if (violation !== null) return;
         const known = this.#index.get(keyOf(words));
         const next = known ?? this.#add(words, state);
-        const fault = ofStep ?? (known === undefined ? this.#check(words) : null);
-        if (fault !== null) violation = describe(fault, [...this.storyOf(state), story()]);
+        const fault = stepFault ?? (known === undefined ? this.#check(words) : null);
+        if (fault !== null) violation = describe(fault, [...this.traceTo(state), describeStep()]);
         if (!plan.graph || next === state) return;
         this.edges.push(state);
         this.edges.push(next);
@@ -77,13 +77,13 @@ export class Explorer {
   }
 
   /** How a state is reached, one line a step. */
-  storyOf(state: number): string[] {
+  traceTo(state: number): string[] {
     const lines: string[] = [];
     for (let at = state; this.#parents.at(at) >= 0; at = this.#parents.at(at)) {
       const key = this.#states[at];
       let line = "";
-      this.world.forEach(this.wordsOf(this.#parents.at(at)), ({ words, story }) => {
-        if (line === "" && keyOf(words) === key) line = story();
+      this.world.forEach(this.wordsOf(this.#parents.at(at)), ({ words, describeStep }) => {
+        if (line === "" && keyOf(words) === key) line = describeStep();
       });
       lines.push(line);
     }
@@ -104,7 +104,7 @@ export class Explorer {
       const process = words[at] as number;
       return { id, history: moves.processes.at(process).history, isIdle: moves.facts(at, process).isIdle };
     });
-    return check(all, this.world.isUnharmed(words));
+    return check(all, this.world.isFaultFree(words));
   }
 }
 
@@ -112,6 +112,6 @@ function keyOf(words: readonly number[]): string {
   return String.fromCharCode(...words);
 }
 
-function describe([property, what]: Fault, steps: readonly string[]): Violation {
-  return { property, what, steps };
+function describe([property, description]: Fault, steps: readonly string[]): Violation {
+  return { property, description, steps };
 }

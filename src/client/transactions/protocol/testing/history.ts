@@ -21,7 +21,7 @@ export interface History {
   readonly down: number;
 }
 
-export const nothingDone: History = {
+export const emptyHistory: History = {
   committed: 0,
   aborted: 0,
   yes: 0,
@@ -50,12 +50,12 @@ export function countOf(bits: number): number {
 }
 
 /** Work that is aborted is gone: the resource can no more promise anything about it. */
-export function concluded(history: History, epoch: Epoch, outcome: Outcome): History {
+export function withOutcome(history: History, epoch: Epoch, outcome: Outcome): History {
   const bit = bitOf(epoch);
   return { ...history, asked: history.asked | bit, [outcome]: history[outcome] | bit };
 }
 
-export function answered(history: History, epoch: Epoch, vote: ModelVote): History {
+export function withVote(history: History, epoch: Epoch, vote: ModelVote): History {
   const bit = bitOf(epoch);
   return {
     ...history,

@@ -52,8 +52,8 @@ export function roleOf(id: ProcessId): RoleName {
 
 /** What a timer stands for in a run, milliseconds. */
 export interface ModelTimes {
-  readonly answerMs: number;
-  readonly patienceMs: number;
+  readonly resourceTimeoutMs: number;
+  readonly voteTimeoutMs: number;
   readonly resendMs: number;
 }
 
@@ -70,5 +70,5 @@ export interface Model {
   /** A participant has promised, and does not know how it ends. */
   readonly inDoubt: (state: ModelState) => boolean;
   /** Whether what the log says bears this message; said too early otherwise. */
-  readonly bears: (role: RoleName, durable: unknown, message: ModelMessage) => boolean;
+  readonly canSend: (role: RoleName, durable: unknown, message: ModelMessage) => boolean;
 }

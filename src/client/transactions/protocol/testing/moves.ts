@@ -15,21 +15,21 @@ import {
 } from "./model.ts";
 import type { Plan } from "./plan.ts";
 import {
-  crashed,
+  applyEvent,
+  crashProcess,
   describe,
   type Envelope,
-  fed,
   type Host,
-  installed,
+  newProcess,
   type Process,
   type Reaction,
-  started,
-  synced,
+  startProcess,
+  syncOldestWrite,
 } from "./process.ts";
-import { clock, type Envelopes, Interned, type Processes, timeless } from "./tables.ts";
+import { clock, type Envelopes, Interned, normalizeTimers, type Processes } from "./tables.ts";
 
 /** What a process does of itself. `resend`, `limit`: a timer ends. */
-export type Own =
+export type LocalAction =
   | { readonly type: "begin" }
   | { readonly type: "answer"; readonly vote: ModelVote }
   | { readonly type: "sync" }
@@ -40,7 +40,7 @@ export interface Result {
   /** Number of the process as it is then. */
   readonly process: number;
   /** How far the step is before its first write is durable, where power may fail; null: there is no such moment. */
-  readonly amid: { readonly process: number; readonly sent: readonly number[] } | null;
+  readonly beforeSync: { readonly process: number; readonly sent: readonly number[] } | null;
   /** Numbers of what it says. */
   readonly sent: readonly number[];
   readonly fault: Reaction["fault"];
@@ -49,7 +49,7 @@ export interface Result {
 /** What the explorer asks about a process again and again. */
 export interface Facts {
   readonly isUp: boolean;
-  readonly own: readonly Own[];
+  readonly localActions: readonly LocalAction[];
   readonly waitsFor: readonly ProcessId[];
   /** Epoch under way here; 0: none. */
   readonly epoch: number;
@@ -73,68 +73,68 @@ export class Moves {
   /** By process and place, then by what it does. */
   readonly #results: Result[][] = [];
   readonly #facts: Facts[] = [];
-  readonly #ends: (readonly [number, number])[] = [];
+  readonly #endpoints: (readonly [number, number])[] = [];
 
   constructor(plan: Plan) {
     const { model, participants } = plan;
     this.#model = model;
     this.#plan = plan;
     this.ids = [coordinatorId, ...participantIds(participants)];
-    const times = { answerMs: clock.limitDue, patienceMs: clock.limitDue, resendMs: clock.resendDue };
+    const times = { resourceTimeoutMs: clock.limitDue, voteTimeoutMs: clock.limitDue, resendMs: clock.resendDue };
     this.#hosts = this.ids.map((id) => ({ id, model, machine: model.machineOf(id, times) }));
   }
 
   /** All processes, down, with empty logs. */
-  installed(): number[] {
-    return this.#hosts.map((host) => this.processes.numberOf(installed(host)));
+  initialProcesses(): number[] {
+    return this.#hosts.map((host) => this.processes.numberOf(newProcess(host)));
   }
 
   start(at: number, process: number): Result {
-    return this.#remember(at, process, Code.start, () =>
-      started(this.#host(at), this.processes.at(process), clock.now),
+    return this.#memoize(at, process, Code.start, () =>
+      startProcess(this.#host(at), this.processes.at(process), clock.now),
     );
   }
 
-  take(at: number, process: number, envelope: number): Result {
-    return this.#remember(at, process, Code.message + envelope, () => {
+  receive(at: number, process: number, envelope: number): Result {
+    return this.#memoize(at, process, Code.message + envelope, () => {
       const { from, message } = this.envelopes.at(envelope);
       return this.#feed(at, process, { type: "message", from, message }, clock.now);
     });
   }
 
-  act(at: number, process: number, own: Own): Result {
-    const code = own.type === "answer" ? Code[own.vote] : Code[own.type];
-    return this.#remember(at, process, code, () => this.#act(at, process, own));
+  act(at: number, process: number, action: LocalAction): Result {
+    const code = action.type === "answer" ? Code[action.vote] : Code[action.type];
+    return this.#memoize(at, process, code, () => this.#act(at, process, action));
   }
 
   /** @param during the epoch that goes on without it */
   crash(at: number, process: number, during: number): number {
-    return this.#remember(at, process, Code.crash + during, () => {
+    return this.#memoize(at, process, Code.crash + during, () => {
       const before = this.processes.at(process);
       this.#observeCrash(this.#host(at), before);
-      return { process: crashed(before, during), sent: [], fault: null };
+      return { process: crashProcess(before, during), sent: [], fault: null };
     }).process;
   }
 
   /** What was said to a process that is down is lost: who waits for its answer counts it as dead in that epoch. */
-  miss(at: number, process: number, envelope: number): number {
+  dropMessage(at: number, process: number, envelope: number): number {
     const { isUp } = this.facts(at, process);
     const { epoch } = this.envelopes.at(envelope).message;
     const before = this.processes.at(process);
     if (isUp || (before.history.down & bitOf(epoch)) !== 0) return process;
-    return this.processes.numberOf(crashed(before, epoch));
+    return this.processes.numberOf(crashProcess(before, epoch));
   }
 
   /** Which process said it. */
-  fromOf(envelope: number): number {
-    return (this.#ends[envelope] ??= this.#endsOf(envelope))[0];
+  senderOf(envelope: number): number {
+    return (this.#endpoints[envelope] ??= this.#endpointsOf(envelope))[0];
   }
 
-  toOf(envelope: number): number {
-    return (this.#ends[envelope] ??= this.#endsOf(envelope))[1];
+  recipientOf(envelope: number): number {
+    return (this.#endpoints[envelope] ??= this.#endpointsOf(envelope))[1];
   }
 
-  #endsOf(envelope: number): readonly [number, number] {
+  #endpointsOf(envelope: number): readonly [number, number] {
     const { from, to } = this.envelopes.at(envelope);
     return [this.ids.indexOf(from), this.ids.indexOf(to)];
   }
@@ -144,7 +144,7 @@ export class Moves {
     const slot = process * this.ids.length + at;
     const known = this.#facts[slot];
     if (known !== undefined) return known;
-    const facts = this.#look(at, this.processes.at(process));
+    const facts = this.#computeFacts(at, this.processes.at(process));
     this.#facts[slot] = facts;
     return facts;
   }
@@ -153,31 +153,39 @@ export class Moves {
     return this.#hosts[at] as Host;
   }
 
-  #remember(at: number, process: number, code: number, compute: () => Reaction): Result {
+  #memoize(at: number, process: number, code: number, compute: () => Reaction): Result {
     const slot = process * this.ids.length + at;
     const known = this.#results[slot]?.[code];
     if (known !== undefined) return known;
     const reaction = compute();
-    const result = this.#plan.disks === "prompt" ? this.#hurry(at, reaction) : this.#result(reaction, null);
+    const result = this.#plan.disks === "prompt" ? this.#syncForcedWrites(at, reaction) : this.#result(reaction, null);
     (this.#results[slot] ??= [])[code] = result;
     return result;
   }
 
   /** All that is forced is durable at once, unless the power fails before. */
-  #hurry(at: number, first: Reaction): Result {
+  #syncForcedWrites(at: number, first: Reaction): Result {
     const host = this.#host(at);
     let reaction = first;
     while (reaction.process.pending.some(({ forced }) => forced)) {
-      const { process, sent, fault } = synced(host, reaction.process);
+      const { process, sent, fault } = syncOldestWrite(host, reaction.process);
       reaction = { process, sent: [...reaction.sent, ...sent], fault: reaction.fault ?? fault };
     }
     if (reaction === first) return this.#result(first, null);
-    const amid = { process: this.processes.numberOf(timeless(first.process)), sent: this.#numbersOf(first.sent) };
-    return this.#result(reaction, amid);
+    const beforeSync = {
+      process: this.processes.numberOf(normalizeTimers(first.process)),
+      sent: this.#numbersOf(first.sent),
+    };
+    return this.#result(reaction, beforeSync);
   }
 
-  #result({ process, sent, fault }: Reaction, amid: Result["amid"]): Result {
-    return { process: this.processes.numberOf(timeless(process)), sent: this.#numbersOf(sent), fault, amid };
+  #result({ process, sent, fault }: Reaction, beforeSync: Result["beforeSync"]): Result {
+    return {
+      process: this.processes.numberOf(normalizeTimers(process)),
+      sent: this.#numbersOf(sent),
+      fault,
+      beforeSync,
+    };
   }
 
   #numbersOf(sent: readonly Envelope[]): readonly number[] {
@@ -185,53 +193,53 @@ export class Moves {
   }
 
   #feed(at: number, process: number, event: ModelEvent, now: number): Reaction {
-    return fed(this.#host(at), this.processes.at(process), event, now);
+    return applyEvent(this.#host(at), this.processes.at(process), event, now);
   }
 
-  #act(at: number, process: number, own: Own): Reaction {
-    switch (own.type) {
+  #act(at: number, process: number, action: LocalAction): Reaction {
+    switch (action.type) {
       case "begin":
         return this.#feed(at, process, { type: "begin", participants: this.ids.slice(1) }, clock.now);
       case "answer": {
         const { epoch } = this.facts(at, process);
-        return this.#feed(at, process, { type: "answered", epoch, vote: own.vote }, clock.now);
+        return this.#feed(at, process, { type: "answered", epoch, vote: action.vote }, clock.now);
       }
       case "sync":
-        return synced(this.#host(at), this.processes.at(process));
+        return syncOldestWrite(this.#host(at), this.processes.at(process));
       case "resend":
       case "limit": {
-        const now = own.type === "limit" ? clock.limitDue : clock.resendDue;
+        const now = action.type === "limit" ? clock.limitDue : clock.resendDue;
         const reaction = this.#feed(at, process, { type: "tick" }, now);
-        this.#observe(this.#host(at), this.processes.at(process), own.type, "", reaction.process);
+        this.#observe(this.#host(at), this.processes.at(process), action.type, "", reaction.process);
         return reaction;
       }
       default:
-        return own satisfies never;
+        return action satisfies never;
     }
   }
 
-  #look(at: number, process: Process): Facts {
+  #computeFacts(at: number, process: Process): Facts {
     const { state, pending, history } = process;
     const id = this.ids[at] as ProcessId;
     if (state === null) {
-      return { isUp: false, own: [], waitsFor: [], epoch: 0, inDoubt: false, isIdle: false };
+      return { isUp: false, localActions: [], waitsFor: [], epoch: 0, inDoubt: false, isIdle: false };
     }
     const { phase, resendAt, limitAt } = state;
-    const own: Own[] = [];
+    const localActions: LocalAction[] = [];
     if (id === coordinatorId && phase.name === "idle" && history.begins < this.#plan.transactions) {
-      own.push({ type: "begin" });
+      localActions.push({ type: "begin" });
     }
     if (phase.name === "voting") {
       const hasWork = (history.asked & bitOf(phase.epoch ?? 0)) === 0;
       const votes = this.#plan.votes.filter((vote) => hasWork || vote === "no");
-      for (const vote of votes.length > 0 ? votes : (["no"] as const)) own.push({ type: "answer", vote });
+      for (const vote of votes.length > 0 ? votes : (["no"] as const)) localActions.push({ type: "answer", vote });
     }
-    if (pending.length > 0) own.push({ type: "sync" });
-    if (resendAt !== null) own.push({ type: "resend" });
-    if (limitAt !== null) own.push({ type: "limit" });
+    if (pending.length > 0) localActions.push({ type: "sync" });
+    if (resendAt !== null) localActions.push({ type: "resend" });
+    if (limitAt !== null) localActions.push({ type: "limit" });
     return {
       isUp: true,
-      own,
+      localActions,
       waitsFor: this.#model.waitsFor(id, state),
       epoch: phase.epoch ?? 0,
       inDoubt: id !== coordinatorId && this.#model.inDoubt(state),
@@ -245,7 +253,7 @@ export class Moves {
     for (let durable = 0; durable <= process.pending.length; durable++) {
       const next = process.pending[durable - 1];
       if (next !== undefined) disk = host.machine.fold(disk, next.record);
-      const after = started(host, { ...process, state: null, disk, pending: [] }, clock.now).process;
+      const after = startProcess(host, { ...process, state: null, disk, pending: [] }, clock.now).process;
       this.#observe(host, process, "crash", this.#model.logOf(roleOf(host.id), disk), after);
     }
   }
@@ -265,7 +273,7 @@ export class Moves {
   }
 
   /** `p1 takes prepare(epoch 1) from c` */
-  describeTaking(envelope: number): string {
+  describeDelivery(envelope: number): string {
     const { from, to, message } = this.envelopes.at(envelope);
     return `${to} takes ${describe(message)} from ${from}`;
   }
@@ -273,13 +281,13 @@ export class Moves {
   /** `is prepared, writes prepared(epoch 1), says vote(epoch 1, vote yes) to c` */
   describeResult({ process, sent }: Result): string {
     const { state, pending } = this.processes.at(process);
-    const said = sent.map((number) => {
+    const messages = sent.map((number) => {
       const { to, message } = this.envelopes.at(number);
       return `${describe(message)} to ${to}`;
     });
     const parts = [state === null ? "is down" : `is ${this.#model.phaseOf(state)}`];
     if (pending.length > 0) parts.push(`writes ${pending.map(({ record }) => record.type).join(", ")}`);
-    if (said.length > 0) parts.push(`says ${said.join(", ")}`);
+    if (messages.length > 0) parts.push(`says ${messages.join(", ")}`);
     return parts.join("; ");
   }
 }

@@ -2,8 +2,8 @@
 import type { Plan } from "./plan.ts";
 import { twoPhaseModel } from "./two-phase-model.ts";
 
-const once = { transactions: 1, crashes: 0, graph: false } as const;
-const twoPhase = { ...once, model: twoPhaseModel, votes: twoPhaseModel.votes } as const;
+const defaults = { transactions: 1, crashes: 0, graph: false } as const;
+const twoPhase = { ...defaults, model: twoPhaseModel, votes: twoPhaseModel.votes } as const;
 const lossy = { network: "lossy" } as const;
 const reliable = { network: "reliable" } as const;
 const slow = { disks: "slow" } as const;

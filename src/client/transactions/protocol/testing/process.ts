@@ -3,7 +3,7 @@
  * behind each, and its history. Both simulators run these; only they say when anything happens.
  */
 import type { Effect, ProcessId } from "../machine.ts";
-import { answered, bitOf, concluded, type History, nothingDone } from "./history.ts";
+import { bitOf, emptyHistory, type History, withOutcome, withVote } from "./history.ts";
 import {
   type Model,
   type ModelEvent,
@@ -16,18 +16,18 @@ import {
 
 type ModelEffect = Effect<ModelMessage, ModelRecord>;
 
-export interface Pending {
+export interface PendingWrite {
   readonly record: ModelRecord;
   readonly forced: boolean;
   /** Carried out once this record, and those before it, are durable. */
-  readonly behind: readonly ModelEffect[];
+  readonly deferred: readonly ModelEffect[];
 }
 
 export interface Process {
   /** Null: it is down. */
   readonly state: ModelState | null;
   readonly disk: unknown;
-  readonly pending: readonly Pending[];
+  readonly pending: readonly PendingWrite[];
   readonly history: History;
 }
 
@@ -53,72 +53,75 @@ export interface Host {
 }
 
 /** Before its first start. */
-export function installed({ machine }: Host): Process {
-  return { state: null, disk: machine.blank, pending: [], history: nothingDone };
+export function newProcess({ machine }: Host): Process {
+  return { state: null, disk: machine.blank, pending: [], history: emptyHistory };
 }
 
-export function started(host: Host, process: Process, now: number): Reaction {
+export function startProcess(host: Host, process: Process, now: number): Reaction {
   const { state, effects } = host.machine.recover(process.disk, now);
-  return carryOut(host, { ...process, state }, effects);
+  return performEffects(host, { ...process, state }, effects);
 }
 
 /** @throws Error if it is down */
-export function fed(host: Host, process: Process, event: ModelEvent, now: number): Reaction {
+export function applyEvent(host: Host, process: Process, event: ModelEvent, now: number): Reaction {
   if (process.state === null) throw new Error(`${host.id} is down`);
   const { state, effects } = host.machine.step(process.state, event, now);
-  const reaction = carryOut(host, { ...process, state, history: observed(process.history, event) }, effects);
+  const reaction = performEffects(host, { ...process, state, history: recordEvent(process.history, event) }, effects);
   const epoch = state.phase.epoch ?? 0;
   const isUsed = event.type === "begin" && (process.history.begun & bitOf(epoch)) !== 0;
   return isUsed ? { ...reaction, fault: ["epochs", `${host.id} begins epoch ${epoch} a second time`] } : reaction;
 }
 
-function observed(history: History, event: ModelEvent): History {
+function recordEvent(history: History, event: ModelEvent): History {
   if (event.type === "begin") return { ...history, begins: history.begins + 1 };
-  return event.type === "answered" ? answered(history, event.epoch, event.vote) : history;
+  return event.type === "answered" ? withVote(history, event.epoch, event.vote) : history;
 }
 
 /** The oldest write is durable. */
-export function synced(host: Host, process: Process): Reaction {
+export function syncOldestWrite(host: Host, process: Process): Reaction {
   const [oldest, ...pending] = process.pending;
   if (oldest === undefined) throw new Error(`${host.id} has nothing to sync`);
   const disk = host.machine.fold(process.disk, oldest.record);
-  return carryOut(host, { ...process, disk, pending }, oldest.behind);
+  return performEffects(host, { ...process, disk, pending }, oldest.deferred);
 }
 
 /** What is not durable is gone. @param during the epoch under way, which goes on without this process */
-export function crashed(process: Process, during: number): Process {
+export function crashProcess(process: Process, during: number): Process {
   const { disk, history } = process;
   return { state: null, disk, pending: [], history: { ...history, down: history.down | bitOf(during) } };
 }
 
-function carryOut(host: Host, before: Process, effects: readonly ModelEffect[]): Reaction {
+function performEffects(host: Host, before: Process, effects: readonly ModelEffect[]): Reaction {
   let process = before;
   let fault: Reaction["fault"] = null;
   const sent: Envelope[] = [];
   for (const effect of effects) {
     const { pending, history } = process;
     if (effect.type === "write") {
-      process = { ...process, pending: [...pending, { record: effect.record, forced: effect.forced, behind: [] }] };
+      process = { ...process, pending: [...pending, { record: effect.record, forced: effect.forced, deferred: [] }] };
       continue;
     }
     const barrier = pending.findLastIndex(({ forced }) => forced);
-    const at = pending[barrier];
-    if (at !== undefined) {
+    const barrierWrite = pending[barrier];
+    if (barrierWrite !== undefined) {
       // What waits already need not wait twice.
-      if (at.behind.some((waiting) => isSame(waiting, effect))) continue;
-      process = { ...process, pending: pending.with(barrier, { ...at, behind: [...at.behind, effect] }) };
+      if (barrierWrite.deferred.some((waiting) => isSame(waiting, effect))) continue;
+      process = {
+        ...process,
+        pending: pending.with(barrier, { ...barrierWrite, deferred: [...barrierWrite.deferred, effect] }),
+      };
     } else if (effect.type === "send") {
       const { to, message } = effect;
       sent.push({ from: host.id, to, message });
       process = { ...process, history: { ...history, begun: history.begun | bitOf(message.epoch) } };
-      if (!host.model.bears(roleOf(host.id), process.disk, message)) {
+      if (!host.model.canSend(roleOf(host.id), process.disk, message)) {
         fault ??= [
           "durable before said",
           `${host.id} says ${describe(message)} to ${to}, and its disk knows nothing of it`,
         ];
       }
     } else if (effect.type === "outcome") {
-      process = { ...process, history: concluded(history, effect.epoch, effect.outcome) };
+      process = { ...process, history: withOutcome(history, effect.epoch, effect.outcome) };
     }
   }
   return { process, sent, fault };

@@ -8,14 +8,14 @@ import { StepKind } from "./world.ts";
  * somebody comes back.
  */
 export function blockedStates(explorer: Explorer): number[] {
-  const isFree = (all: readonly Facts[]): boolean => all.every(({ isUp, inDoubt }) => !isUp || !inDoubt);
-  return cannotReach(explorer, (state) => isFree(factsOf(explorer, state)), [StepKind.progress]);
+  const isUnblocked = (all: readonly Facts[]): boolean => all.every(({ isUp, inDoubt }) => !isUp || !inDoubt);
+  return cannotReach(explorer, (state) => isUnblocked(factsOf(explorer, state)), [StepKind.progress]);
 }
 
 /** States that come to no end even if all that are down come back, and nothing fails any more. */
-export function endlessStates(explorer: Explorer): number[] {
+export function nonTerminatingStates(explorer: Explorer): number[] {
   const hasEnded = (state: number): boolean =>
-    explorer.world.isOver(explorer.wordsOf(state)) || factsOf(explorer, state).every(({ isIdle }) => isIdle);
+    explorer.world.isFinal(explorer.wordsOf(state)) || factsOf(explorer, state).every(({ isIdle }) => isIdle);
   return cannotReach(explorer, hasEnded, [StepKind.progress, StepKind.recovery]);
 }
 
@@ -33,13 +33,13 @@ function factsOf(explorer: Explorer, state: number): Facts[] {
 /** States from which no way of these kinds of steps leads to one that is wanted. */
 function cannotReach(
   { size, edges }: Explorer,
-  isWanted: (state: number) => boolean,
+  isTarget: (state: number) => boolean,
   kinds: readonly StepKind[],
 ): number[] {
   const isUsable = (edge: number): boolean => kinds.includes(edges.at(edge + 2) as StepKind);
   // The edges into each state, one behind the other.
   const starts = new Int32Array(size + 1);
-  for (let edge = 0; edge < edges.length; edge += 3) if (isUsable(edge)) bump(starts, edges.at(edge + 1) + 1);
+  for (let edge = 0; edge < edges.length; edge += 3) if (isUsable(edge)) increment(starts, edges.at(edge + 1) + 1);
   for (let state = 0; state < size; state++)
     starts[state + 1] = (starts[state + 1] as number) + (starts[state] as number);
   const filled = starts.slice();
@@ -48,7 +48,7 @@ function cannotReach(
     if (!isUsable(edge)) continue;
     const to = edges.at(edge + 1);
     sources[filled[to] as number] = edges.at(edge);
-    bump(filled, to);
+    increment(filled, to);
   }
   const reaches = new Uint8Array(size);
   const waiting: number[] = [];
@@ -57,13 +57,13 @@ function cannotReach(
     reaches[state] = 1;
     waiting.push(state);
   };
-  for (let state = 0; state < size; state++) if (isWanted(state)) mark(state);
+  for (let state = 0; state < size; state++) if (isTarget(state)) mark(state);
   for (let state = waiting.pop(); state !== undefined; state = waiting.pop()) {
     for (let at = starts[state] as number; at < (starts[state + 1] as number); at++) mark(sources[at] as number);
   }
   return Array.from({ length: size }, (_, state) => state).filter((state) => reaches[state] === 0);
 }
 
-function bump(counts: Int32Array, at: number): void {
+function increment(counts: Int32Array, at: number): void {
   counts[at] = (counts[at] as number) + 1;
 }

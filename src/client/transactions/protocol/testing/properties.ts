@@ -15,7 +15,7 @@ export type Fault = readonly [property: string, what: string];
  * The first is the coordinator, the others are the participants.
  * @param unharmed nobody refused, nothing failed, no time ran out
  */
-export function check(all: readonly Observation[], unharmed: boolean): Fault | null {
+export function check(all: readonly Observation[], faultFree: boolean): Fault | null {
   let committed = 0;
   let aborted = 0;
   for (const { history } of all) {
@@ -27,7 +27,7 @@ export function check(all: readonly Observation[], unharmed: boolean): Fault | n
     stability(all) ??
     atomicity(all, committed & aborted) ??
     validity(all, committed) ??
-    (unharmed && aborted !== 0 ? ["validity", `epoch ${latestOf(aborted)} is aborted, and nothing failed`] : null) ??
+    (faultFree && aborted !== 0 ? ["validity", `epoch ${latestOf(aborted)} is aborted, and nothing failed`] : null) ??
     nothingForgotten(all, committed)
   );
 }
@@ -50,12 +50,15 @@ function stability(all: readonly Observation[]): Fault | null {
 function atomicity(all: readonly Observation[], both: number): Fault | null {
   if (both === 0) return null;
   const epoch = latestOf(both);
-  const those = (outcome: "committed" | "aborted"): string =>
+  const processesWith = (outcome: "committed" | "aborted"): string =>
     all
       .filter(({ history }) => ((outcome === "aborted" ? abortedOf(history) : history.committed) & bitOf(epoch)) !== 0)
       .map(({ id }) => id)
       .join(", ");
-  return ["atomicity", `epoch ${epoch} is committed by ${those("committed")}, and aborted by ${those("aborted")}`];
+  return [
+    "atomicity",
+    `epoch ${epoch} is committed by ${processesWith("committed")}, and aborted by ${processesWith("aborted")}`,
+  ];
 }
 
 /** Committed is only what all have agreed to. */

@@ -1,8 +1,8 @@
 /** What a seed stands for where defects are hunted: the first are the exhaustive runs, the others random lives. */
 import { Explorer } from "./explorer.ts";
 import { twoPhasePlans } from "./plans.ts";
-import { endlessStates } from "./progress.ts";
-import { runLife } from "./swarm.ts";
+import { nonTerminatingStates } from "./progress.ts";
+import { runSwarm } from "./swarm.ts";
 import { quickBounds } from "./three-phase/bounds.ts";
 import { explore } from "./three-phase/explore.ts";
 
@@ -11,14 +11,14 @@ export function runProtocolSeed(seed: number): { readonly property: string; read
   const bounds = quickBounds[seed - 1];
   if (bounds !== undefined) return explore(bounds).violation;
   const plan = twoPhasePlans[seed - 1 - quickBounds.length];
-  if (plan === undefined) return runLife(seed).failure;
+  if (plan === undefined) return runSwarm(seed).failure;
   const explorer = new Explorer(plan);
   const { violation, states } = explorer.run();
   if (violation !== null) {
-    const { property, what, steps } = violation;
-    return { property, message: `${what} (state ${states} of ${plan.name})\n${steps.join("\n")}` };
+    const { property, description, steps } = violation;
+    return { property, message: `${description} (state ${states} of ${plan.name})\n${steps.join("\n")}` };
   }
-  const [first] = plan.graph ? endlessStates(explorer) : [];
+  const [first] = plan.graph ? nonTerminatingStates(explorer) : [];
   if (first === undefined) return null;
-  return { property: "comes to an end", message: `${plan.name}\n${explorer.storyOf(first).join("\n")}` };
+  return { property: "comes to an end", message: `${plan.name}\n${explorer.traceTo(first).join("\n")}` };
 }

@@ -10,16 +10,16 @@ import { wakeAt } from "../machine.ts";
 import { bitOf, countOf } from "./history.ts";
 import { coordinatorId, type ModelTimes, type ModelVote, participantIds } from "./model.ts";
 import {
-  crashed,
+  applyEvent,
+  crashProcess,
   describe,
   type Envelope,
-  fed,
   type Host,
-  installed,
+  newProcess,
   type Process,
   type Reaction,
-  started,
-  synced,
+  startProcess,
+  syncOldestWrite,
 } from "./process.ts";
 import { check } from "./properties.ts";
 import { twoPhaseModel } from "./two-phase-model.ts";
@@ -34,39 +34,39 @@ interface Actor {
   readonly host: Host;
   process: Process;
   /** Counts lives: what was scheduled in another one is void. */
-  life: number;
+  incarnation: number;
   /** A write is under way. */
   isWriting: boolean;
   wakesAt: number;
 }
 
 /** A message, there and back, and a write at each end, stay well below `answerMs`. */
-const times: ModelTimes = { answerMs: 100, patienceMs: 1_000, resendMs: 50 };
-const mostDelayMs = 15;
-const mostWriteMs = 10;
-const faultsForMs = 6_000;
-const restsWithinMs = 20_000;
+const times: ModelTimes = { resourceTimeoutMs: 100, voteTimeoutMs: 1_000, resendMs: 50 };
+const maxDelayMs = 15;
+const maxWriteMs = 10;
+const faultPhaseMs = 6_000;
+const recoveryPhaseMs = 20_000;
 const transactions = 10;
 const logLines = 60;
 
-export interface LifeResult {
+export interface SwarmResult {
   /** Null: nothing is wrong. */
-  readonly failure: LifeFailure | null;
+  readonly failure: SwarmFailure | null;
   readonly committed: number;
   readonly aborted: number;
   readonly crashes: number;
 }
 
-export interface LifeFailure {
+export interface SwarmFailure {
   readonly property: string;
   readonly message: string;
 }
 
-export function runLife(seed: number): LifeResult {
-  return new Life(seed).run();
+export function runSwarm(seed: number): SwarmResult {
+  return new SwarmRun(seed).run();
 }
 
-class Life {
+class SwarmRun {
   readonly #random: SeededRandom;
   readonly #actors: readonly Actor[];
   readonly #queue: Event[] = [];
@@ -77,10 +77,10 @@ class Life {
   readonly #voteRates: readonly [yes: number, readOnly: number];
   #now = 0;
   #order = 0;
-  #begun = 0;
+  #transactionsStarted = 0;
   #crashes = 0;
-  #parted: ReadonlySet<ProcessId> = new Set();
-  #failure: LifeFailure | null = null;
+  #partitioned: ReadonlySet<ProcessId> = new Set();
+  #failure: SwarmFailure | null = null;
 
   constructor(seed: number) {
     const random = new SeededRandom(seed);
@@ -92,32 +92,32 @@ class Life {
     const ids = [coordinatorId, ...participantIds(1 + random.below(6))];
     this.#actors = ids.map((id) => {
       const host = { id, model: twoPhaseModel, machine: twoPhaseModel.machineOf(id, times) };
-      return { host, process: installed(host), life: 0, isWriting: false, wakesAt: Number.POSITIVE_INFINITY };
+      return { host, process: newProcess(host), incarnation: 0, isWriting: false, wakesAt: Number.POSITIVE_INFINITY };
     });
   }
 
-  run(): LifeResult {
+  run(): SwarmResult {
     for (const actor of this.#actors) this.#start(actor);
-    for (let at = 0; at < faultsForMs; at += 100) this.#at(at, () => this.#trouble());
-    this.#until(faultsForMs);
-    this.#parted = new Set();
+    for (let at = 0; at < faultPhaseMs; at += 100) this.#schedule(at, () => this.#injectLoadAndFaults());
+    this.#runUntil(faultPhaseMs);
+    this.#partitioned = new Set();
     for (const actor of this.#actors) if (actor.process.state === null) this.#start(actor);
-    this.#until(faultsForMs + restsWithinMs);
-    if (this.#failure === null) this.#checkRest();
+    this.#runUntil(faultPhaseMs + recoveryPhaseMs);
+    if (this.#failure === null) this.#checkAllIdle();
     const { committed = 0, aborted = 0 } = this.#actors[0]?.process.history ?? {};
     const crashes = this.#crashes;
     return { failure: this.#failure, committed: countOf(committed), aborted: countOf(aborted), crashes };
   }
 
   get #areFaultsOver(): boolean {
-    return this.#now >= faultsForMs;
+    return this.#now >= faultPhaseMs;
   }
 
-  #at(at: number, run: () => void): void {
+  #schedule(at: number, run: () => void): void {
     this.#queue.push({ at, order: this.#order++, run });
   }
 
-  #until(end: number): void {
+  #runUntil(end: number): void {
     while (this.#failure === null) {
       let best = -1;
       for (const [index, { at, order }] of this.#queue.entries()) {
@@ -134,19 +134,22 @@ class Life {
   }
 
   /** Ten times a second. */
-  #trouble(): void {
+  #injectLoadAndFaults(): void {
     const random = this.#random;
     const [coordinator] = this.#actors;
-    if (coordinator?.process.state?.phase.name === "idle" && this.#begun < transactions) {
-      this.#begun++;
+    if (coordinator?.process.state?.phase.name === "idle" && this.#transactionsStarted < transactions) {
+      this.#transactionsStarted++;
       const participants = this.#actors.slice(1).map(({ host }) => host.id);
-      this.#say(`${coordinatorId} begins`);
-      this.#react(coordinator, fed(coordinator.host, coordinator.process, { type: "begin", participants }, this.#now));
+      this.#trace(`${coordinatorId} begins`);
+      this.#applyReaction(
+        coordinator,
+        applyEvent(coordinator.host, coordinator.process, { type: "begin", participants }, this.#now),
+      );
     }
     if (random.chance(this.#crashRate)) this.#crash();
     if (random.chance(0.05)) {
-      this.#parted = new Set(this.#actors.filter(() => random.chance(0.4)).map(({ host }) => host.id));
-      this.#say(`the network parts: ${[...this.#parted].join(", ")} on one side`);
+      this.#partitioned = new Set(this.#actors.filter(() => random.chance(0.4)).map(({ host }) => host.id));
+      this.#trace(`the network parts: ${[...this.#partitioned].join(", ")} on one side`);
     }
   }
 
@@ -154,67 +157,67 @@ class Life {
     const actor = this.#actors[this.#random.below(this.#actors.length)] as Actor;
     if (actor.process.state === null) return;
     // Half of them in the middle of something.
-    this.#at(this.#now + (this.#random.chance(0.5) ? this.#random.between(0, 40) : 0), () => {
+    this.#schedule(this.#now + (this.#random.chance(0.5) ? this.#random.between(0, 40) : 0), () => {
       if (actor.process.state === null || this.#areFaultsOver) return;
-      this.#say(`${actor.host.id} crashes`);
-      actor.process = crashed(actor.process, 0);
-      actor.life++;
+      this.#trace(`${actor.host.id} crashes`);
+      actor.process = crashProcess(actor.process, 0);
+      actor.incarnation++;
       this.#crashes++;
       actor.isWriting = false;
-      this.#at(this.#now + this.#random.between(1, 4_000), () => {
+      this.#schedule(this.#now + this.#random.between(1, 4_000), () => {
         if (actor.process.state === null) this.#start(actor);
       });
     });
   }
 
   #start(actor: Actor): void {
-    this.#say(`${actor.host.id} starts`);
-    this.#react(actor, started(actor.host, actor.process, this.#now));
+    this.#trace(`${actor.host.id} starts`);
+    this.#applyReaction(actor, startProcess(actor.host, actor.process, this.#now));
   }
 
-  #react(actor: Actor, { process, sent, fault }: Reaction): void {
+  #applyReaction(actor: Actor, { process, sent, fault }: Reaction): void {
     actor.process = process;
     for (const envelope of sent) this.#send(envelope);
     if (process.pending.length > 0 && !actor.isWriting) this.#write(actor);
-    this.#wake(actor);
-    if (process.state?.phase.name === "voting") this.#answer(actor, process.state.phase.epoch ?? 0);
+    this.#scheduleTick(actor);
+    if (process.state?.phase.name === "voting") this.#scheduleVote(actor, process.state.phase.epoch ?? 0);
     const found = fault ?? check(this.#observations(), false);
     if (found !== null) this.#fail(...found);
   }
 
   #write(actor: Actor): void {
-    const { life } = actor;
+    const { incarnation } = actor;
     actor.isWriting = true;
-    this.#at(this.#now + this.#random.between(0.1, mostWriteMs), () => {
-      if (actor.life !== life) return;
+    this.#schedule(this.#now + this.#random.between(0.1, maxWriteMs), () => {
+      if (actor.incarnation !== incarnation) return;
       actor.isWriting = false;
-      this.#react(actor, synced(actor.host, actor.process));
+      this.#applyReaction(actor, syncOldestWrite(actor.host, actor.process));
     });
   }
 
-  #wake(actor: Actor): void {
-    const { life, process } = actor;
+  #scheduleTick(actor: Actor): void {
+    const { incarnation, process } = actor;
     const at = process.state === null ? null : wakeAt(process.state);
     if (at === null || at === actor.wakesAt) return;
     actor.wakesAt = at;
-    this.#at(Math.max(at, this.#now), () => {
-      if (actor.life !== life || actor.wakesAt !== at) return;
+    this.#schedule(Math.max(at, this.#now), () => {
+      if (actor.incarnation !== incarnation || actor.wakesAt !== at) return;
       actor.wakesAt = Number.POSITIVE_INFINITY;
-      this.#react(actor, fed(actor.host, actor.process, { type: "tick" }, this.#now));
+      this.#applyReaction(actor, applyEvent(actor.host, actor.process, { type: "tick" }, this.#now));
     });
   }
 
-  #answer(actor: Actor, epoch: number): void {
-    const { life } = actor;
+  #scheduleVote(actor: Actor, epoch: number): void {
+    const { incarnation } = actor;
     const random = this.#random;
     const [yes, readOnly] = this.#voteRates;
     const chosen: ModelVote = !random.chance(yes) ? "no" : random.chance(readOnly) ? "readOnly" : "yes";
-    this.#at(this.#now + random.between(0, 10), () => {
+    this.#schedule(this.#now + random.between(0, 10), () => {
       const { state, history } = actor.process;
-      if (actor.life !== life || state?.phase.name !== "voting" || state.phase.epoch !== epoch) return;
+      if (actor.incarnation !== incarnation || state?.phase.name !== "voting" || state.phase.epoch !== epoch) return;
       const vote = (history.asked & bitOf(epoch)) === 0 ? chosen : "no";
-      this.#say(`${actor.host.id}'s resource answers ${vote} in epoch ${epoch}`);
-      this.#react(actor, fed(actor.host, actor.process, { type: "answered", epoch, vote }, this.#now));
+      this.#trace(`${actor.host.id}'s resource answers ${vote} in epoch ${epoch}`);
+      this.#applyReaction(actor, applyEvent(actor.host, actor.process, { type: "answered", epoch, vote }, this.#now));
     });
   }
 
@@ -223,22 +226,27 @@ class Life {
     const isLossy = !this.#areFaultsOver;
     const copies = isLossy && random.chance(0.1) ? 2 : 1;
     const sender = this.#actors.find(({ host }) => host.id === envelope.from);
-    const life = sender?.life;
+    const incarnation = sender?.incarnation;
     for (let copy = 0; copy < copies; copy++) {
       if (isLossy && random.chance(this.#lossRate)) continue;
       const late = isLossy && random.chance(0.05) ? random.between(0, 3_000) : 0;
-      this.#at(this.#now + random.between(0.1, mostDelayMs) + late, () => {
+      this.#schedule(this.#now + random.between(0.1, maxDelayMs) + late, () => {
         // Of what a process said last before it crashed, some never left.
-        if (sender?.life === life || random.chance(0.5)) this.#deliver(envelope);
+        if (sender?.incarnation === incarnation || random.chance(0.5)) this.#deliver(envelope);
       });
     }
   }
 
   #deliver({ from, to, message }: Envelope): void {
     const actor = this.#actors.find(({ host }) => host.id === to);
-    if (actor === undefined || actor.process.state === null || this.#parted.has(from) !== this.#parted.has(to)) return;
-    this.#say(`${to} takes ${describe(message)} from ${from}`);
-    this.#react(actor, fed(actor.host, actor.process, { type: "message", from, message }, this.#now));
+    if (
+      actor === undefined ||
+      actor.process.state === null ||
+      this.#partitioned.has(from) !== this.#partitioned.has(to)
+    )
+      return;
+    this.#trace(`${to} takes ${describe(message)} from ${from}`);
+    this.#applyReaction(actor, applyEvent(actor.host, actor.process, { type: "message", from, message }, this.#now));
   }
 
   #observations(): Parameters<typeof check>[0] {
@@ -249,7 +257,7 @@ class Life {
     }));
   }
 
-  #checkRest(): void {
+  #checkAllIdle(): void {
     for (const { host, process } of this.#actors) {
       if (process.state?.phase.name === "idle") continue;
       const phase = process.state === null ? "down" : twoPhaseModel.phaseOf(process.state);
@@ -257,13 +265,13 @@ class Life {
     }
   }
 
-  #say(line: string): void {
+  #trace(line: string): void {
     this.#log.push(`${this.#now.toFixed(1).padStart(8)} ${line}`);
     if (this.#log.length > logLines) this.#log.shift();
   }
 
-  #fail(property: string, what: string): void {
-    const head = `${what} (seed ${this.#seed}, ${this.#actors.length - 1} participants)`;
+  #fail(property: string, description: string): void {
+    const head = `${description} (seed ${this.#seed}, ${this.#actors.length - 1} participants)`;
     this.#failure ??= { property, message: `${head}\n${this.#log.join("\n")}` };
   }
 }

@@ -24,7 +24,7 @@ export type Processes = Interned<Process>;
 export type Envelopes = Interned<Envelope>;
 
 /** Growable array of 32-bit numbers: the graph of a run has tens of millions of them. */
-export class Numbers {
+export class Int32List {
   #array = new Int32Array(1 << 16);
   length = 0;
 
@@ -48,7 +48,7 @@ export class Numbers {
  */
 export const clock = { now: 0, resendDue: 1, limitDue: 2 } as const;
 
-export function timeless(process: Process): Process {
+export function normalizeTimers(process: Process): Process {
   const { state } = process;
   if (state === null) return process;
   const resendAt = state.resendAt === null ? null : clock.resendDue;

@@ -21,23 +21,23 @@ export const twoPhaseModel: Model = {
     return phase.name === "preparing" ? without(phase.participants, [...phase.yes, ...phase.readOnly]) : [];
   },
   inDoubt: (state) => (state as TwoPhaseParticipantState).phase.name === "prepared",
-  bears(role, durable, message) {
-    const said = message as TwoPhaseMessage;
+  canSend(role, durable, message) {
+    const twoPhaseMessage = message as TwoPhaseMessage;
     return role === "coordinator"
-      ? bearsOrder(durable as TwoPhaseCoordinatorDurable, said)
-      : bearsReply(durable as TwoPhaseParticipantDurable, said);
+      ? canSendRequest(durable as TwoPhaseCoordinatorDurable, twoPhaseMessage)
+      : canSendReply(durable as TwoPhaseParticipantDurable, twoPhaseMessage);
   },
 };
 
-function machineOf(id: ProcessId, { answerMs, patienceMs, resendMs }: ModelTimes): ModelMachine {
+function machineOf(id: ProcessId, { resourceTimeoutMs, voteTimeoutMs, resendMs }: ModelTimes): ModelMachine {
   const machine =
     roleOf(id) === "coordinator"
-      ? twoPhaseCoordinator({ voteTimeoutMs: patienceMs, resendMs, epochBlock: 2 })
-      : twoPhaseParticipant({ coordinator: coordinatorId, answerTimeoutMs: answerMs, resendMs });
+      ? twoPhaseCoordinator({ voteTimeoutMs, resendMs, epochBlock: 2 })
+      : twoPhaseParticipant({ coordinator: coordinatorId, resourceTimeoutMs, resendMs });
   return machine;
 }
 
-function bearsOrder({ reserved, decision }: TwoPhaseCoordinatorDurable, message: TwoPhaseMessage): boolean {
+function canSendRequest({ reserved, decision }: TwoPhaseCoordinatorDurable, message: TwoPhaseMessage): boolean {
   switch (message.type) {
     case "prepare":
       return reserved >= message.epoch;
@@ -48,9 +48,9 @@ function bearsOrder({ reserved, decision }: TwoPhaseCoordinatorDurable, message:
   }
 }
 
-function bearsReply({ prepared, ended }: TwoPhaseParticipantDurable, message: TwoPhaseMessage): boolean {
+function canSendReply({ prepared, ended }: TwoPhaseParticipantDurable, message: TwoPhaseMessage): boolean {
   const { epoch } = message;
-  const isOver = ended.epoch > epoch || (ended.epoch === epoch && ended.how === "committed");
+  const isOver = ended.epoch > epoch || (ended.epoch === epoch && ended.result === "committed");
   if (message.type === "committed") return isOver;
   // A promise about an epoch that is over binds nobody.
   return message.type !== "vote" || message.vote !== "yes" || prepared >= epoch || ended.epoch >= epoch;

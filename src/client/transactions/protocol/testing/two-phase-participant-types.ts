@@ -6,7 +6,7 @@ export interface TwoPhaseParticipantOptions {
   /** Whom to ask. */
   readonly coordinator: ProcessId;
   /** A resource that has not answered for this long is taken to refuse. Below the coordinator's `voteTimeoutMs`. */
-  readonly answerTimeoutMs: number;
+  readonly resourceTimeoutMs: number;
   /** In doubt, it asks this often. */
   readonly resendMs: number;
 }
@@ -26,15 +26,15 @@ export type TwoPhaseParticipantRecord =
   | { readonly type: "ended"; readonly epoch: Epoch; readonly outcome: Outcome };
 
 /** How the latest epoch that is over here ended here. */
-export interface Ended {
+export interface EndedEpoch {
   readonly epoch: Epoch;
-  readonly how: Outcome | "readOnly";
+  readonly result: Outcome | "readOnly";
 }
 
 export interface TwoPhaseParticipantDurable {
   /** In doubt; 0: not. */
   readonly prepared: Epoch;
-  readonly ended: Ended;
+  readonly ended: EndedEpoch;
 }
 
 /**
@@ -50,5 +50,5 @@ export type TwoPhaseParticipantPhase =
 export interface TwoPhaseParticipantState extends Timers {
   readonly phase: TwoPhaseParticipantPhase;
   /** Epochs up to this one are over here: what is said about them changes nothing any more. */
-  readonly ended: Ended;
+  readonly ended: EndedEpoch;
 }

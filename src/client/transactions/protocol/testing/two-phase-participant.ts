@@ -8,26 +8,26 @@
  * Until it has said yes it may abort on its own, for any reason. Once it has, it must not: it asks until it is told.
  */
 import { unreachable } from "../../../../errors.ts";
-import { conclude, force, note, send } from "../effects.ts";
+import { forcedWrite, outcomeEffect, send, unforcedWrite } from "../effects.ts";
 import { dueTimer, type Effect, type Epoch, type Machine, type Step } from "../machine.ts";
 import type { TwoPhaseMessage as Message, TwoPhaseReply, Vote } from "../two-phase/contract.ts";
 import type {
   TwoPhaseParticipantDurable as Durable,
-  Ended,
+  EndedEpoch,
   TwoPhaseParticipantEvent as Event,
   TwoPhaseParticipantOptions as Options,
   TwoPhaseParticipantRecord as Record,
   TwoPhaseParticipantState as State,
 } from "./two-phase-participant-types.ts";
 
-type Move = Step<State, Message, Record>;
+type StepResult = Step<State, Message, Record>;
 type Effects = readonly Effect<Message, Record>[];
 
 export type TwoPhaseParticipant = Machine<State, Event, Message, Record, Durable>;
 
 export function twoPhaseParticipant(options: Options): TwoPhaseParticipant {
   return {
-    blank: { prepared: 0, ended: { epoch: 0, how: "aborted" } },
+    blank: { prepared: 0, ended: { epoch: 0, result: "aborted" } },
     fold,
     recover: (durable, now) => recover(options, durable, now),
     step: (state, event, now) => step(options, state, event, now),
@@ -39,24 +39,24 @@ function fold(durable: Durable, record: Record): Durable {
     case "prepared":
       return { ...durable, prepared: record.epoch };
     case "ended":
-      return { prepared: 0, ended: { epoch: record.epoch, how: record.outcome } };
+      return { prepared: 0, ended: { epoch: record.epoch, result: record.outcome } };
     default:
       return unreachable(record, "record");
   }
 }
 
-function recover(options: Options, { prepared, ended }: Durable, now: number): Move {
+function recover(options: Options, { prepared, ended }: Durable, now: number): StepResult {
   const state: State = { phase: { name: "idle" }, ended, resendAt: null, limitAt: null };
   // The resource may not have got to know of it before the crash.
-  const redo: Effects = ended.how === "committed" ? [conclude(ended.epoch, "committed")] : [];
+  const redo: Effects = ended.result === "committed" ? [outcomeEffect(ended.epoch, "committed")] : [];
   if (prepared === 0) return { state, effects: redo };
   return {
     state: { ...state, phase: { name: "prepared", epoch: prepared }, resendAt: now + options.resendMs },
-    effects: [...redo, tell(options, { type: "inquire", epoch: prepared })],
+    effects: [...redo, sendReply(options, { type: "inquire", epoch: prepared })],
   };
 }
 
-function step(options: Options, state: State, event: Event, now: number): Move {
+function step(options: Options, state: State, event: Event, now: number): StepResult {
   switch (event.type) {
     case "message":
       return onMessage(options, state, event.message, now);
@@ -69,7 +69,7 @@ function step(options: Options, state: State, event: Event, now: number): Move {
   }
 }
 
-function onMessage(options: Options, state: State, message: Message, now: number): Move {
+function onMessage(options: Options, state: State, message: Message, now: number): StepResult {
   switch (message.type) {
     case "prepare":
       return onPrepare(options, state, message.epoch, message.alone, now);
@@ -82,88 +82,91 @@ function onMessage(options: Options, state: State, message: Message, now: number
   }
 }
 
-function onPrepare(options: Options, state: State, epoch: Epoch, alone: boolean, now: number): Move {
+function onPrepare(options: Options, state: State, epoch: Epoch, alone: boolean, now: number): StepResult {
   const { phase, ended } = state;
-  if (epoch <= ended.epoch) return epoch === ended.epoch ? sayAgain(options, state) : stay(state);
+  if (epoch <= ended.epoch) return epoch === ended.epoch ? resendReply(options, state) : stay(state);
   switch (phase.name) {
     case "idle":
-      return voting([]);
+      return startVoting([]);
     case "voting":
       if (epoch <= phase.epoch) return stay(state);
       // The coordinator has gone on, and this one has promised nothing.
-      return voting([conclude(phase.epoch, "aborted")]);
+      return startVoting([outcomeEffect(phase.epoch, "aborted")]);
     case "prepared":
       if (epoch < phase.epoch) return stay(state);
-      if (epoch === phase.epoch) return { state, effects: [tell(options, { type: "vote", epoch, vote: "yes" })] };
+      if (epoch === phase.epoch) return { state, effects: [sendReply(options, { type: "vote", epoch, vote: "yes" })] };
       // The coordinator has gone on without this one, which is not to guess how the other transaction ended.
-      return { state, effects: [tell(options, { type: "inquire", epoch: phase.epoch })] };
+      return { state, effects: [sendReply(options, { type: "inquire", epoch: phase.epoch })] };
     default:
       return unreachable(phase, "phase");
   }
 
-  function voting(before: Effects): Move {
-    const limitAt = now + options.answerTimeoutMs;
+  function startVoting(before: Effects): StepResult {
+    const limitAt = now + options.resourceTimeoutMs;
     return {
       state: { ...state, phase: { name: "voting", epoch, alone }, resendAt: null, limitAt },
-      effects: [...before, ask(epoch)],
+      effects: [...before, requestVote(epoch)],
     };
   }
 }
 
 /** It is over here: the answer was lost. */
-function sayAgain(options: Options, state: State): Move {
-  const { epoch, how } = state.ended;
+function resendReply(options: Options, state: State): StepResult {
+  const { epoch, result } = state.ended;
   const reply: TwoPhaseReply =
-    how === "committed"
+    result === "committed"
       ? { type: "committed", epoch }
-      : { type: "vote", epoch, vote: how === "readOnly" ? "readOnly" : "no" };
-  return { state, effects: [tell(options, reply)] };
+      : { type: "vote", epoch, vote: result === "readOnly" ? "readOnly" : "no" };
+  return { state, effects: [sendReply(options, reply)] };
 }
 
-function onAnswered(options: Options, state: State, epoch: Epoch, vote: Vote, now: number): Move {
+function onAnswered(options: Options, state: State, epoch: Epoch, vote: Vote, now: number): StepResult {
   const { phase } = state;
   if (phase.name !== "voting" || phase.epoch !== epoch) return stay(state);
-  if (vote === "yes") return phase.alone ? commit(options, epoch) : promise(options, state, epoch, now);
-  const voted = tell(options, { type: "vote", epoch, vote });
-  if (vote === "readOnly") return toIdle({ epoch, how: "readOnly" }, [voted]);
-  return toIdle({ epoch, how: "aborted" }, [conclude(epoch, "aborted"), voted]);
+  if (vote === "yes") return phase.alone ? commit(options, epoch) : voteYes(options, state, epoch, now);
+  const voted = sendReply(options, { type: "vote", epoch, vote });
+  if (vote === "readOnly") return toIdle({ epoch, result: "readOnly" }, [voted]);
+  return toIdle({ epoch, result: "aborted" }, [outcomeEffect(epoch, "aborted"), voted]);
 }
 
-function promise(options: Options, state: State, epoch: Epoch, now: number): Move {
+function voteYes(options: Options, state: State, epoch: Epoch, now: number): StepResult {
   return {
     state: { ...state, phase: { name: "prepared", epoch }, resendAt: now + options.resendMs, limitAt: null },
-    effects: [force({ type: "prepared", epoch }), tell(options, { type: "vote", epoch, vote: "yes" })],
+    effects: [forcedWrite({ type: "prepared", epoch }), sendReply(options, { type: "vote", epoch, vote: "yes" })],
   };
 }
 
-function onCommit(options: Options, state: State, epoch: Epoch): Move {
+function onCommit(options: Options, state: State, epoch: Epoch): StepResult {
   const { phase, ended } = state;
   if (phase.name === "prepared" && phase.epoch === epoch) return commit(options, epoch);
-  const isKnown = epoch < ended.epoch || (epoch === ended.epoch && ended.how === "committed");
-  return isKnown ? { state, effects: [tell(options, { type: "committed", epoch })] } : stay(state);
+  const isKnown = epoch < ended.epoch || (epoch === ended.epoch && ended.result === "committed");
+  return isKnown ? { state, effects: [sendReply(options, { type: "committed", epoch })] } : stay(state);
 }
 
-function commit(options: Options, epoch: Epoch): Move {
-  return toIdle({ epoch, how: "committed" }, [
-    force({ type: "ended", epoch, outcome: "committed" }),
-    conclude(epoch, "committed"),
-    tell(options, { type: "committed", epoch }),
+function commit(options: Options, epoch: Epoch): StepResult {
+  return toIdle({ epoch, result: "committed" }, [
+    forcedWrite({ type: "ended", epoch, outcome: "committed" }),
+    outcomeEffect(epoch, "committed"),
+    sendReply(options, { type: "committed", epoch }),
   ]);
 }
 
-function onAbort(state: State, epoch: Epoch): Move {
+function onAbort(state: State, epoch: Epoch): StepResult {
   const { phase, ended } = state;
   if (epoch <= ended.epoch) return stay(state);
-  const aborted: Ended = { epoch, how: "aborted" };
+  const aborted: EndedEpoch = { epoch, result: "aborted" };
   // A "prepare" that comes later is refused.
   if (phase.name === "idle") return toIdle(aborted, []);
   if (phase.epoch !== epoch) return stay(state);
-  if (phase.name === "voting") return toIdle(aborted, [conclude(epoch, "aborted")]);
+  if (phase.name === "voting") return toIdle(aborted, [outcomeEffect(epoch, "aborted")]);
   // Not forced: without the record it is in doubt again, asks, and is told the same.
-  return toIdle(aborted, [note({ type: "ended", epoch, outcome: "aborted" }), conclude(epoch, "aborted")]);
+  return toIdle(aborted, [
+    unforcedWrite({ type: "ended", epoch, outcome: "aborted" }),
+    outcomeEffect(epoch, "aborted"),
+  ]);
 }
 
-function onTick(options: Options, state: State, now: number): Move {
+function onTick(options: Options, state: State, now: number): StepResult {
   const { phase } = state;
   const due = dueTimer(state, now);
   if (due === null) return stay(state);
@@ -171,22 +174,22 @@ function onTick(options: Options, state: State, now: number): Move {
   if (phase.name !== "prepared") return stay(state);
   return {
     state: { ...state, resendAt: now + options.resendMs },
-    effects: [tell(options, { type: "inquire", epoch: phase.epoch })],
+    effects: [sendReply(options, { type: "inquire", epoch: phase.epoch })],
   };
 }
 
-function tell({ coordinator }: Options, reply: TwoPhaseReply): Effect<Message, Record> {
+function sendReply({ coordinator }: Options, reply: TwoPhaseReply): Effect<Message, Record> {
   return send(coordinator, reply);
 }
 
-function toIdle(ended: Ended, effects: Effects): Move {
+function toIdle(ended: EndedEpoch, effects: Effects): StepResult {
   return { state: { phase: { name: "idle" }, ended, resendAt: null, limitAt: null }, effects };
 }
 
-function stay(state: State): Move {
+function stay(state: State): StepResult {
   return { state, effects: [] };
 }
 
-function ask(epoch: Epoch): Effect<never, never> {
+function requestVote(epoch: Epoch): Effect<never, never> {
   return { type: "ask", epoch };
 }

@@ -5,7 +5,7 @@
  * anything failed, and a bit for each message under way.
  */
 import { countOf, latestOf } from "./history.ts";
-import { type Facts, Moves, type Own, type Result } from "./moves.ts";
+import { type Facts, type LocalAction, Moves, type Result } from "./moves.ts";
 import type { Plan } from "./plan.ts";
 import type { Fault } from "./properties.ts";
 
@@ -21,7 +21,7 @@ export interface Successor {
   readonly words: readonly number[];
   readonly kind: StepKind;
   /** What happened, as one line. Only computed when it is asked for. */
-  readonly story: () => string;
+  readonly describeStep: () => string;
   /** What the step itself has violated. */
   readonly fault: Fault | null;
 }
@@ -42,7 +42,8 @@ export class World {
   /** All processes have just been started for the first time. */
   initial(): number[] {
     const words = Array.from({ length: this.#count + 2 + messageWords }, () => 0);
-    for (const [at, process] of this.moves.installed().entries()) words[at] = this.moves.start(at, process).process;
+    for (const [at, process] of this.moves.initialProcesses().entries())
+      words[at] = this.moves.start(at, process).process;
     return words;
   }
 
@@ -51,12 +52,12 @@ export class World {
   }
 
   /** Nobody refused, nothing failed, no time ran out. */
-  isUnharmed(words: readonly number[]): boolean {
-    return words[this.#harmAt] === 0;
+  isFaultFree(words: readonly number[]): boolean {
+    return words[this.#faultFlagIndex] === 0;
   }
 
   /** Everybody is up and has concluded all there was, durably: on a reliable network nothing can change that. */
-  isOver(words: readonly number[]): boolean {
+  isFinal(words: readonly number[]): boolean {
     if (this.plan.network === "lossy") return false;
     return this.moves.ids.every((_, at) => {
       const { history, pending } = this.moves.processes.at(words[at] as number);
@@ -76,69 +77,69 @@ export class World {
         this.#step(visit, words, at, moves.start(at, process), StepKind.recovery, () => `${moves.ids[at]} comes back`);
         continue;
       }
-      for (const own of facts.own) {
-        if (this.#mayAct(words, all, at, own)) this.#act(visit, words, at, own);
+      for (const action of facts.localActions) {
+        if (this.#isEnabled(words, all, at, action)) this.#act(visit, words, at, action);
       }
       if (!this.#mayCrash(words)) continue;
-      quietly(visit, this.#crashed(words, at), StepKind.crash, () => `${moves.ids[at]} crashes`);
+      visitExternalEvent(visit, this.#afterCrash(words, at), StepKind.crash, () => `${moves.ids[at]} crashes`);
     }
-    this.#messages(visit, words, all);
+    this.#visitDeliveries(visit, words, all);
   }
 
-  #act(visit: Visit, words: readonly number[], at: number, own: Own): void {
+  #act(visit: Visit, words: readonly number[], at: number, action: LocalAction): void {
     const { moves } = this;
-    const result = moves.act(at, words[at] as number, own);
+    const result = moves.act(at, words[at] as number, action);
     const next = [...words];
-    if (own.type === "limit" || (own.type === "answer" && own.vote === "no")) next[this.#harmAt] = 1;
-    const kind = own.type === "begin" ? StepKind.begin : StepKind.progress;
-    this.#step(visit, next, at, result, kind, () => describeOwn(moves.ids[at] as string, own));
+    if (action.type === "limit" || (action.type === "answer" && action.vote === "no")) next[this.#faultFlagIndex] = 1;
+    const kind = action.type === "begin" ? StepKind.begin : StepKind.progress;
+    this.#step(visit, next, at, result, kind, () => describeAction(moves.ids[at] as string, action));
   }
 
   /** Timers end when the network of the plan lets them. */
-  #mayAct(words: readonly number[], all: readonly Facts[], at: number, own: Own): boolean {
-    if (this.plan.network === "lossy" || (own.type !== "limit" && own.type !== "resend")) return true;
-    if (own.type === "resend") return !this.#isUnderWay(words, (from, to) => from === at || to === at);
+  #isEnabled(words: readonly number[], all: readonly Facts[], at: number, action: LocalAction): boolean {
+    if (this.plan.network === "lossy" || (action.type !== "limit" && action.type !== "resend")) return true;
+    if (action.type === "resend") return !this.#hasMessageInFlight(words, (from, to) => from === at || to === at);
     const { waitsFor, epoch } = all[at] as Facts;
     return waitsFor.every((id) => {
       const other = this.moves.ids.indexOf(id);
       const { history } = this.moves.processes.at(words[other] as number);
       const isGone = !all[other]?.isUp || ((history.down >> epoch) & 1) === 1;
-      return isGone && !this.#isUnderWay(words, (from, to) => from === other && to === at);
+      return isGone && !this.#hasMessageInFlight(words, (from, to) => from === other && to === at);
     });
   }
 
   #mayCrash(words: readonly number[]): boolean {
     const { crashes } = this.plan;
-    return crashes === null || (words[this.#crashesAt] as number) < crashes;
+    return crashes === null || (words[this.#crashCountIndex] as number) < crashes;
   }
 
-  #crashed(words: readonly number[], at: number): number[] {
+  #afterCrash(words: readonly number[], at: number): number[] {
     const { moves, plan } = this;
     const coordinator = moves.processes.at(words[0] as number);
     const next = [...words];
     next[at] = moves.crash(at, words[at] as number, latestOf(coordinator.history.begun));
-    if (plan.crashes !== null) next[this.#crashesAt] = (words[this.#crashesAt] as number) + 1;
-    next[this.#harmAt] = 1;
-    if (plan.network === "reliable") this.#forget(next, (_, to) => to === at);
+    if (plan.crashes !== null) next[this.#crashCountIndex] = (words[this.#crashCountIndex] as number) + 1;
+    next[this.#faultFlagIndex] = 1;
+    if (plan.network === "reliable") this.#dropMessages(next, (_, to) => to === at);
     return next;
   }
 
-  #messages(visit: Visit, words: readonly number[], all: readonly Facts[]): void {
+  #visitDeliveries(visit: Visit, words: readonly number[], all: readonly Facts[]): void {
     const { moves, plan } = this;
     this.#forEachMessage(words, (envelope, from, to) => {
       const next = [...words];
       if (plan.network === "reliable") clear(next, this.#count + 2, envelope);
       const isLost = plan.network === "reliable" && !all[from]?.isUp;
       if (isLost)
-        quietly(
+        visitExternalEvent(
           visit,
           next,
           StepKind.loss,
-          () => `what ${moves.ids[from]} said is lost: ${moves.describeTaking(envelope)} not`,
+          () => `what ${moves.ids[from]} said is lost: ${moves.describeDelivery(envelope)} not`,
         );
       if (!all[to]?.isUp) return;
-      const result = moves.take(to, words[to] as number, envelope);
-      this.#step(visit, next, to, result, StepKind.progress, () => moves.describeTaking(envelope));
+      const result = moves.receive(to, words[to] as number, envelope);
+      this.#step(visit, next, to, result, StepKind.progress, () => moves.describeDelivery(envelope));
     });
   }
 
@@ -146,33 +147,45 @@ export class World {
     for (let word = 0; word < messageWords; word++) {
       for (let rest = words[this.#count + 2 + word] as number; rest !== 0; rest &= rest - 1) {
         const envelope = word * wordBits + 31 - Math.clz32(rest & -rest);
-        visit(envelope, this.moves.fromOf(envelope), this.moves.toOf(envelope));
+        visit(envelope, this.moves.senderOf(envelope), this.moves.recipientOf(envelope));
       }
     }
   }
 
-  #isUnderWay(words: readonly number[], which: (from: number, to: number) => boolean): boolean {
+  #hasMessageInFlight(words: readonly number[], matches: (from: number, to: number) => boolean): boolean {
     let found = false;
     this.#forEachMessage(words, (_, from, to) => {
-      found ||= which(from, to);
+      found ||= matches(from, to);
     });
     return found;
   }
 
-  #forget(words: number[], which: (from: number, to: number) => boolean): void {
+  #dropMessages(words: number[], matches: (from: number, to: number) => boolean): void {
     this.#forEachMessage([...words], (envelope, from, to) => {
-      if (which(from, to)) clear(words, this.#count + 2, envelope);
+      if (matches(from, to)) clear(words, this.#count + 2, envelope);
     });
   }
 
   /** A process has become another, and has said something; or power fails in the middle of it. */
-  #step(visit: Visit, words: readonly number[], at: number, result: Result, kind: StepKind, what: () => string): void {
-    const story = (): string => `${what()}: ${this.moves.ids[at]} ${this.moves.describeResult(result)}`;
-    visit({ words: this.#after(words, at, result), kind, story, fault: result.fault });
-    const { amid } = result;
-    if (amid === null || !this.#mayCrash(words)) return;
-    const next = this.#crashed(this.#after(words, at, amid), at);
-    quietly(visit, next, StepKind.crash, () => `${what()}: ${this.moves.ids[at]} crashes before that is durable`);
+  #step(
+    visit: Visit,
+    words: readonly number[],
+    at: number,
+    result: Result,
+    kind: StepKind,
+    describeCause: () => string,
+  ): void {
+    const describeStep = (): string => `${describeCause()}: ${this.moves.ids[at]} ${this.moves.describeResult(result)}`;
+    visit({ words: this.#after(words, at, result), kind, describeStep, fault: result.fault });
+    const { beforeSync } = result;
+    if (beforeSync === null || !this.#mayCrash(words)) return;
+    const next = this.#afterCrash(this.#after(words, at, beforeSync), at);
+    visitExternalEvent(
+      visit,
+      next,
+      StepKind.crash,
+      () => `${describeCause()}: ${this.moves.ids[at]} crashes before that is durable`,
+    );
   }
 
   #after(words: readonly number[], at: number, { process, sent }: Pick<Result, "process" | "sent">): number[] {
@@ -180,8 +193,8 @@ export class World {
     next[at] = process;
     for (const envelope of sent) {
       if (this.plan.network === "reliable" && !this.#arrives(next, envelope)) {
-        const to = this.moves.toOf(envelope);
-        next[to] = this.moves.miss(to, next[to] as number, envelope);
+        const to = this.moves.recipientOf(envelope);
+        next[to] = this.moves.dropMessage(to, next[to] as number, envelope);
         continue;
       }
       const word = Math.floor(envelope / wordBits);
@@ -192,21 +205,21 @@ export class World {
   }
 
   #arrives(words: readonly number[], envelope: number): boolean {
-    const to = this.moves.toOf(envelope);
+    const to = this.moves.recipientOf(envelope);
     return this.moves.facts(to, words[to] as number).isUp;
   }
 
-  get #crashesAt(): number {
+  get #crashCountIndex(): number {
     return this.#count;
   }
 
-  get #harmAt(): number {
+  get #faultFlagIndex(): number {
     return this.#count + 1;
   }
 }
 
-function quietly(visit: Visit, words: readonly number[], kind: StepKind, story: () => string): void {
-  visit({ words, kind, story, fault: null });
+function visitExternalEvent(visit: Visit, words: readonly number[], kind: StepKind, describeStep: () => string): void {
+  visit({ words, kind, describeStep, fault: null });
 }
 
 function clear(words: number[], first: number, envelope: number): void {
@@ -214,12 +227,12 @@ function clear(words: number[], first: number, envelope: number): void {
   words[at] = (words[at] as number) & ~(1 << (envelope % wordBits));
 }
 
-function describeOwn(id: string, own: Own): string {
-  switch (own.type) {
+function describeAction(id: string, action: LocalAction): string {
+  switch (action.type) {
     case "begin":
       return `${id} begins`;
     case "answer":
-      return `${id}'s resource answers ${own.vote}`;
+      return `${id}'s resource answers ${action.vote}`;
     case "sync":
       return `${id}'s oldest write is durable`;
     case "resend":
@@ -227,6 +240,6 @@ function describeOwn(id: string, own: Own): string {
     case "limit":
       return `${id} runs out of patience`;
     default:
-      return own satisfies never;
+      return action satisfies never;
   }
 }

@@ -10,7 +10,7 @@ import type { Epoch, ProcessId, Timers } from "../machine.ts";
 export type Vote = "yes" | "no" | "readOnly";
 
 /** To participants. */
-export type TwoPhaseOrder =
+export type TwoPhaseRequest =
   /** Can you promise to commit? `alone`: you are the only participant, so commit at once if you can. */
   | { readonly type: "prepare"; readonly epoch: Epoch; readonly alone: boolean }
   | { readonly type: "commit"; readonly epoch: Epoch }
@@ -24,7 +24,7 @@ export type TwoPhaseReply =
   /** I have promised; how did it end? */
   | { readonly type: "inquire"; readonly epoch: Epoch };
 
-export type TwoPhaseMessage = TwoPhaseOrder | TwoPhaseReply;
+export type TwoPhaseMessage = TwoPhaseRequest | TwoPhaseReply;
 
 export interface TwoPhaseCoordinatorOptions {
   /** Who has not voted after this time is taken to refuse. */

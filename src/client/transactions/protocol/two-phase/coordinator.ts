@@ -12,7 +12,7 @@
  * what it committed until everybody has it.
  */
 import { assert, unreachable } from "../../../../errors.ts";
-import { conclude, force, note, send, sendAll } from "../effects.ts";
+import { forcedWrite, outcomeEffect, send, sendAll, unforcedWrite } from "../effects.ts";
 import {
   dueTimer,
   type Effect,
@@ -33,7 +33,7 @@ import type {
   Vote,
 } from "./contract.ts";
 
-type Move = Step<State, Message, Record>;
+type StepResult = Step<State, Message, Record>;
 type Effects = readonly Effect<Message, Record>[];
 type Preparing = Extract<State["phase"], { name: "preparing" }>;
 
@@ -61,18 +61,18 @@ function fold(durable: Durable, record: Record): Durable {
   }
 }
 
-function recover({ resendMs }: Options, { reserved, decision }: Durable, now: number): Move {
+function recover({ resendMs }: Options, { reserved, decision }: Durable, now: number): StepResult {
   // Whatever was under way without a decision is aborted by being forgotten. Its epoch is not used again.
   const state: State = { phase: { name: "idle" }, used: reserved, reserved, resendAt: null, limitAt: null };
   if (decision === null) return stay(state);
   const { epoch, participants } = decision;
   return {
     state: { ...state, phase: { name: "committing", epoch, waiting: participants }, resendAt: now + resendMs },
-    effects: [conclude(epoch, "committed"), ...sendAll<Message>(participants, { type: "commit", epoch })],
+    effects: [outcomeEffect(epoch, "committed"), ...sendAll<Message>(participants, { type: "commit", epoch })],
   };
 }
 
-function step(options: Options, state: State, event: Event, now: number): Move {
+function step(options: Options, state: State, event: Event, now: number): StepResult {
   switch (event.type) {
     case "begin":
       return begin(options, state, event.participants, now);
@@ -85,10 +85,10 @@ function step(options: Options, state: State, event: Event, now: number): Move {
   }
 }
 
-function begin(options: Options, state: State, named: readonly ProcessId[], now: number): Move {
+function begin(options: Options, state: State, participantIds: readonly ProcessId[], now: number): StepResult {
   const { phase } = state;
   assert(phase.name === "idle", `the slot is ${phase.name}: one transaction at a time, use another slot`);
-  const participants = checkedParticipants(named);
+  const participants = checkedParticipants(participantIds);
   const epoch = state.used + 1;
   const isReserved = epoch <= state.reserved;
   const reserved = isReserved ? state.reserved : epoch + options.epochBlock - 1;
@@ -106,13 +106,13 @@ function begin(options: Options, state: State, named: readonly ProcessId[], now:
       limitAt: alone ? null : now + options.voteTimeoutMs,
     },
     effects: [
-      ...(isReserved ? [] : [force<Record>({ type: "reserved", epoch: reserved })]),
+      ...(isReserved ? [] : [forcedWrite<Record>({ type: "reserved", epoch: reserved })]),
       ...sendAll<Message>(participants, { type: "prepare", epoch, alone }),
     ],
   };
 }
 
-function onMessage(options: Options, state: State, from: ProcessId, message: Message, now: number): Move {
+function onMessage(options: Options, state: State, from: ProcessId, message: Message, now: number): StepResult {
   switch (message.type) {
     case "vote":
       return onVote(options, state, from, message.epoch, message.vote, now);
@@ -125,11 +125,13 @@ function onMessage(options: Options, state: State, from: ProcessId, message: Mes
   }
 }
 
-function onVote(options: Options, state: State, from: ProcessId, epoch: Epoch, vote: Vote, now: number): Move {
+function onVote(options: Options, state: State, from: ProcessId, epoch: Epoch, vote: Vote, now: number): StepResult {
   const { phase } = state;
   if (phase.name === "delegated" && phase.epoch === epoch && phase.participant === from) {
     // It can't have said yes: alone it either commits or does not. A reader has nothing to commit.
-    return vote === "yes" ? stay(state) : toIdle(state, [conclude(epoch, vote === "no" ? "aborted" : "committed")]);
+    return vote === "yes"
+      ? stay(state)
+      : toIdle(state, [outcomeEffect(epoch, vote === "no" ? "aborted" : "committed")]);
   }
   const isAwaited = phase.name === "preparing" && phase.epoch === epoch && phase.participants.includes(from);
   // A promise that came too late: that participant waits to hear how it ended.
@@ -142,13 +144,13 @@ function onVote(options: Options, state: State, from: ProcessId, epoch: Epoch, v
 }
 
 /** Nobody refused. */
-function decide({ resendMs }: Options, state: State, { epoch, yes }: Preparing, now: number): Move {
-  const committed = conclude(epoch, "committed");
+function decide({ resendMs }: Options, state: State, { epoch, yes }: Preparing, now: number): StepResult {
+  const committed = outcomeEffect(epoch, "committed");
   if (yes.length === 0) return toIdle(state, [committed]);
   return {
     state: { ...state, phase: { name: "committing", epoch, waiting: yes }, resendAt: now + resendMs, limitAt: null },
     effects: [
-      force({ type: "committed", epoch, participants: yes }),
+      forcedWrite({ type: "committed", epoch, participants: yes }),
       committed,
       ...sendAll<Message>(yes, { type: "commit", epoch }),
     ],
@@ -156,48 +158,48 @@ function decide({ resendMs }: Options, state: State, { epoch, yes }: Preparing, 
 }
 
 /** Nothing is written, and no answer awaited: who does not hear of it will ask. */
-function abort(state: State, { epoch, participants, readOnly }: Preparing): Move {
-  const concerned = without(participants, readOnly);
-  return toIdle(state, [conclude(epoch, "aborted"), ...sendAll<Message>(concerned, { type: "abort", epoch })]);
+function abort(state: State, { epoch, participants, readOnly }: Preparing): StepResult {
+  const recipients = without(participants, readOnly);
+  return toIdle(state, [outcomeEffect(epoch, "aborted"), ...sendAll<Message>(recipients, { type: "abort", epoch })]);
 }
 
-function onCommitted(state: State, from: ProcessId, epoch: Epoch): Move {
+function onCommitted(state: State, from: ProcessId, epoch: Epoch): StepResult {
   const { phase } = state;
   if (phase.name === "delegated" && phase.epoch === epoch && phase.participant === from) {
-    return toIdle(state, [conclude(epoch, "committed")]);
+    return toIdle(state, [outcomeEffect(epoch, "committed")]);
   }
   if (phase.name !== "committing" || phase.epoch !== epoch) return stay(state);
   const waiting = without(phase.waiting, [from]);
   if (waiting.length > 0) return stay({ ...state, phase: { ...phase, waiting } });
-  return toIdle(state, [note({ type: "ended", epoch })]);
+  return toIdle(state, [unforcedWrite({ type: "ended", epoch })]);
 }
 
-function onInquire(state: State, from: ProcessId, epoch: Epoch): Move {
+function onInquire(state: State, from: ProcessId, epoch: Epoch): StepResult {
   const { phase } = state;
   if (epoch > state.used) return stay(state);
-  if (phase.name === "idle" || phase.epoch !== epoch) return answer(state, from, epoch, "aborted");
-  return phase.name === "committing" ? answer(state, from, epoch, "committed") : stay(state);
+  if (phase.name === "idle" || phase.epoch !== epoch) return sendOutcome(state, from, epoch, "aborted");
+  return phase.name === "committing" ? sendOutcome(state, from, epoch, "committed") : stay(state);
 }
 
-function answer(state: State, to: ProcessId, epoch: Epoch, outcome: Outcome): Move {
+function sendOutcome(state: State, to: ProcessId, epoch: Epoch, outcome: Outcome): StepResult {
   return { state, effects: [send(to, { type: outcome === "committed" ? "commit" : "abort", epoch })] };
 }
 
-function onTick({ resendMs }: Options, state: State, now: number): Move {
+function onTick({ resendMs }: Options, state: State, now: number): StepResult {
   const { phase } = state;
   const due = dueTimer(state, now);
   if (due === null || phase.name === "idle") return stay(state);
   if (due === "limit" && phase.name === "preparing") return abort(state, phase);
   const { epoch } = phase;
-  return { state: { ...state, resendAt: now + resendMs }, effects: again() };
+  return { state: { ...state, resendAt: now + resendMs }, effects: retransmissions() };
 
-  function again(): Effects {
+  function retransmissions(): Effects {
     switch (phase.name) {
       case "idle":
         return [];
       case "preparing": {
-        const silent = without(phase.participants, [...phase.yes, ...phase.readOnly]);
-        return sendAll(silent, { type: "prepare", epoch, alone: false });
+        const notVoted = without(phase.participants, [...phase.yes, ...phase.readOnly]);
+        return sendAll(notVoted, { type: "prepare", epoch, alone: false });
       }
       case "delegated":
         return [send(phase.participant, { type: "prepare", epoch, alone: true })];
@@ -209,10 +211,10 @@ function onTick({ resendMs }: Options, state: State, now: number): Move {
   }
 }
 
-function toIdle(state: State, effects: Effects): Move {
+function toIdle(state: State, effects: Effects): StepResult {
   return { state: { ...state, phase: { name: "idle" }, resendAt: null, limitAt: null }, effects };
 }
 
-function stay(state: State): Move {
+function stay(state: State): StepResult {
   return { state, effects: [] };
 }

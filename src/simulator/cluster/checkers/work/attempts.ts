@@ -4,7 +4,7 @@
  * limit. Replaying a dead letter resets the count.
  */
 
-import { tokenOf } from "../../../../client/work/queue/layout.ts";
+import { messageIdOf } from "../../../../client/work/queue/layout.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { WorkChecker } from "../../work/history.ts";
 import { violation } from "../describe.ts";
@@ -20,7 +20,7 @@ export const attempts: WorkChecker = {
   check({ deliveries: given, attempts: maxAttempts }, reference) {
     const deadLetters = groupBy(
       lifetimesUnder(reference, "queue/").filter(({ key }) => DEAD.test(key)),
-      ({ key }) => tokenOf(key),
+      ({ key }) => messageIdOf(key),
     );
     for (const [token, deliveries] of groupBy(given, (delivery) => delivery.token)) {
       const inOrder = [...deliveries].sort((a, b) => a.fence - b.fence || a.index - b.index);

@@ -4,7 +4,7 @@
  * they are delivered when due, and replayed ones because they rejoin at the end of their group.
  */
 
-import { tokenOf } from "../../../../client/work/queue/layout.ts";
+import { messageIdOf } from "../../../../client/work/queue/layout.ts";
 import type { ReferenceHistory } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { DeliveryRecord, Send, WorkChecker } from "../../work/history.ts";
@@ -52,7 +52,7 @@ function firstLifetimes(reference: ReferenceHistory): ReadonlyMap<string, KeyLif
   const lifetimes = new Map<string, KeyLifetime>();
   for (const lifetime of lifetimesUnder(reference, "queue/")) {
     if (!/^queue\/[^/]+\/\/k\//.test(lifetime.key)) continue;
-    const token = tokenOf(lifetime.key);
+    const token = messageIdOf(lifetime.key);
     if (!lifetimes.has(token)) lifetimes.set(token, lifetime);
   }
   return lifetimes;

@@ -3,7 +3,7 @@
  * claim keys.
  */
 
-import { tokenOf } from "../../../../client/work/queue/layout.ts";
+import { messageIdOf } from "../../../../client/work/queue/layout.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { EventTime, ReferenceHistory } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
@@ -40,7 +40,7 @@ export class Claims {
     this.#claims = lifetimesUnder(reference, `${prefix}c/`);
     const attemptRevisions = new Map<ByteString, number[]>();
     for (const { key, revision } of putsUnder(reference, `${prefix}a/`)) {
-      const token = tokenOf(key);
+      const token = messageIdOf(key);
       attemptRevisions.set(token, [...(attemptRevisions.get(token) ?? []), revision]);
     }
     this.#attemptRevisions = attemptRevisions;

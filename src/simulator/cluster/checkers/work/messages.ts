@@ -7,7 +7,7 @@
  * receive only messages that were sent.
  */
 
-import { tokenOf } from "../../../../client/work/queue/layout.ts";
+import { messageIdOf } from "../../../../client/work/queue/layout.ts";
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { DONE_PREFIX, type WorkChecker, type WorkHistory } from "../../work/history.ts";
 import { violation } from "../describe.ts";
@@ -37,7 +37,7 @@ class MessageLocations {
       for (const { type, kv } of events) {
         if (type === "put" && kv.key.startsWith(DONE_PREFIX)) done.add(deliveries[Number(kv.value)]?.token ?? "");
         if (!MESSAGE_KEY.test(kv.key)) continue;
-        const token = tokenOf(kv.key);
+        const token = messageIdOf(kv.key);
         touched.add(token);
         if (!this.firstStored.has(token)) this.firstStored.set(token, committed.order);
         const keys = this.#keys.get(token) ?? new Set();

@@ -194,7 +194,9 @@ export class World {
     const known = results[key];
     if (known !== undefined) return known;
     const run = this.runs.at(number);
-    const request = run.pending.find((one) => one.to === this.#names[at] && this.#operationOf(one) === operation);
+    const request = run.pending.find(
+      (candidate) => candidate.to === this.#names[at] && this.#operationOf(candidate) === operation,
+    );
     return (results[key] = this.runs.numberOf(receive(run, request as Request, this.#replies.at(reply))));
   }
 

@@ -3,7 +3,7 @@
  * writes the test controls.
  */
 
-import { TOKEN_LENGTH } from "../../../../../client/kv/ordered-ids.ts";
+import { ORDERED_ID_LENGTH } from "../../../../../client/kv/ordered-ids.ts";
 import type { KeyValue, WatchEvent } from "../../../../../shared/wire/kv.ts";
 import type { CommittedChange, EventTime, ReferenceHistory } from "../../../history.ts";
 import type { DeliveryRecord, Send, TaskRun, WorkHistory } from "../../../work/history.ts";
@@ -41,7 +41,7 @@ export class WorkHistoryBuilder {
 
   /** Returns the message ID of the message with this number. */
   static messageId(number: number): string {
-    return `${number}`.padStart(TOKEN_LENGTH, "0");
+    return `${number}`.padStart(ORDERED_ID_LENGTH, "0");
   }
 
   static messageKey(number: number): string {
