@@ -57,7 +57,7 @@ function parse(text: string): Measurement {
   const counts = /(\d+) succeeded, (\d+) failed/.exec(text);
   const times = /^time for request: +\S+ +\S+ +(\S+)/m.exec(text)?.[1];
   if (perSecond === undefined || counts === null || times === undefined) {
-    throw new Error(`h2load printed nothing that can be read:\n${text}`);
+    throw new Error(`cannot parse the output of h2load:\n${text}`);
   }
   return {
     perSecond: Number(perSecond),
@@ -70,6 +70,6 @@ function parse(text: string): Measurement {
 /** h2load's `617us`, `1.20ms` or `2.03s`. */
 function milliseconds(text: string): number {
   const ms = parseDuration(text);
-  if (ms === null) throw new Error(`h2load printed "${text}" where a time was due`);
+  if (ms === null) throw new Error(`h2load printed "${text}" where a duration was expected`);
   return ms;
 }

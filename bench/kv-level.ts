@@ -24,7 +24,7 @@ export async function measureLevel(
   const description = `${cluster.target}${cluster.engine === null ? "" : ` (${cluster.engine})`}`;
   if (method === "put" && applied < measured.succeeded) {
     throw new Error(
-      `${description} answered ${measured.succeeded} puts at ${levelName(level)}, but only ${applied} took effect`,
+      `${description} acknowledged ${measured.succeeded} puts at ${levelName(level)}, but applied only ${applied}`,
     );
   }
   if (measured.failed > 0) throw new Error(`${description}: ${measured.failed} requests failed at ${levelName(level)}`);

@@ -106,11 +106,19 @@ async function wipe(): Promise<void> {
   const probe = await beginProbe(leader);
   const id = (await wiped.client.status()).header?.memberId ?? 0n;
   const retryOptions = { withinMs: 30_000, everyMs: 250 };
-  await eventually("it is removed", () => leader.client.call(Cluster.method.memberRemove, { ID: id }), retryOptions);
+  await eventually(
+    "the member is removed",
+    () => leader.client.call(Cluster.method.memberRemove, { ID: id }),
+    retryOptions,
+  );
   await cluster.forget(wiped);
   const plan = await cluster.planMember();
   const peerURLs = [plan.peerUrl];
-  await eventually("it is added", () => leader.client.call(Cluster.method.memberAdd, { peerURLs }), retryOptions);
+  await eventually(
+    "the new member is added",
+    () => leader.client.call(Cluster.method.memberAdd, { peerURLs }),
+    retryOptions,
+  );
   const started = performance.now();
   const fresh = plan.start();
   await cluster.ready([fresh], TIMEOUT_MS);

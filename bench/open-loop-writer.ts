@@ -23,7 +23,8 @@ export class OpenLoopWriter {
   assertSteady(ms: number, since: number = Number.NEGATIVE_INFINITY): void {
     const first = this.#acknowledged.find((at) => at > since + LATE_MS);
     if (first === undefined) throw new Error("nothing was acknowledged");
-    if ((this.#acknowledged.at(-1) ?? 0) - first < ms) throw new Error("only just");
+    if ((this.#acknowledged.at(-1) ?? 0) - first < ms)
+      throw new Error("puts have not been acknowledged for long enough");
   }
 
   /** The longest time between two acknowledgements, the first of them at or before or after `since`, in milliseconds. */

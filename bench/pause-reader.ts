@@ -22,7 +22,7 @@ export class PauseReader {
     if (member.pid === null) throw new Error(`${member.name} is not running`);
     const file = join(this.#folder, `${member.pid}.json`);
     process.kill(member.pid, "SIGUSR2");
-    const text = await eventually(`${member.name} tells its pauses`, () => readFileSync(file, "utf8"), {
+    const text = await eventually(`${member.name} reports its pauses`, () => readFileSync(file, "utf8"), {
       withinMs: RESPONSE_TIMEOUT_MS,
     });
     rmSync(file);

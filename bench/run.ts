@@ -29,8 +29,8 @@ const programs = [
 const [first = "", ...rest] = process.argv.slice(2);
 const name = first.replace(/^--/, "");
 if (!programs.includes(name)) {
-  const problem = first === "" ? "say which benchmark" : `there is no benchmark "${name}"`;
-  exitWithUsageError(`${problem}: ${programs.join(", ")} (bench/README.md says what each answers)`);
+  const problem = first === "" ? "specify a benchmark" : `there is no benchmark "${name}"`;
+  exitWithUsageError(`${problem}: ${programs.join(", ")} (bench/README.md describes them)`);
 }
 process.argv.splice(2, process.argv.length - 2, ...rest);
 await import(`./${name}.ts`);

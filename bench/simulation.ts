@@ -22,7 +22,7 @@ async function measure(name: string, options: Omit<SeedOptions, "seed">): Promis
   const before = process.cpuUsage();
   for (let seed = 1; seed <= seeds; seed++) {
     const result = await runSeed({ ...options, members: 3, seed });
-    if (result.failure !== null) throw new Error(`seed ${seed} broke ${result.failure.property}`);
+    if (result.failure !== null) throw new Error(`seed ${seed} violated ${result.failure.property}`);
     virtualMs += result.virtualMs;
     events += result.events;
     calls += result.calls;

@@ -110,9 +110,9 @@ function rules() {
     forbidden("through-ports", throughPorts, { dependencyTypes: ["core"] }),
   ];
   for (const name of names) {
-    const { layer, beside = [], npm = [] } = MODULES[name];
+    const { layer, sameLayer = [], npm = [] } = MODULES[name];
     const importable = names.filter(
-      (other) => other === name || MODULES[other].layer < layer || beside.includes(other),
+      (other) => other === name || MODULES[other].layer < layer || sameLayer.includes(other),
     );
     const allowed = [`^src/(${importable.join("|")})/`, layerZero];
     if (MODULES[name].usesEntryPoints) allowed.push(...ENTRY_POINTS.map((file) => `^src/${file}$`));

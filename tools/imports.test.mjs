@@ -40,7 +40,7 @@ const CLEAN = {
 
 /** @returns {Promise<string[]>} the problems of the clean tree with `changes` laid over it */
 async function problemsWith(changes) {
-  const root = mkdtempSync(join(tmpdir(), "quorate-arrows-"));
+  const root = mkdtempSync(join(tmpdir(), "quorate-imports-"));
   tempDirs.push(root);
   for (const [path, text] of Object.entries({ ...CLEAN, ...changes })) {
     mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -54,36 +54,76 @@ test("a tree that keeps the rules has no problems", async () => {
 });
 
 const VIOLATIONS = [
-  ["an import to a higher layer", "src/server/persistence/a.ts", 'import "../replica/replica.ts";', "layer 2"],
+  ["an import from a higher layer", "src/server/persistence/a.ts", 'import "../replica/replica.ts";', "layer 2"],
   [
-    "a type import to a higher layer",
+    "a type import from a higher layer",
     "src/server/persistence/a.ts",
     'import type { r } from "../replica/replica.ts";',
     "layer 2",
   ],
   [
-    "an inline type import",
+    "an inline type import from a higher layer",
     "src/server/persistence/a.ts",
     'export type R = typeof import("../replica/replica.ts");',
     "layer 2",
   ],
-  ["a re-export", "src/server/persistence/a.ts", 'export { r } from "../replica/replica.ts";', "layer 2"],
-  ["consensus to keyspace", "src/server/consensus/a.ts", 'import "../state-machine/tree.ts";', "layer 1"],
-  ["keyspace to consensus", "src/server/state-machine/a.ts", 'import "../consensus/engine.ts";', "layer 1"],
-  ["a test to a higher layer", "src/server/consensus/a.test.ts", 'import "../replica/replica.ts";', "layer 1"],
-  ["replica to sim", "src/server/replica/a.ts", 'import "../../simulator/cluster/world.ts";', "layer 3"],
-  ["layer 0 to a module", "src/errors.ts", 'import "./shared/wire/kv.ts";', "layer 0"],
-  ["a module to the entry point", "src/cli/main.ts", 'import "../index.ts";', "layer 10"],
-  ["Node in a pure module", "src/shared/wire/a.ts", 'import "node:zlib";', "pure-node"],
+  [
+    "a re-export from a higher layer",
+    "src/server/persistence/a.ts",
+    'export { r } from "../replica/replica.ts";',
+    "layer 2",
+  ],
+  [
+    "consensus importing the state machine",
+    "src/server/consensus/a.ts",
+    'import "../state-machine/tree.ts";',
+    "layer 1",
+  ],
+  [
+    "the state machine importing consensus",
+    "src/server/state-machine/a.ts",
+    'import "../consensus/engine.ts";',
+    "layer 1",
+  ],
+  [
+    "a test importing from a higher layer",
+    "src/server/consensus/a.test.ts",
+    'import "../replica/replica.ts";',
+    "layer 1",
+  ],
+  [
+    "the replica importing the simulator",
+    "src/server/replica/a.ts",
+    'import "../../simulator/cluster/world.ts";',
+    "layer 3",
+  ],
+  ["layer 0 importing a module", "src/errors.ts", 'import "./shared/wire/kv.ts";', "layer 0"],
+  ["a module importing the entry point", "src/cli/main.ts", 'import "../index.ts";', "layer 10"],
+  ["a Node import in a pure module", "src/shared/wire/a.ts", 'import "node:zlib";', "pure-node"],
   ["a Node type in a pure module", "src/shared/wire/a.ts", 'import type { Hash } from "node:crypto";', "pure-node"],
-  ["Node in layer 0", "src/errors.ts", 'import "node:util";', "pure-node"],
-  ["a package in a pure module", "src/server/state-machine/a.ts", 'import "@bufbuild/protobuf";', "pure-npm"],
-  ["a package in layer 0", "src/errors.ts", 'import "@bufbuild/protobuf";', "pure-npm"],
-  ["another package in a pure test", "src/server/state-machine/a.test.ts", 'import "pino";', "test-package"],
-  ["the replica on Node's disk", "src/server/replica/a.ts", 'import "../../shared/node/disk.ts";', "through-ports"],
-  ["the simulator on Node", "src/simulator/cluster/a.ts", 'import "node:net";', "through-ports"],
-  ["a development package in what ships", "src/server/persistence/a.ts", 'import "fast-check";', "dev-package"],
-  ["test code in what ships", "src/server/consensus/a.ts", 'import "./testing/net.ts";', "to-test"],
+  ["a Node import in layer 0", "src/errors.ts", 'import "node:util";', "pure-node"],
+  ["a package import in a pure module", "src/server/state-machine/a.ts", 'import "@bufbuild/protobuf";', "pure-npm"],
+  ["a package import in layer 0", "src/errors.ts", 'import "@bufbuild/protobuf";', "pure-npm"],
+  [
+    "an unlisted package in a test of a pure module",
+    "src/server/state-machine/a.test.ts",
+    'import "pino";',
+    "test-package",
+  ],
+  [
+    "the replica importing the Node disk implementation",
+    "src/server/replica/a.ts",
+    'import "../../shared/node/disk.ts";',
+    "through-ports",
+  ],
+  ["the simulator importing a Node built-in", "src/simulator/cluster/a.ts", 'import "node:net";', "through-ports"],
+  [
+    "shipped code importing a development dependency",
+    "src/server/persistence/a.ts",
+    'import "fast-check";',
+    "dev-package",
+  ],
+  ["shipped code importing test code", "src/server/consensus/a.ts", 'import "./testing/net.ts";', "to-test"],
   ...["coordination", "transactions", "discovery"].map((feature) => [
     `${feature} importing another feature`,
     `src/client/${feature}/a.ts`,
@@ -99,7 +139,7 @@ const VIOLATIONS = [
     'import "../../server/state-machine/tree.ts";',
     "client-to-server",
   ],
-  ["a file that is not there", "src/server/persistence/a.ts", 'import "./gone.ts";', "unresolved"],
+  ["an import of a missing file", "src/server/persistence/a.ts", 'import "./gone.ts";', "unresolved"],
 ];
 for (const [name, path, text, rule] of VIOLATIONS) {
   test(`${name} is found`, async () => {
@@ -124,7 +164,7 @@ test("a module without a layer is found", async () => {
 });
 
 test("a tree without sources is no success", async () => {
-  const root = mkdtempSync(join(tmpdir(), "quorate-arrows-"));
+  const root = mkdtempSync(join(tmpdir(), "quorate-imports-"));
   tempDirs.push(root);
   mkdirSync(join(root, "src"));
   assert.match((await checkImports(root)).problems.join(), /there are no sources/);
@@ -133,7 +173,7 @@ test("a tree without sources is no success", async () => {
 test("the table itself has no cycle of neighbours and names only modules of one layer", () => {
   const reach = (name, seen) => {
     assert.ok(!seen.includes(name), `${[...seen, name].join(" -> ")} is a cycle`);
-    for (const next of MODULES[name].beside ?? []) {
+    for (const next of MODULES[name].sameLayer ?? []) {
       assert.equal(MODULES[next].layer, MODULES[name].layer);
       reach(next, [...seen, name]);
     }

@@ -9,10 +9,10 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 test("the pure floors import nothing of Node, however deep", async () => {
   const source = pureModulesEntry(root);
-  assert.ok(source.split("\n").length > 100, "most of the pure floors were not found");
+  assert.ok(source.split("\n").length > 100, "most files of the pure modules were not found");
   const { problems, code } = await buildForBrowsers(root, source);
   assert.deepEqual(problems, []);
-  assert.ok(code.length > 100_000, `all of it is ${code.length} bytes`);
+  assert.ok(code.length > 100_000, `the bundle is only ${code.length} bytes`);
 });
 
 test("an import of Node is noticed", async () => {

@@ -84,12 +84,14 @@ export class EmbeddedLeaderCluster {
   /** A leader that is told to end hands over; until our own has it. */
   async #moveLeadershipToEmbedded(): Promise<void> {
     for (;;) {
-      const leader = await eventually("somebody leads", () => this.#leader(), { withinMs: READY_WITHIN_MS });
+      const leader = await eventually("a leader is elected", () => this.#leader(), { withinMs: READY_WITHIN_MS });
       if (leader === EMBEDDED) return;
       await leader.end("SIGTERM");
-      await eventually("somebody else leads", () => this.#leader(), { withinMs: READY_WITHIN_MS });
+      await eventually("another leader is elected", () => this.#leader(), { withinMs: READY_WITHIN_MS });
       leader.start();
-      await eventually("it is back", () => leader.client.get("ready?"), { withinMs: READY_WITHIN_MS });
+      await eventually("the former leader serves reads again", () => leader.client.get("ready?"), {
+        withinMs: READY_WITHIN_MS,
+      });
     }
   }
 
@@ -100,7 +102,7 @@ export class EmbeddedLeaderCluster {
     };
     if (await isLeader(this.#embeddedClient)) return EMBEDDED;
     for (const other of this.#others) if (other.isRunning && (await isLeader(other.client))) return other;
-    throw new Error("nobody leads");
+    throw new Error("there is no leader");
   }
 }
 

@@ -49,7 +49,7 @@ export class RedisServer {
     const Redis = await importBenchPackage<IoRedis>("ioredis");
     const client = new Redis({ port });
     try {
-      await eventually("Redis answers", () => client.ping(), { withinMs: 20_000 });
+      await eventually("Redis responds", () => client.ping(), { withinMs: 20_000 });
     } finally {
       await client.quit();
     }

@@ -34,7 +34,10 @@ describe("a file is replaced", () => {
     assert.equal(statSync(pathOf("a.conf")).mode & 0o777, 0o666 & ~process.umask());
     chmodSync(pathOf("a.conf"), 0o640);
     const before = statSync(pathOf("a.conf"));
-    assert.equal(await updateFile(pathOf("a.conf"), "one", () => Promise.reject(new Error("asked"))), false);
+    assert.equal(
+      await updateFile(pathOf("verify must not be called"), "one", () => Promise.reject(new Error("asked"))),
+      false,
+    );
     assert.equal(await updateFile(pathOf("a.conf"), "öne", accept), true);
     const later = statSync(pathOf("a.conf"));
     assert.equal(readFileSync(pathOf("a.conf"), "utf8"), "öne");

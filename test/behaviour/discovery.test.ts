@@ -46,7 +46,7 @@ describe("services on a cluster", { skip }, () => {
       eventually(`the watch sees "${ids}"`, () => assert.equal(seen.at(-1), ids), { withinMs: 60_000 });
     await untilWatchSees("b");
     await eventually(
-      "the caller follows",
+      "the caller's instance list is updated",
       () =>
         assert.deepEqual(
           caller.instances.map(({ id }) => id),

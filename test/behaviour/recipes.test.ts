@@ -113,7 +113,7 @@ describe("recipes on a cluster", { skip }, () => {
         Array.from({ length: 5 }, () =>
           q.lock("one").run(
             async (lock) => {
-              assert.equal(++holders, 1, "two hold it");
+              assert.equal(++holders, 1, "two clients hold the lock");
               fences.push(lock.fence);
               await pause(40);
               holders--;
@@ -157,7 +157,7 @@ describe("recipes on a cluster", { skip }, () => {
         ),
       ),
     );
-    assert.ok(maxHolders <= 3 && maxHolders > 0, `${maxHolders} at once`);
+    assert.ok(maxHolders <= 3 && maxHolders > 0, `${maxHolders} concurrent holders`);
   });
 
   test("each add counts exactly once, while the leader dies", async () => {

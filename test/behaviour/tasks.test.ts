@@ -76,7 +76,7 @@ describe("tasks on a cluster", { skip }, () => {
       return await Promise.all([...sums, all].map((task) => task.result(LONG_TIMEOUT)));
     };
     assert.deepEqual(await fixture.withFault(graph()), [190, 190, 190, 570]);
-    assert.ok(maxRunning <= 2, `${maxRunning} of a key at work at once`);
+    assert.ok(maxRunning <= 2, `${maxRunning} tasks with the same key ran concurrently`);
     assert.equal((await client(0).kv.get("sum/all"))?.version, 1);
     await Promise.all(workers.map((worker) => worker.drain()));
     assert.deepEqual(await part.length(), { blocked: 0, waiting: 0, running: 0 });

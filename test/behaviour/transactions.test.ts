@@ -40,7 +40,7 @@ describe("transactions on a cluster", { skip }, () => {
       }
       await pause(100);
     }
-    assert.fail("something is in doubt, or locked, after a minute");
+    assert.fail("a transaction is still in doubt, or a key is still locked, after a minute");
   }
 
   test("money moves between the store and another place while the leader dies: the total stays, all or nothing", async () => {
@@ -80,7 +80,7 @@ describe("transactions on a cluster", { skip }, () => {
       }
     });
     await fixture.withFault(Promise.all(work));
-    assert.ok(done > 10, `${done} were done`);
+    assert.ok(done > 10, `only ${done} transactions committed`);
     await untilAllResolved();
     const written = await client(0).kv.count({ prefix: "done/" });
     assert.ok(written >= done && written <= done + unknown, `${done} done, ${unknown} unknown, ${written} written`);

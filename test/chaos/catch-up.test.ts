@@ -29,7 +29,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
   after(() => cluster?.stop());
 
   afterEach((t) => {
-    if ("passed" in t && !t.passed) console.error(`${t.name}: the members said\n${cluster?.logs()}`);
+    if ("passed" in t && !t.passed) console.error(`${t.name}: member logs:\n${cluster?.logs()}`);
   });
 
   async function assertComplete(member: MemberProcess, revision: number): Promise<void> {
@@ -52,7 +52,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
     const { count, failed, medianMs, p99Ms, maxMs } = latencies;
     assert.equal(failed, 0, "a write failed");
     const milliseconds = [medianMs, p99Ms, maxMs].map((value) => value.toFixed(1));
-    return `${count} writes meanwhile: median, 99 %, longest ${milliseconds.join(", ")} ms`;
+    return `${count} concurrent writes: median, p99, max ${milliseconds.join(", ")} ms`;
   }
 
   test("a killed member is back with everything", async (t) => {
@@ -78,14 +78,14 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
     const report = await underWrites(leader.endpoint, async () => {
       const id = (await wiped.client.status()).header?.memberId;
       assert.ok(id !== undefined);
-      await eventually("it is removed", () => leader.client.call(Cluster.method.memberRemove, { ID: id }), {
+      await eventually("the member is removed", () => leader.client.call(Cluster.method.memberRemove, { ID: id }), {
         withinMs: 20_000,
         everyMs: 250,
       });
       await cluster.forget(wiped);
       const plan = await cluster.planMember();
       await eventually(
-        "it is added",
+        "the member is added",
         () => leader.client.call(Cluster.method.memberAdd, { peerURLs: [plan.peerUrl] }),
         {
           withinMs: 20_000,

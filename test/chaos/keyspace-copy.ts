@@ -25,7 +25,7 @@ export async function waitForCatchUp(cluster: ClusterUnderTest): Promise<number>
       async () => {
         const status = await member.client.get("settled?", { serializable: true });
         const applied = Number(status.header?.revision);
-        if (applied < revision) throw new Error(`it is at ${applied}`);
+        if (applied < revision) throw new Error(`the member is at revision ${applied}`);
       },
       { withinMs: CATCH_UP_MS },
     );

@@ -53,13 +53,13 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
       await cluster.ready();
       const acknowledged = writesWithResult("acknowledged").length;
       await eventually(
-        "writes go on",
+        "writes resume",
         () => assert.ok(writesWithResult("acknowledged").length >= acknowledged + WRITES_AFTER_FAULT),
         { withinMs: 30_000 },
       );
       const milliseconds = (from: number): string => `${(performance.now() - from).toFixed(0)} ms`;
       console.log(
-        `round ${round + 1}: ${fault.name} (${summary}); writes go on ${milliseconds(faultEnded)} later, ${milliseconds(started)} in all`,
+        `round ${round + 1}: ${fault.name} (${summary}); writes resumed after ${milliseconds(faultEnded)}, ${milliseconds(started)} in total`,
       );
     }
     await Promise.all([writers.stop(), registers.stop(), leadership.stop()]);
@@ -129,7 +129,7 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
       wrote: true,
     }));
     const found = findOrderViolations([...writes, ...registers.completed]);
-    assert.deepEqual(found.slice(0, 10), [], `${found.length} contradictions`);
+    assert.deepEqual(found.slice(0, 10), [], `${found.length} ordering violations`);
   });
 
   test("every register is linearizable", (t) => {
@@ -137,7 +137,7 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
     for (const [key, history] of registers.histories) {
       operations += history.length;
       const verdict = checkRegister(history);
-      assert.deepEqual(verdict, { linearizable: true }, `${key} is not:\n${JSON.stringify(history)}`);
+      assert.deepEqual(verdict, { linearizable: true }, `${key} is not linearizable:\n${JSON.stringify(history)}`);
     }
     t.diagnostic(`${operations} operations on ${registers.histories.size} registers`);
     assert.ok(operations > ROUNDS * 20);
@@ -145,10 +145,10 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
 
   // etcd answers Status with a leader and a term that it read one after the other: they need not belong together.
   const skipTornStatus =
-    targetFromEnvironment() !== "quorate" && "etcd's Status may join an old leader with a new term";
+    targetFromEnvironment() !== "quorate" && "etcd's Status may combine an old leader with a new term";
   test("no term had two leaders", { skip: skipTornStatus }, (t) => {
     t.diagnostic(`${leadership.leaders.size} terms`);
-    assert.ok(leadership.leaders.size > ROUNDS / 5, "leadership moved");
+    assert.ok(leadership.leaders.size > ROUNDS / 5, "too few leader changes");
     assert.deepEqual(leadership.conflicts, []);
   });
 
@@ -159,9 +159,13 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
       .map(([key, { value, modRevision }]) => ({ type: "put" as const, key, value, revision: modRevision }))
       .sort((a, b) => a.revision - b.revision);
     for (const watcher of watchers) {
-      await eventually("the watcher is at the end", () => assert.equal(watcher.revision, expected.at(-1)?.revision), {
-        withinMs: 20_000,
-      });
+      await eventually(
+        "the watcher reaches the last revision",
+        () => assert.equal(watcher.revision, expected.at(-1)?.revision),
+        {
+          withinMs: 20_000,
+        },
+      );
       assert.deepEqual(watcher.faults, []);
       assert.equal(watcher.events.length, expected.length);
       assert.deepEqual(watcher.events, expected);

@@ -22,11 +22,15 @@ const UNKNOWN_END = Number.POSITIVE_INFINITY;
 
 describe("checkRegister", () => {
   const linearizable: Record<string, Operation[]> = {
-    "nothing happened": [],
+    "an empty history": [],
     "absent before the first write": [read(null, 0, 1)],
     "a read sees the write before it": [write("a", 0, 1), read("a", 2, 3)],
-    "a read beside a write sees either": [write("a", 0, 10), read(null, 1, 2), read("a", 3, 4)],
-    "two writes at once, read in the order of the second": [
+    "reads concurrent with a write see the old value, then the new one": [
+      write("a", 0, 10),
+      read(null, 1, 2),
+      read("a", 3, 4),
+    ],
+    "two concurrent writes take effect in reverse order": [
       write("a", 0, 10),
       write("b", 0, 10),
       read("b", 1, 2),
@@ -38,9 +42,12 @@ describe("checkRegister", () => {
       read(null, 5, 6),
       read(null, 7, 8),
     ],
-    "a read without an answer says nothing": [write("a", 0, 1), read("z", 2, UNKNOWN_END)],
+    "a read without a response is ignored": [write("a", 0, 1), read("z", 2, UNKNOWN_END)],
     "compare-and-set from absent, then from a value": [cas(null, "a", 0, 1), cas("a", "b", 2, 3), read("b", 4, 5)],
-    "a compare-and-set of unknown outcome that another built on": [cas(null, "a", 0, UNKNOWN_END), cas("a", "b", 2, 3)],
+    "a compare-and-set of unknown outcome whose value a later one expected": [
+      cas(null, "a", 0, UNKNOWN_END),
+      cas("a", "b", 2, 3),
+    ],
   };
   for (const [name, history] of Object.entries(linearizable)) {
     test(`explains: ${name}`, () => assert.deepEqual(checkRegister(history), { linearizable: true }));
@@ -49,12 +56,20 @@ describe("checkRegister", () => {
   const notLinearizable: Record<string, Operation[]> = {
     "a stale read": [write("a", 0, 1), write("b", 2, 3), read("a", 4, 5)],
     "a lost write": [write("a", 0, 1), read(null, 2, 3)],
-    "a value that nobody wrote": [write("a", 0, 1), read("b", 2, 3)],
-    "time running backwards beside a write": [write("a", 0, 10), read("a", 1, 2), read(null, 3, 4)],
+    "a value that was never written": [write("a", 0, 1), read("b", 2, 3)],
+    "reads concurrent with a write see the new value, then the old one": [
+      write("a", 0, 10),
+      read("a", 1, 2),
+      read(null, 3, 4),
+    ],
     "two compare-and-sets from one value": [write("a", 0, 1), cas("a", "b", 2, 9), cas("a", "c", 2, 9)],
-    "a value read before anyone wrote it": [read("a", 0, 1), write("a", 2, 3)],
-    "an unknown write that was seen, then unseen": [write("a", 0, UNKNOWN_END), read("a", 1, 2), read(null, 3, 4)],
-    "an unknown write that came back": [
+    "a value read before it was written": [read("a", 0, 1), write("a", 2, 3)],
+    "a write of unknown outcome that is observed and then disappears": [
+      write("a", 0, UNKNOWN_END),
+      read("a", 1, 2),
+      read(null, 3, 4),
+    ],
+    "a write of unknown outcome that reappears after being overwritten": [
       write("a", 0, UNKNOWN_END),
       read("a", 1, 2),
       write("b", 3, 4),

@@ -38,7 +38,7 @@ export const FAULTS: readonly Fault[] = [
       const leader = await cluster.leader();
       const downtimeMs = random.below(MAX_DOWNTIME_MS);
       await killFor([leader], downtimeMs);
-      return `${leader.name}, ${downtimeMs} ms away`;
+      return `${leader.name}, down for ${downtimeMs} ms`;
     },
   },
   {
@@ -55,15 +55,15 @@ export const FAULTS: readonly Fault[] = [
       const follower = random.pick(cluster.others(await cluster.leader()));
       const downtimeMs = random.below(MAX_DOWNTIME_MS);
       await killFor([follower], downtimeMs);
-      return `${follower.name}, ${downtimeMs} ms away`;
+      return `${follower.name}, down for ${downtimeMs} ms`;
     },
   },
   {
-    name: "kill -9 of all at once",
+    name: "kill -9 of all members at once",
     async inject(cluster, random) {
       const downtimeMs = random.below(MAX_DOWNTIME_MS / 3);
       await killFor(cluster.members, downtimeMs);
-      return `${downtimeMs} ms away`;
+      return `down for ${downtimeMs} ms`;
     },
   },
   {

@@ -37,7 +37,7 @@ describe("partitions", { timeout: 600_000 }, () => {
   after(() => cluster?.stop());
 
   afterEach(async (t) => {
-    if ("passed" in t && !t.passed) console.error(`${t.name}: the members said\n${cluster?.logs()}`);
+    if ("passed" in t && !t.passed) console.error(`${t.name}: member logs:\n${cluster?.logs()}`);
     links.heal();
     await cluster.ready();
     await assertEqualHashes(cluster, await waitForCatchUp(cluster));
@@ -46,7 +46,7 @@ describe("partitions", { timeout: 600_000 }, () => {
   /** A write that must succeed; returns its value. */
   async function write(member: MemberProcess, key: string): Promise<string> {
     const value = `value ${++writes}`;
-    await eventually(`${member.name} takes writes`, () => member.client.put(key, value, { timeoutMs: 2_000 }), {
+    await eventually(`${member.name} accepts writes`, () => member.client.put(key, value, { timeoutMs: 2_000 }), {
       withinMs: ELECTED_WITHIN_MS,
     });
     return value;
@@ -69,9 +69,9 @@ describe("partitions", { timeout: 600_000 }, () => {
         if (outcome !== null) throw outcome.error;
         return;
       }
-      const change = `${leader.name} led term ${raftTerm}, and did not go on to: now it is ${current.raftTerm}`;
+      const change = `${leader.name} lost its leadership of term ${raftTerm}; the current term is ${current.raftTerm}`;
       console.error(`attempt ${attempt}: ${change}`);
-      assert.ok(attempt < 3, `each time, at last: ${change}`);
+      assert.ok(attempt < 3, `leadership changed in every attempt; last attempt: ${change}`);
       links.heal();
       await cluster.ready();
     }
@@ -134,7 +134,7 @@ describe("partitions", { timeout: 600_000 }, () => {
     await assertCutOff(old);
     const after = await write(await cluster.leader(majority), "before");
     await assertLeaderless(old);
-    assert.equal(await readSerializable(old, "before"), before, "a serializable read is answered with what it has");
+    assert.equal(await readSerializable(old, "before"), before, "a serializable read returns the member's local value");
     for (const member of majority) assert.equal(await readLinearizable(member, "before"), after);
     links.heal();
     await eventually(
@@ -170,7 +170,7 @@ describe("partitions", { timeout: 600_000 }, () => {
       const value = await write(leader, "while it was away");
       links.heal();
       await eventually(
-        "it has caught up",
+        "the follower has caught up",
         async () => assert.equal(await readSerializable(follower, "while it was away"), value),
         { withinMs: ELECTED_WITHIN_MS },
       );
@@ -195,7 +195,7 @@ describe("partitions", { timeout: 600_000 }, () => {
     const majority = cluster.others(old);
     for (const member of majority) links.cutOneWay(old, member);
     const value = await eventually(
-      "another leads and takes a write",
+      "a new leader accepts a write",
       async () => {
         const next = await cluster.leader(majority);
         return write(next, "one way from the leader");

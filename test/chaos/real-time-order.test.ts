@@ -29,7 +29,7 @@ test("a read after an answer sees at least its revision", () => {
   assert.deepEqual(findOrderViolations([write(3, 0, 1), read(3, 2, 3), read(4, 2, 3)]), []);
   assert.match(
     findOrderViolations([write(3, 0, 1), read(2, 2, 3)])[0] ?? "",
-    /^r2 got revision 2 .* after w3 had been answered/,
+    /^r2 got revision 2 .* after w3 had completed/,
   );
 });
 

@@ -41,7 +41,7 @@ export function findOrderViolations(operations: readonly RevisionedOperation[]):
     if (operation.revision < highest.revision || (operation.wrote && operation.revision === highest.revision)) {
       found.push(
         `${operation.description} got revision ${operation.revision} at ${operation.start.toFixed(1)}..${operation.end.toFixed(1)} ms, ` +
-          `after ${highest.description} had been answered with ${highest.revision} at ${highest.end.toFixed(1)} ms`,
+          `after ${highest.description} had completed with revision ${highest.revision} at ${highest.end.toFixed(1)} ms`,
       );
     }
   }

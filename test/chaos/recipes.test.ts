@@ -99,7 +99,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
           const started = performance.now();
           const summary = await inject(fault);
           competition.assertNoViolations();
-          console.log(`${fault.name}: ${summary}; ${((performance.now() - started) / 1_000).toFixed(1)} s in all`);
+          console.log(`${fault.name}: ${summary}; ${((performance.now() - started) / 1_000).toFixed(1)} s in total`);
         }
       } finally {
         failed.abort();
@@ -122,7 +122,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
       for (const name of ledger.counters) sumsOfKind.set(name, await q.counter(name).get());
     }
     // The observer has seen the last leader go.
-    await eventually("nobody leads any more", () => assert.equal(leaders.at(-1), null), {
+    await eventually("the election has no leader", () => assert.equal(leaders.at(-1), null), {
       withinMs: LEASES_EXPIRED_WITHIN_MS,
     });
     observing.abort();
@@ -140,9 +140,9 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
     for (const [domain, count] of granted)
       assert.ok(count > MINUTES * MIN_GRANTS, `${domain} was granted ${count} times`);
     assert.ok(Math.min(made.plain, made.highRate) > MINUTES * MIN_ADDS, JSON.stringify(made));
-    assert.ok(refused > 0, "nobody came too late");
+    assert.ok(refused > 0, "no stale write was rejected");
     assert.ok(unknown > 0, "every outcome was known");
-    assert.ok(guarded.length > 0, "nothing was written under guard");
+    assert.ok(guarded.length > 0, "no guarded write was applied");
   });
 
   test("no competitor saw what should not be, and all came to their end by themselves", () => {
@@ -191,7 +191,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
       const outcomeCounts = (["made", "not made", "unknown"] as const).map(
         (outcome) => `${outcome} ${ledger.count(outcome)}`,
       );
-      t.diagnostic(`${outcomeCounts.join(", ")}, of which ${unknownApplied} were made`);
+      t.diagnostic(`${outcomeCounts.join(", ")}, of which ${unknownApplied} were applied`);
     });
   }
 

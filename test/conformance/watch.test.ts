@@ -86,7 +86,7 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
     for (const [index, create] of creates.entries()) {
       for (const stream of streams) stream.send({ requestUnion: { case: "createRequest", value: create } });
       await waitForBoth(
-        `watcher ${index} is answered`,
+        `watcher ${index} gets its create response`,
         (responses) => responses.filter(({ created }) => created).length > index,
       );
     }
@@ -97,9 +97,9 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
       assert.deepEqual(quorate, etcd);
       return etcd;
     };
-    await eventually("both were told the same", () => assert.ok(isComplete(compareNow())), { withinMs: 10_000 }).catch(
-      () => compareNow(),
-    );
+    await eventually("both servers sent the same responses", () => assert.ok(isComplete(compareNow())), {
+      withinMs: 10_000,
+    }).catch(() => compareNow());
     for (const stream of streams) stream.cancel();
     await Promise.allSettled(listening);
     return compareNow();

@@ -254,7 +254,7 @@ test("an operator sees and decides one also when the audit is larger than an ans
   for (let at = 0; at < 300; at++) await world.runUntil(store.put(putRequest(`txn/audit/${at}`, lines)));
   const assertSmall = <T>(response: T): T => {
     const text = JSON.stringify(response, (_key, value: unknown) => (typeof value === "bigint" ? `${value}` : value));
-    assert.ok(text.length < 100_000, `an answer of ${text.length} bytes`);
+    assert.ok(text.length < 100_000, `a response of ${text.length} bytes`);
     return response;
   };
   const [txn, range] = [store.txn.bind(store), store.range.bind(store)];

@@ -248,7 +248,7 @@ test("who only reads one store does not see a later transaction without an earli
     return [before, (await kv.get("second"))?.value];
   });
   await assert.rejects(world.runUntil(reading), isConflict);
-  await world.runUntil(first ?? Promise.reject(new Error("it was not begun")));
+  await world.runUntil(first ?? Promise.reject(new Error("the first transaction was not started")));
   world.assertClean();
 });
 
@@ -301,7 +301,7 @@ test("two that each read what the other writes can't both commit, over two store
       (await world.runUntil(one.q.kv.get("here")))?.value,
       (await world.runUntil(one.far.get("there")))?.value,
     ];
-    assert.ok(left.includes("1"), `both have left: ${delayMs}`);
+    assert.ok(left.includes("1"), `both writes committed, with a delay of ${delayMs} ms`);
   }
 });
 

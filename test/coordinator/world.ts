@@ -65,7 +65,8 @@ export class TransactionWorld extends MemoryWorld {
   /** All or nothing. Returns whether it is all. */
   assertAtomic(number: number): boolean {
     const [first, ...others] = this.visibility(number);
-    for (const other of others) assert.equal(other, first, `${number} is at [${this.visibility(number).join()}]`);
+    for (const other of others)
+      assert.equal(other, first, `transaction ${number} is only partly visible: [${this.visibility(number).join()}]`);
     return first === true;
   }
 }

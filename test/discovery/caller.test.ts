@@ -27,7 +27,7 @@ describe("calls", () => {
     const { world, caller, registered } = await setUpShop(["a", "b", "c"]);
     const callOnce = () => world.runUntil(caller.call(async ({ id }) => id));
     assert.deepEqual([await callOnce(), await callOnce(), await callOnce(), await callOnce()], ["a", "b", "c", "a"]);
-    await world.runUntil(registered.get("b")?.drain() ?? Promise.reject(new Error("b is not there")));
+    await world.runUntil(registered.get("b")?.drain() ?? Promise.reject(new Error("b is not registered")));
     await world.advance(10);
     assert.deepEqual([await callOnce(), await callOnce()], ["c", "a"]);
   });

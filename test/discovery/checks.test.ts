@@ -74,10 +74,12 @@ describe("health checks", { timeout: 60_000 }, () => {
     const controller = new AbortController();
     const result = runProbe(commandCheck(["sh", "-c", `sleep 1000 & echo $! >${file}; wait`]), controller.signal);
     const pid = (): number => (existsSync(file) ? Number(readFileSync(file, "utf8")) : 0);
-    await eventually("it has begun", () => assert.ok(pid() > 0), { withinMs: 20_000 });
+    await eventually("the child process has started", () => assert.ok(pid() > 0), { withinMs: 20_000 });
     controller.abort();
     assert.notEqual(await result, null);
-    await eventually("all is gone", () => assert.throws(() => process.kill(pid(), 0)), { withinMs: 20_000 });
+    await eventually("the child process has exited", () => assert.throws(() => process.kill(pid(), 0)), {
+      withinMs: 20_000,
+    });
   });
 
   test("gRPC", async () => {

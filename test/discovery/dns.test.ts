@@ -30,7 +30,9 @@ async function setUp(options: DnsOptions = {}): Promise<Fixture> {
   const resolver = new Resolver({ timeout: 5_000, tries: 2 });
   resolver.setServers([`${dns.address.host}:${dns.address.port}`]);
   // Until it has heard of services.
-  await eventually("it answers", async () => assert.equal((await sendQuery(dns, "quorate", "SOA")).rcode, "NOERROR"));
+  await eventually("the server responds", async () =>
+    assert.equal((await sendQuery(dns, "quorate", "SOA")).rcode, "NOERROR"),
+  );
   return { services, dns, resolver };
 }
 
@@ -71,7 +73,7 @@ describe("DNS", { timeout: 60_000 }, () => {
     const drained = await services.register(instanceAt("e", "10.0.0.9"));
     await drained.drain();
     const name = "shop.service.quorate";
-    await eventually("the last is out", async () => {
+    await eventually("the drained instance is excluded", async () => {
       assert.deepEqual((await resolver.resolve4(name)).sort(), ["10.0.0.7", "10.0.0.8"]);
     });
     assert.deepEqual(await resolver.resolve4(name.toUpperCase(), { ttl: true }).then(([one]) => one?.ttl), 1);
@@ -100,7 +102,7 @@ describe("DNS", { timeout: 60_000 }, () => {
       const soa = authorities?.[0]?.data as { readonly minimum: number };
       return [rcode, answers?.length, authorities?.[0]?.type, soa?.minimum];
     };
-    await eventually("it knows the service", async () => {
+    await eventually("the server has loaded the service", async () => {
       assert.deepEqual(await noData("shop.service.quorate", "AAAA"), ["NOERROR", 0, "SOA", 3]);
     });
     assert.deepEqual(await noData("shop.service.quorate", "TXT"), ["NOERROR", 0, "SOA", 3]);
@@ -117,7 +119,7 @@ describe("DNS", { timeout: 60_000 }, () => {
     for (const address of addresses) await services.register(instanceAt(address, address));
     const name = "shop.service.quorate";
     // A resolver asks again over TCP by itself.
-    await eventually("all are there", async () => assert.equal((await resolver.resolve4(name)).length, 60));
+    await eventually("all instances resolve", async () => assert.equal((await resolver.resolve4(name)).length, 60));
     const short = await sendQuery(dns, name, "A");
     assert.notEqual((short.flags ?? 0) & TRUNCATED, 0);
     assert.ok((short.answers?.length ?? 0) > 5 && dnsPacket.encode(short).length <= 512);
@@ -151,7 +153,9 @@ describe("DNS", { timeout: 60_000 }, () => {
     }
     await services.register(instanceAt("last", "10.0.0.8", { port: 81 }));
     const name = "shop.service.quorate";
-    await eventually("all are there", async () => assert.equal((await resolver.resolve4(name)).length, 2));
+    await eventually("both valid instances resolve", async () =>
+      assert.equal((await resolver.resolve4(name)).length, 2),
+    );
     const ports = (await resolver.resolveSrv(name)).map(({ port }) => port);
     assert.deepEqual(new Set(ports), new Set([80, 81]));
     assert.deepEqual((await sendQuery(dns, name, "AAAA")).answers, []);
@@ -163,7 +167,7 @@ describe("DNS", { timeout: 60_000 }, () => {
     for (let i = 0; i < 10; i++)
       await services.register(instanceAt(`${i}`, `${i}.${label}.${label}.${label}.${label}`));
     const name = "shop.service.quorate";
-    await eventually("all are there", async () => assert.equal((await resolver.resolveSrv(name)).length, 10));
+    await eventually("all instances resolve", async () => assert.equal((await resolver.resolveSrv(name)).length, 10));
     // Their order is drawn anew for each answer.
     const draw = crypto.randomInt;
     let drawn = 0;
@@ -179,7 +183,7 @@ describe("DNS", { timeout: 60_000 }, () => {
     socket.write(Buffer.concat(Array.from({ length: queryCount }, () => message)));
     for (let before = -1; before !== drawn || drawn === 0; await new Promise((done) => setTimeout(done, 300)))
       before = drawn;
-    assert.ok(drawn < 9 * queryCount, "all answers wait in memory");
+    assert.ok(drawn < 9 * queryCount, "the server buffered every response in memory");
     let bytes = 0;
     const length = 2 + (await responseLength(question));
     for await (const chunk of socket) {

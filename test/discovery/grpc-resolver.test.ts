@@ -85,15 +85,15 @@ describe("grpc-js by a service's name", { timeout: 600_000 }, () => {
     const a = await startInstance(services, "a");
     assert.equal(await early, "a");
     await startInstance(services, "b");
-    await eventually("both answer", async () => assert.deepEqual(await collectResponders(ask), ["a", "b"]));
+    await eventually("both instances respond", async () => assert.deepEqual(await collectResponders(ask), ["a", "b"]));
     const long = [ask("wait"), ask("wait")];
     await a.registration.drain();
-    await eventually("one is left", async () => assert.deepEqual(await collectResponders(ask), ["b"]));
+    await eventually("only b receives calls", async () => assert.deepEqual(await collectResponders(ask), ["b"]));
     const c = await startInstance(services, "c");
-    await eventually("another joins", async () => assert.deepEqual(await collectResponders(ask), ["b", "c"]));
+    await eventually("c receives calls", async () => assert.deepEqual(await collectResponders(ask), ["b", "c"]));
     await c.registration.drain();
     c.server.forceShutdown();
-    await eventually("it is gone", async () => assert.deepEqual(await collectResponders(ask), ["b"]));
+    await eventually("c no longer receives calls", async () => assert.deepEqual(await collectResponders(ask), ["b"]));
     a.respond();
     assert.ok((await Promise.race(long)) === "a");
     for (const call of long) call.catch(() => undefined);
@@ -111,7 +111,7 @@ describe("grpc-js by a service's name", { timeout: 600_000 }, () => {
     const a = await startInstance(services, "a");
     assert.equal(await ask(), "a");
     await a.registration.drain();
-    await eventually("nobody is left", async () =>
+    await eventually("no instance is up", async () =>
       assert.rejects(ask("now", false), { code: grpc.status.UNAVAILABLE }),
     );
     await a.registration.resume();

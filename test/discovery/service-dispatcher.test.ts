@@ -67,12 +67,12 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
     assert.equal(await call("http://shop/x?y=1"), "a: GET /x?y=1 ");
     await startInstance(services, "b");
     const seen = new Set<string>();
-    await eventually("both answer", async () => assert.equal(seen.add(await call("http://shop/")).size, 2), {
+    await eventually("both instances respond", async () => assert.equal(seen.add(await call("http://shop/")).size, 2), {
       withinMs: 60_000,
     });
     await a.drain();
     await eventually(
-      "only one is asked",
+      "only b receives requests",
       async () => {
         const responses = [await call("http://shop/"), await call("http://shop/")];
         assert.deepEqual(responses, ["b: GET / ", "b: GET / "]);
@@ -111,7 +111,9 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
     const controller = new AbortController();
     const waiting = fetch("http://shop/", { signal: controller.signal, dispatcher });
     waiting.catch(() => undefined);
-    await eventually("it is asked", () => assert.equal(requestCount, 1), { withinMs: 60_000 });
+    await eventually("the instance has received the request", () => assert.equal(requestCount, 1), {
+      withinMs: 60_000,
+    });
     controller.abort(reason);
     await assert.rejects(waiting, reason);
     const withShortTimeout = setUp({ timeoutMs: 50 });
@@ -120,7 +122,7 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
     assert.equal(await causeOf(withShortTimeout.call("http://shop/")), "NO_INSTANCE");
     await startInstance(withShortTimeout.services, "a", () => undefined);
     await eventually(
-      "it is known",
+      "the instance is discovered",
       async () => assert.equal(await causeOf(withShortTimeout.call("http://shop/")), "TIMEOUT"),
       {
         withinMs: 60_000,
@@ -198,7 +200,9 @@ describe("handlers of the newer form", { timeout: 600_000 }, () => {
     let requestCount = 0;
     await startInstance(services, "a", () => void requestCount++);
     const { ended, abort, events } = dispatchWithController(dispatcher, {});
-    await eventually("it is asked", () => assert.equal(requestCount, 1), { withinMs: 60_000 });
+    await eventually("the instance has received the request", () => assert.equal(requestCount, 1), {
+      withinMs: 60_000,
+    });
     const reason = new Error("enough");
     abort(reason);
     assert.equal(await ended, reason);
@@ -206,7 +210,7 @@ describe("handlers of the newer form", { timeout: 600_000 }, () => {
     await services.drain("shop", "a");
     await registerDeadInstance(services, "b");
     await eventually(
-      "only the dead one is known",
+      "only the dead instance is up",
       async () => {
         const last = dispatchWithController(dispatcher, { method: "POST" });
         assert.equal(((await last.ended) as { code: string }).code, "ECONNREFUSED");

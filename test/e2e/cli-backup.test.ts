@@ -88,7 +88,7 @@ test("nothing is restored while a member may still come with the data of an olde
     );
     start();
     const restored = async (): Promise<void> => assert.match(await runCli(cluster, ["restore", file]), /^restored/);
-    await eventually("it is restored", restored, { withinMs: 60_000 });
+    await eventually("the restore succeeds", restored, { withinMs: 60_000 });
   } finally {
     await cluster.stop();
   }
@@ -105,7 +105,7 @@ test("of a damaged backup nothing is written, and none is left half done", async
   assert.match(
     await runCli(old, ["backup", pipe]),
     /^2 quorate: .*pipe is not a regular file/,
-    "as root it would be replaced",
+    "a special file must be refused, or a backup run as root would replace it",
   );
 });
 

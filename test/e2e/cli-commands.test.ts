@@ -32,7 +32,7 @@ async function expectSuccess(args: readonly string[], input?: string | Uint8Arra
 async function expectFailure(args: readonly string[], code: number, input?: string): Promise<string> {
   const outcome = await cli(args, input === undefined ? {} : { input });
   assert.equal(outcome.code, code, `quorate ${args.join(" ")}: ${outcome.stdout}${outcome.stderr}`);
-  assert.match(outcome.stderr, /^[^\n]+\n$/, "not one line");
+  assert.match(outcome.stderr, /^[^\n]+\n$/, "the error must be a single line");
   return outcome.stderr;
 }
 

@@ -13,7 +13,7 @@ const started = new Set<RunningCommand>();
 after(async () => {
   for (const dev of started) dev.signal("SIGKILL");
   await Promise.all([...started].map((dev) => dev.ended()));
-  await eventually("its members are gone", () => assert.deepEqual(memberPids(), []), { withinMs: 30_000 });
+  await eventually("all members have exited", () => assert.deepEqual(memberPids(), []), { withinMs: 30_000 });
   rmSync(folder, { recursive: true, force: true });
 });
 

@@ -53,9 +53,13 @@ async function listContenders(...args: readonly string[]): Promise<ListOutput["l
 
 /** Waits until so many hold or wait. */
 async function waitForContenders(count: number, ...args: readonly string[]): Promise<void> {
-  await eventually(`${count} are in line`, async () => assert.equal((await listContenders(...args)).length, count), {
-    withinMs: 60_000,
-  });
+  await eventually(
+    `${count} clients hold or wait for the lock`,
+    async () => assert.equal((await listContenders(...args)).length, count),
+    {
+      withinMs: 60_000,
+    },
+  );
 }
 
 describe("exit codes", { timeout: 240_000 }, () => {
@@ -166,7 +170,7 @@ test("Ctrl-Z stops the command and who watches over it; both go on together", { 
   // D: a shell that starts a command waits within vfork for a child that was stopped before it could begin.
   await eventually("both are stopped", () => assert.match(both(), /^T[TD]$/), { withinMs: 30_000 });
   command.signal("SIGCONT");
-  await eventually("both go on", () => assert.doesNotMatch(both(), /T/), { withinMs: 30_000 });
+  await eventually("both have resumed", () => assert.doesNotMatch(both(), /T/), { withinMs: 30_000 });
   process.kill(-pid, "SIGKILL");
   assert.equal((await command.ended()).code, 137);
 });

@@ -29,7 +29,7 @@ describe("txn", { timeout: 600_000 }, () => {
     assert.deepEqual(await txn("list"), { code: 0, signal: null, stdout: "", stderr: "" });
     const database = new MemoryDatabase("stock");
     const stock = new MemoryParticipant(database, q.store.clock);
-    stock.commit = () => Promise.reject(new Error("away for good"));
+    stock.commit = () => Promise.reject(new Error("permanently unavailable"));
     await q.transaction(
       async (tx) => {
         await tx.on(stock).set("apples", "9");
@@ -39,7 +39,7 @@ describe("txn", { timeout: 600_000 }, () => {
     );
     const [name = ""] = database.inDoubt;
     await eventually(
-      "the list shows whom it waits for",
+      "the list shows the pending participant",
       async () =>
         assert.match((await txn("list")).stdout, /\tcommitting\t\d+s\tstock=yes,kv=yes\tstock\t[0-9a-f]+\t\t\n$/),
       { withinMs: 60_000 },

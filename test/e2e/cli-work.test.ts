@@ -11,7 +11,7 @@ import { eventually } from "../support/eventually.ts";
 import { type CommandOutcome, quorate, RunningCommand } from "./command.ts";
 
 const HANDLERS = `
-// Programs leave things open, as a pool of connections.
+// Keeps the event loop alive, as an application's connection pool would.
 setInterval(() => undefined, 1_000);
 const pause = (ms) => new Promise((done) => setTimeout(done, ms));
 export default (q) => ({
@@ -19,7 +19,7 @@ export default (q) => ({
   "add all": async (_, context) => (await context.dependencies()).reduce((sum, { result }) => sum + result, 0),
   one: { handler: () => 1, capacity: 2 },
   fails: { handler: () => { throw new Error("no paper"); }, attempts: 1, concurrency: 2 },
-  // Ends when it is let go, or when it has done so many steps.
+  // Finishes once the key "go" exists, or after the given number of steps.
   slow: {
     handler: async (steps, context) => {
       console.error("started", context.id);
@@ -249,7 +249,7 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
     );
     const running = await startWorker("--schedules");
     await eventually(
-      "it is fired",
+      "the schedule has fired",
       async () => {
         assert.match(await expectSuccess("task", "list", "shout", "--state", "done"), /often@\d+\tdone/);
       },

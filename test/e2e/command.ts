@@ -92,7 +92,7 @@ export class RunningCommand {
       const found = pattern.exec(this.#stdout + this.#stderr);
       if (found !== null) return found;
       if (this.#child.exitCode !== null || this.#child.signalCode !== null) {
-        throw new Error(`ended without saying ${pattern}: ${this.#stdout}${this.#stderr}`);
+        throw new Error(`exited without printing ${pattern}: ${this.#stdout}${this.#stderr}`);
       }
       await new Promise<void>((resolve) => {
         const onChange = (): void => {

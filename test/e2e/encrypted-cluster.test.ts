@@ -85,14 +85,14 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
       assert.ok(leader !== undefined, status.stdout);
       return leader;
     };
-    const leader = await eventually("a member leads", findLeader, { withinMs: 10_000 });
+    const leader = await eventually("a leader is elected", findLeader, { withinMs: 10_000 });
     leader.process.signal("SIGKILL");
     await leader.process.ended();
-    await eventually("a write without it", () => put("two"), { withinMs: 10_000 });
+    await eventually("a write succeeds without the old leader", () => put("two"), { withinMs: 10_000 });
     leader.process = new RunningCommand(leader.args, { cwd: folder });
     await leader.process.waitForOutput(/is ready for clients/);
     await eventually(
-      "it has what it missed",
+      "the restarted member has caught up",
       async () => {
         const { stdout } = await quorate(["get", "k", "--consistency=s", "--endpoints", leader.client, ...tlsArgs()]);
         assert.equal(stdout, "k\ntwo\n");

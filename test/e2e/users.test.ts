@@ -88,7 +88,7 @@ describe("a cluster that knows its users", { timeout: 600_000 }, () => {
     for (const member of cluster.members) await member.end("SIGKILL");
     for (const member of cluster.members) member.start();
     await eventually(
-      "they serve again",
+      "the restarted members serve requests",
       async () => assert.equal(await expectSuccess("ann:a", "get", "jobs/1"), "jobs/1\ndone\n"),
       RETRY_OPTIONS,
     );
@@ -101,7 +101,7 @@ describe("a cluster that knows its users", { timeout: 600_000 }, () => {
     await q.kv.put("jobs/2", "");
     await expectSuccess("root:r", "user", "passwd", "ann:new");
     await eventually(
-      "it is let in no more",
+      "the client is rejected",
       async () => {
         await assert.rejects(q.kv.put("jobs/2", "", { timeoutMs: 5_000 }), { code: "UNAUTHENTICATED" });
       },

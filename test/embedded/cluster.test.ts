@@ -65,13 +65,13 @@ describe("a cluster of programs", { timeout: 600_000 }, () => {
 
   function findLeader(): Promise<{ node: Node; term: bigint }> {
     return eventually(
-      "one of the members leads",
+      "a leader is elected",
       async () => {
         for (const node of nodes) {
           const { leader, header, raftTerm } = await node.client.status({ timeoutMs: 1_000 });
           if (leader !== 0n && leader === header?.memberId) return { node, term: raftTerm };
         }
-        throw new Error("none does");
+        throw new Error("no member is the leader");
       },
       { withinMs: 60_000 },
     );
@@ -104,29 +104,29 @@ describe("a cluster of programs", { timeout: 600_000 }, () => {
       // The member in the blocked program answers others, too.
       await leader.client.put(key, "2");
       const ttl = await other.program.send({ is: "renew", lease });
-      assert.equal(ttl, TTL_SECONDS, "the lease of another program");
+      assert.equal(ttl, TTL_SECONDS, "another process can renew its lease");
       const status = await other.client.status();
       assert.deepEqual([status.raftTerm, status.leader], [term, (await leader.client.status()).header?.memberId]);
       if (++writes === 4) writeFileSync(untilFile, "");
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
     await blocked;
-    assert.ok(writes > 3, `${writes} writes of others meanwhile`);
-    assert.equal((await findLeader()).term, term, "nobody was elected");
+    assert.ok(writes > 3, `${writes} writes completed while the process was blocked`);
+    assert.equal((await findLeader()).term, term, "no election took place");
     assert.equal(await other.program.send({ is: "get", key: "begun" }), "begun before");
     assert.equal(await leader.program.send({ is: "held" }), true);
   });
 
   test("goes on under another leader at once when the program of the leader closes its store", async () => {
     const { node: leader, term } = await findLeader();
-    await within("it closes", 30_000, leader.program.send({ is: "close" }));
-    assert.equal(await within("its process ends by itself", 30_000, leader.program.ended), 0);
+    await within("close() resolves", 30_000, leader.program.send({ is: "close" }));
+    assert.equal(await within("the process exits on its own", 30_000, leader.program.ended), 0);
     const others = nodes.filter((node) => node !== leader);
     const statuses = await Promise.all(others.map(({ client }) => client.status()));
     // The third member may not have heard from the new leader yet.
     assert.ok(
       statuses.some(({ raftTerm, leader: next }) => raftTerm > term && next !== 0n),
-      "leadership was handed over before it ended",
+      "leadership was transferred before the process exited",
     );
     for (const { program } of others) await program.send({ is: "put", key: "after", value: "1" });
   });

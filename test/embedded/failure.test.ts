@@ -132,7 +132,7 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
     });
     await watch.ready;
     const watching = (async () => {
-      for await (const batch of watch) assert.fail(`told of ${batch.revision}`);
+      for await (const batch of watch) assert.fail(`unexpected watch event at revision ${batch.revision}`);
     })();
     watching.catch(() => undefined);
     assert.ok(simulateDiskFailure(dataDir) > 0);
@@ -182,7 +182,7 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
       const removed = members.find(({ peerURLs }) => peerURLs.includes(`http://127.0.0.1:${ports[2]}`));
       assert.ok(removed !== undefined);
       await eventually(
-        "the change of members is taken",
+        "the membership change is accepted",
         () => client.call(Cluster.method.memberRemove, { ID: removed.ID }, CALL_OPTIONS),
         { withinMs: 30_000 },
       );

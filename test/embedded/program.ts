@@ -38,7 +38,7 @@ async function execute(instruction: Instruction): Promise<unknown> {
     client = await start({ ...instruction.options, sessionTtlMs: SESSION_TTL_MS });
     return null;
   }
-  if (client === null) throw new Error(`told to ${instruction.is} before it was started`);
+  if (client === null) throw new Error(`received ${instruction.is} before start`);
   const { kv, store } = client;
   switch (instruction.is) {
     case "put":

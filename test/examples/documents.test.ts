@@ -52,7 +52,7 @@ test("every primitive has a page that the guide's index names", () => {
   assert.ok(recipes.length > 15, `only ${recipes.length} recipes were found`);
   const all = pages.map((page) => read(`docs/guide/${page}`)).join("\n");
   const missing = recipes.filter((name) => !all.includes(`.${name}(`));
-  assert.deepEqual(missing, [], "recipes that no page of the guide shows");
+  assert.deepEqual(missing, [], "these recipes do not appear in the guide");
 });
 
 function withoutCode(page: string): string {

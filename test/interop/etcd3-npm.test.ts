@@ -65,7 +65,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     assert.deepEqual(await client.getAll().prefix("old/").revision(header.revision).strings(), { "old/a": "1" });
     assert.deepEqual(await client.getAll().prefix("old/").strings(), { "old/a": "2", "old/b": "3" });
     await eventually(
-      "the member that answers has caught up",
+      "the serving member has caught up",
       async () => assert.equal(await client.get("old/b").serializable(true).string(), "3"),
       { withinMs: 5_000 },
     );
@@ -152,14 +152,16 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     everything.on("data", (response) => all.push(...response.events.map((event) => String(event.type))));
     await client.put("filtered/a").value("1");
     await client.delete().key("filtered/a");
-    await eventually("both were told", () => assert.deepEqual([all, deletes], [["Put", "Delete"], ["Delete"]]), {
+    await eventually("both got their events", () => assert.deepEqual([all, deletes], [["Put", "Delete"], ["Delete"]]), {
       withinMs: 10_000,
     });
     await everything.cancel();
     await client.put("filtered/a").value("2");
     await client.delete().key("filtered/a");
-    await eventually("the one left was told", () => assert.equal(deletes.length, 2), { withinMs: 10_000 });
-    assert.equal(all.length, 2, "a cancelled watcher hears nothing");
+    await eventually("the remaining watcher got the event", () => assert.equal(deletes.length, 2), {
+      withinMs: 10_000,
+    });
+    assert.equal(all.length, 2, "a cancelled watcher receives no events");
     await onlyDeletes.cancel();
   });
 
@@ -204,7 +206,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
             continue;
           }
           holders++;
-          assert.equal(holders, 1, "two hold the lock");
+          assert.equal(holders, 1, "two clients hold the lock");
           // Read, wait, write: an update is lost if another comes between.
           const value = await contender.get("guarded").number();
           await contender.put("guarded").value((value ?? 0) + 1);

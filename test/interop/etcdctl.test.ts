@@ -51,7 +51,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.equal(
       await ctl.run(["get", "fruit/a", "fruit/c", "--print-value-only"]),
       "A\nB",
-      "the end is not part of it",
+      "the range end is exclusive",
     );
     assert.equal(
       await ctl.run(["get", "fruit/", "--prefix", "--sort-by=KEY", "--order=DESCEND", "--print-value-only"]),
@@ -94,7 +94,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     await ctl.run(["del", "counted"]);
     await ctl.run(["put", "counted", "3"]);
     const again = await ctl.json<RangeJson>(["get", "counted"]);
-    assert.equal(again.kvs?.[0]?.version, 1, "a key that comes back begins anew");
+    assert.equal(again.kvs?.[0]?.version, 1, "a recreated key starts at version 1");
     assert.equal(again.kvs?.[0]?.create_revision, kv.mod_revision + 2);
   });
 
@@ -214,7 +214,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
       cluster.endpoints,
     );
     assert.equal(new Set(rows.map((row) => row[1])).size, 3, "three ids");
-    for (const row of rows) assert.match(row[2] as string, /^\d+\.\d+\.\d+/, "the version is one that tools can read");
+    for (const row of rows) assert.match(row[2] as string, /^\d+\.\d+\.\d+/, "the version is in semver format");
   });
 
   test("endpoint hashkv is the same on all members", async () => {
@@ -237,9 +237,13 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.ok(id !== undefined);
     const stdout = await new Etcdctl(cluster.endpoints).run(["move-leader", id]);
     assert.match(stdout, /Leadership transferred from [0-9a-f]+ to /);
-    await eventually("the heir leads", async () => assert.equal((await cluster.leader()).name, transferee.name), {
-      withinMs: 10_000,
-    });
+    await eventually(
+      "the transferee is the leader",
+      async () => assert.equal((await cluster.leader()).name, transferee.name),
+      {
+        withinMs: 10_000,
+      },
+    );
     assert.equal(await ctl.run(["put", "after the transfer", "works"]), "OK");
   });
 
@@ -253,10 +257,12 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
       held += text;
     });
     try {
-      await eventually("the first has it", () => assert.match(held, /^the-lock\/[0-9a-f]+\n/), { withinMs: 10_000 });
+      await eventually("the first client holds the lock", () => assert.match(held, /^the-lock\/[0-9a-f]+\n/), {
+        withinMs: 10_000,
+      });
       const second = ctl.run(["lock", "the-lock", "echo", "mine"], { timeoutMs: 30_000 });
       await eventually(
-        "the second waits in line",
+        "the second client is waiting",
         async () => {
           const waiting = await ctl.run(["get", "the-lock/", "--prefix", "--keys-only"]);
           assert.equal(waiting.split(/\n+/).filter((line) => line !== "").length, 2);
@@ -279,7 +285,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.equal(
       await ctl.run(["get", "compacted", `--rev=${revision + 1}`, "--print-value-only"]),
       "2",
-      "the revision it names can still be read",
+      "the compaction revision itself can still be read",
     );
     for (const args of [
       ["get", "compacted", `--rev=${revision}`],

@@ -31,12 +31,12 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   after(() => cluster?.stop());
 
   afterEach((t) => {
-    if ("passed" in t && !t.passed) console.error(`${t.name}: the members said\n${cluster?.logs()}`);
+    if ("passed" in t && !t.passed) console.error(`${t.name}: member logs:\n${cluster?.logs()}`);
   });
 
   test("member list names all three, started, with their URLs", async () => {
     const members = await eventually(
-      "all have told their names",
+      "all members have published their names",
       async () => {
         const listed = await listMembers(ctl);
         assert.deepEqual(
@@ -89,7 +89,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
       withinMs: 20_000,
     });
     await eventually(
-      "the learner has told its name",
+      "the learner has published its name",
       async () => {
         const learner = (await listMembers(ctl)).find((member) => member.name === plan.name);
         assert.deepEqual([learner?.status, learner?.isLearner], ["started", true]);
@@ -132,7 +132,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   test("with four members, two may not be missing: it counts", async () => {
     const [one, two] = [cluster.member(1), cluster.member(2)];
     await one.end("SIGKILL");
-    await eventually("three of four still decide", () => cluster.member(0).client.put("three of four", "yes"), {
+    await eventually("three of four members can commit", () => cluster.member(0).client.put("three of four", "yes"), {
       withinMs: 20_000,
     });
     await two.end("SIGKILL");
@@ -157,7 +157,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.equal(await rest.run(["put", "after", "the change"]), "OK");
     for (const member of cluster.members) {
       await eventually(
-        `${member.name} has both`,
+        `${member.name} has both keys`,
         async () => {
           await assertHasValue(member, "before", "the change");
           await assertHasValue(member, "after", "the change");
@@ -194,9 +194,13 @@ test("a member that is alone gets a second one", { skip: missing(ETCDCTL), timeo
     const second = plan.start();
     await cluster.ready();
     await second.client.put("by the second", "works");
-    await eventually("the first has it", () => assertHasValue(cluster.member(0), "by the second", "works"), {
-      withinMs: 10_000,
-    });
+    await eventually(
+      "the first member has the key",
+      () => assertHasValue(cluster.member(0), "by the second", "works"),
+      {
+        withinMs: 10_000,
+      },
+    );
   } finally {
     await cluster.stop();
   }

@@ -18,10 +18,10 @@ class Services {
 
   do({ branch, fence }: StepContext<unknown>): void {
     // A call of a former owner that comes late.
-    if (fence < (this.fences.get(branch) ?? 0n)) throw refused("another has the saga");
+    if (fence < (this.fences.get(branch) ?? 0n)) throw refused("another process owns the saga");
     this.fences.set(branch, fence);
     const state = this.stepStates.get(branch);
-    if (state === "undone") throw refused("it was undone before it came");
+    if (state === "undone") throw refused("the step was compensated before it arrived");
     if (state === undefined) this.applyCounts.set(branch, (this.applyCounts.get(branch) ?? 0) + 1);
     this.stepStates.set(branch, "done");
   }
@@ -32,7 +32,7 @@ class Services {
 }
 
 /** What befalls a process at a moment. */
-type Fault = "dies" | "stands still" | "is cancelled" | UnknownOutcome;
+type Fault = "dies" | "pauses" | "is cancelled" | UnknownOutcome;
 
 const RETRY = { baseMs: 5, mostMs: 10, attempts: 4 };
 
@@ -58,7 +58,7 @@ async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<O
     if (isFinished || ++points !== at) return;
     if (fault === "is cancelled") cancel();
     else if (fault === "dies") first.process.kill();
-    else if (fault === "stands still") {
+    else if (fault === "pauses") {
       first.process.pause();
       world.timeline.at(world.timeline.now + 20_000, () => first.process.resume());
     } else first.store.faults.nextWrites(fault);
@@ -72,7 +72,7 @@ async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<O
         await pause(1);
         services.do(context);
         maybeInject();
-        if (fails && name === "c") throw new Error("no answer");
+        if (fails && name === "c") throw new Error("no response");
         return name;
       },
       compensate: async (_: number, context: StepContext<unknown>): Promise<void> => {
@@ -123,7 +123,7 @@ async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<O
   isFinished = true;
   // Who stood still goes on, and finds out.
   await world.advance(40_000);
-  const description = `${JSON.stringify(fault)} at moment ${at}: ${JSON.stringify([...services.stepStates])}`;
+  const description = `${JSON.stringify(fault)} at point ${at}: ${JSON.stringify([...services.stepStates])}`;
   if (result === "SAGA_UNKNOWN") {
     // It died before its start was durable.
     assert.equal(services.stepStates.size, 0, description);
@@ -148,7 +148,7 @@ async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<O
   return { points, state, cancelled };
 }
 
-for (const fault of ["dies", "stands still", "lost", "applied", { lateMs: 3_000 }] as const) {
+for (const fault of ["dies", "pauses", "lost", "applied", { lateMs: 3_000 }] as const) {
   for (const fails of [false, true]) {
     const faultName = typeof fault === "string" ? fault : "late";
     test(`${faultName}, at every moment of a saga that is ${fails ? "undone" : "done"}`, async () => {
@@ -170,7 +170,7 @@ test("cancelled at every moment: whoever is told that it is undone sees it undon
   for (let at = 0, maxPoints = 0; at <= maxPoints; at++) {
     const { points, state, cancelled } = await runWithFault(at, "is cancelled", false);
     maxPoints = Math.max(maxPoints, points);
-    assert.equal(state, cancelled === true ? "compensated" : "done", `at moment ${at}`);
+    assert.equal(state, cancelled === true ? "compensated" : "done", `at point ${at}`);
     resultCounts.set(cancelled, (resultCounts.get(cancelled) ?? 0) + 1);
   }
   assert.ok(

@@ -35,7 +35,7 @@ const clock = nodeClock;
 type SentRequest = Omit<RequestInit, "headers"> & { readonly headers: Readonly<Record<string, string>> };
 
 /** What becomes of a request on its way. */
-type NetworkFault = "lost" | "doubled" | "answer lost" | "unavailable" | "kept";
+type NetworkFault = "lost" | "duplicated" | "response lost" | "unavailable" | "delayed";
 
 const cleanups: (() => Promise<void> | void)[] = [];
 afterEach(async () => {
@@ -70,12 +70,12 @@ class Bank {
       basePath: "/quorate",
       work: async (handle, { path, body, key, signal }) => {
         if (path === "hang") {
-          signal.addEventListener("abort", () => this.events.push("told to stop"));
+          signal.addEventListener("abort", () => this.events.push("signal aborted"));
           this.events.push("hangs");
           await new Promise(() => undefined);
         }
         const { to, by } = body as { to: string; by: number };
-        if (path === "fail") throw new QuorateError("CONFLICT", 10, "somebody has it", { retryable: true });
+        if (path === "fail") throw new QuorateError("CONFLICT", 10, "the account is locked", { retryable: true });
         if (path === "throw") throw new Error("no such account");
         const balance = Number((await handle.get(to)) ?? 0) + by;
         await handle.set(to, String(balance));
@@ -120,20 +120,20 @@ class Bank {
       const later = { ...init, signal: AbortSignal.timeout(30_000) };
       switch (fault) {
         case "lost":
-          throw new TypeError("lost on its way");
+          throw new TypeError("the request was lost");
         case "unavailable":
           return new Response("<h1>bad gateway</h1>", { status: 502 });
-        case "answer lost":
+        case "response lost":
           await (await fetch(url, init)).arrayBuffer();
-          throw new TypeError("the answer was lost on its way");
-        case "doubled": {
+          throw new TypeError("the response was lost");
+        case "duplicated": {
           const [first, second] = await Promise.all([fetch(url, init), fetch(url, init)]);
           assert.deepEqual(await first.json(), await second.clone().json());
           return second;
         }
-        case "kept":
+        case "delayed":
           this.delayed.push(() => fetch(url, later));
-          throw new TypeError("kept on its way");
+          throw new TypeError("the request was delayed");
         default:
           return await fetch(url, init);
       }
@@ -189,7 +189,7 @@ test("without a change the vote is readOnly; alone it commits at once; rolled ba
 });
 
 test("each message is carried out once, however often it is lost, doubled or answered in vain", async () => {
-  for (const fault of ["lost", "doubled", "answer lost", "unavailable"] as const) {
+  for (const fault of ["lost", "duplicated", "response lost", "unavailable"] as const) {
     const bank = await Bank.open();
     const participant = bank.participant();
     for (const operation of ["begin", "call", "prepare", "commit", "abort", "status", "in-doubt"])
@@ -213,13 +213,13 @@ test("what comes late finds its branch over", async () => {
   const participant = bank.participant();
   const branch = await participant.begin("t-1", CALL);
   await branch.handle.call("add", add(5));
-  for (const operation of ["call", "prepare"]) bank.faults.push({ operation, fault: "kept" });
+  for (const operation of ["call", "prepare"]) bank.faults.push({ operation, fault: "delayed" });
   const short = { timeoutMs: 20 };
   await assert.rejects(branch.handle.call("add", add(5), short), hasCode("UNAVAILABLE", true));
   await assert.rejects(branch.prepare(short), hasCode("UNAVAILABLE", true));
   await participant.abort("t-1", CALL);
   // Undone before it was begun: it never is.
-  bank.faults.push({ operation: "begin", fault: "kept" });
+  bank.faults.push({ operation: "begin", fault: "delayed" });
   await assert.rejects(participant.begin("t-2", short), hasCode("UNAVAILABLE", true));
   await participant.abort("t-2", CALL);
   const statuses = await Promise.all(bank.delayed.map(async (send) => (await send()).status));
@@ -251,17 +251,17 @@ test("alone, it is said when nobody knows whether it was committed", async () =>
   const participant = bank.participant();
   const again = await participant.begin("t-1", CALL);
   await again.handle.call("add", add(5));
-  bank.faults.push({ operation: "commit-alone", fault: "answer lost" });
+  bank.faults.push({ operation: "commit-alone", fault: "response lost" });
   await again.commitAlone(CALL);
   const lost = await participant.begin("t-2", CALL);
   await lost.handle.call("add", add(5));
-  bank.faults.push({ operation: "commit-alone", fault: "kept" });
+  bank.faults.push({ operation: "commit-alone", fault: "delayed" });
   await assert.rejects(lost.commitAlone({ timeoutMs: 20 }), hasCode("OUTCOME_UNKNOWN"));
   const rolledBack = await participant.begin("t-3", CALL);
   await rolledBack.rollback(CALL);
   await assert.rejects(rolledBack.commitAlone(CALL), hasCode("BRANCH_OVER"));
   const restarted = await participant.begin("t-4", CALL);
-  bank.faults.push({ operation: "commit-alone", fault: "answer lost" });
+  bank.faults.push({ operation: "commit-alone", fault: "response lost" });
   const { memory } = bank;
   memory.injectFault("commitAlone", "refuse");
   await assert.rejects(restarted.commitAlone(CALL), hasCode("REFUSED"));
@@ -279,7 +279,7 @@ test("alone, it is not taken for aborted because nobody waits for its answer any
   bank.database.commit = (name) => {
     commit(name);
     // Its time is over before the answer is there.
-    stop.abort(new QuorateError("TIMEOUT", 4, "it takes too long", { retryable: true }));
+    stop.abort(new QuorateError("TIMEOUT", 4, "the call timed out", { retryable: true }));
     resolve();
   };
   await assert.rejects(slow.commitAlone({ ...CALL, signal: stop.signal }), hasCode("OUTCOME_UNKNOWN"));
@@ -338,7 +338,7 @@ test("a call that never ends holds nobody up: not who undoes the branch, nor the
     } else await assert.rejects(hanging, QuorateError);
     while (bank.database.hasBranch(name)) await new Promise((resolve) => setTimeout(resolve, 10));
   }
-  await waitForCount("told to stop", countOf("hangs"));
+  await waitForCount("signal aborted", countOf("hangs"));
   assert.deepEqual([...bank.database.values], []);
 });
 
@@ -346,7 +346,7 @@ test("a clock that is set back lets nobody wait longer than the time that was gi
   let now = Date.now();
   const unreachable = (): Promise<Response> => {
     now -= 3_600_000;
-    return Promise.reject(new TypeError("away"));
+    return Promise.reject(new TypeError("unreachable"));
   };
   const bank = httpParticipant("bank", "http://127.0.0.1/quorate", {
     secret: SECRET,

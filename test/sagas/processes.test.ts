@@ -70,6 +70,6 @@ describe("sagas of processes that are killed", { timeout: 600_000 }, () => {
     for (const handle of handles) {
       takenOver += (await handle.history()).filter(({ what }) => what === "taken over").length;
     }
-    assert.ok(takenOver > 0, "nobody was killed in the midst of a saga");
+    assert.ok(takenOver > 0, "no worker was killed in the middle of a saga");
   });
 });

@@ -120,14 +120,14 @@ test("what was done is undone in reverse, also the step whose answer may be lost
   const { q } = createClient(world);
   const calls: string[] = [];
   const { step } = recordingSteps(calls, (call) => {
-    if (call === "c") throw new Error("no answer");
+    if (call === "c") throw new Error("no response");
     if (call === "unb" && calls.filter((one) => one === call).length < 3) throw new Error("try again");
   });
   const plan = saga<number>().step("a", step("a")).step("b", step("b")).step("c", step("c")).step("d", step("d"));
   const order = await world.runUntil(q.sagas.define("order", plan).start(1));
   await assert.rejects(world.runUntil(order.result()), {
     code: "SAGA_COMPENSATED",
-    message: /the step c failed: no answer/,
+    message: /the step c failed: no response/,
   });
   assert.deepEqual(calls, ["a", "b", "c", "c", "c", "unc", "unb", "unb", "unb", "una"]);
 });
@@ -138,7 +138,7 @@ test("a step that refuses is neither tried again nor undone, unless it may have 
   const calls: string[] = [];
   const { step } = recordingSteps(calls, (call, { attempt, id }) => {
     if (call === "b" && (id === "at once" || attempt === 2)) throw refused("sold out");
-    if (call === "b") throw new Error("no answer");
+    if (call === "b") throw new Error("no response");
   });
   const orders = q.sagas.define("order", saga<number>().step("a", step("a")).step("b", step("b")));
   for (const [id, expected] of [
@@ -318,7 +318,7 @@ test("a step behind the pivot is tried until it succeeds, or an operator says wh
   const world = new MemoryWorld();
   const { q } = createClient(world);
   const plan = saga<number>()
-    .step("a", { run: () => 1, compensate: () => assert.fail("there is no way back") })
+    .step("a", { run: () => 1, compensate: () => assert.fail("a step was compensated after the pivot") })
     .pivot()
     .step("b", {
       run: (): string => {
@@ -375,7 +375,7 @@ test("who is closed gives its sagas up, and others go on at once; those beyond i
   const before = one.store.clock.now();
   await world.runUntil(orders.close());
   await world.runUntil(Promise.all(all.map((order) => order.result())));
-  assert.ok(one.store.clock.now() - before < 1_000, "nobody waited for a lease to end");
+  assert.ok(one.store.clock.now() - before < 1_000, "the takeover should not wait for a lease to expire");
   assert.deepEqual(ranBy, ["two", "two", "two"]);
   await assert.rejects(world.runUntil(orders.start(1)), { code: "CLOSED" });
 });

@@ -38,21 +38,21 @@ async function runSeed(seed: number): Promise<Map<string, number>> {
         await pause(below(200));
         // One that has stopped listening goes on all the same: services keep it apart.
         if (signal.aborted && withProbability(0.5)) throw signal.reason;
-        if (states.get(branch) === "undone") throw refused("undone before it came");
+        if (states.get(branch) === "undone") throw refused("the step was compensated before it arrived");
         if (n % 4 === 0 && name === "c") throw refused("no");
         if (!states.has(branch)) applyCounts.set(branch, (applyCounts.get(branch) ?? 0) + 1);
         states.set(branch, "done");
         await pause(below(100));
-        if (!faultsStopped && withProbability(0.2)) throw new Error("the answer is lost");
+        if (!faultsStopped && withProbability(0.2)) throw new Error("the response was lost");
         return name;
       },
       ...(undoable
         ? {
             compensate: async (_: number, { branch }: StepContext<unknown>): Promise<void> => {
               await pause(below(100));
-              if (!faultsStopped && withProbability(0.2)) throw new Error("not now");
+              if (!faultsStopped && withProbability(0.2)) throw new Error("temporarily unavailable");
               states.set(branch, "undone");
-              if (!faultsStopped && withProbability(0.2)) throw new Error("the answer is lost");
+              if (!faultsStopped && withProbability(0.2)) throw new Error("the response was lost");
             },
           }
         : {}),
@@ -146,7 +146,11 @@ async function runSeed(seed: number): Promise<Map<string, number>> {
     }
   }
   for (const [branch, count] of applyCounts) assert.equal(count, 1, `seed ${seed}: ${branch} was done ${count} times`);
-  assert.equal(await world.runUntil(q.kv.count({ prefix: "saga/order//l/" })), 0, `seed ${seed}: something is left`);
+  assert.equal(
+    await world.runUntil(q.kv.count({ prefix: "saga/order//l/" })),
+    0,
+    `seed ${seed}: keys of unfinished sagas remain`,
+  );
   return finalStates;
 }
 

@@ -97,7 +97,7 @@ test("a process that dies at any moment leaves nothing reserved, sells all or no
       );
     else assert.deepEqual([train?.[0], hotel?.[0]], ["10", "2"], `${outcome} at ${at}`);
   }
-  assert.ok(outcomes.has("done") && maxPoints > 30, `${[...outcomes].join(", ")}, ${maxPoints} moments`);
+  assert.ok(outcomes.has("done") && maxPoints > 30, `${[...outcomes].join(", ")}, ${maxPoints} injection points`);
 });
 
 test("what cannot be used is said", () => {

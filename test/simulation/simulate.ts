@@ -20,7 +20,7 @@ export function simulate(...args: readonly string[]): string {
   console.log(report);
   if (run.status === 0) return report;
   const found = report.split("\n").filter((line) => FAILURE_LINE.test(line));
-  assert.fail(`quorate simulate ${args.join(" ")} ended with ${run.status ?? run.signal}\n${found.join("\n")}`);
+  assert.fail(`quorate simulate ${args.join(" ")} exited with ${run.status ?? run.signal}\n${found.join("\n")}`);
 }
 
 /** Fails unless the report's table of rare paths counts each of these marks at least once. */

@@ -74,7 +74,7 @@ test("what was written is there after closing and opening, over segments, snapsh
     const before = storage.bytes;
     await takeSnapshot(group, { index: last - 10, epoch: incarnation, membership }, Buffer.from(`life ${incarnation}`));
     await group.release(last - 10);
-    assert.ok(storage.bytes < before, "released segments give room back");
+    assert.ok(storage.bytes < before, "releasing segments should free disk space");
     await storage.close();
   }
   const { storage } = await open(directory);
@@ -137,7 +137,7 @@ test("a writer killed again and again loses nothing that it said was durable", a
     child.kill("SIGKILL");
     if (child.exitCode === null && child.signalCode === null) await once(child, "exit");
     const numbers = output.split("\n").slice(0, -1).map(Number);
-    assert.ok(numbers.length > 100, "the writer wrote");
+    assert.ok(numbers.length > 100, "the writer should have reported more than 100 writes");
     durable = Math.max(durable, ...numbers);
 
     const { storage } = await open(directory);

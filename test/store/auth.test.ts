@@ -76,7 +76,9 @@ describe("a store in an etcd with authentication", { skip: missing(ETCD) || miss
     await later.ready;
     await asRoot("role", "add", "more");
     await store.put(putOf("mine", "4"));
-    await eventually("the watch has all", () => assert.deepEqual(changes, ["2", "3", "4"]), { withinMs: 5_000 });
+    await eventually("the watch has received all changes", () => assert.deepEqual(changes, ["2", "3", "4"]), {
+      withinMs: 5_000,
+    });
     await assert.rejects(store.watch({ ...watchAll, key: "other" }).ready, { code: "PERMISSION_DENIED" });
   });
 });

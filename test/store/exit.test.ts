@@ -106,7 +106,7 @@ describe("a program with a store", { skip: missing(ETCD), timeout: 300_000 }, ()
       await q.kv.transaction(async (tx) => {
         runs += 1;
         await tx.get("contended");
-        // Somebody else is quicker, a few times.
+        // A conflicting write makes the first three attempts fail.
         if (runs < 4) await q.kv.put("contended", String(runs));
         tx.put("contended", "done");
       });

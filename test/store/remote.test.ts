@@ -223,13 +223,17 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
         })();
         await eventually("the first state", () => assert.deepEqual(states, ["connected"]), { withinMs: 5_000 });
         await cluster.member(0).end("SIGKILL");
-        await eventually("it is lost", () => assert.equal(states.at(-1), "connecting"), { withinMs: 5_000 });
+        await eventually("the connection is lost", () => assert.equal(states.at(-1), "connecting"), {
+          withinMs: 5_000,
+        });
         await assert.rejects(one.put(putOf("a", "1"), { timeoutMs: 500 }), {
           code: "UNAVAILABLE",
           message: /connection refused/,
         });
         cluster.member(0).start();
-        await eventually("it is back", () => assert.equal(states.at(-1), "connected"), { withinMs: 20_000 });
+        await eventually("the store has reconnected", () => assert.equal(states.at(-1), "connected"), {
+          withinMs: 20_000,
+        });
         await one.close();
         await following;
         assert.equal(states.at(-1), "closed");
@@ -246,11 +250,13 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
       const writers = new Writers(store, "kill/");
       const acknowledged = (): number => writers.history.filter(({ result }) => result === "acknowledged").length;
       for (let round = 0; round < rounds; round++) {
-        await eventually("writes go on", () => assert.ok(acknowledged() >= 100 * (round + 1)), { withinMs: 20_000 });
+        await eventually("writes make progress", () => assert.ok(acknowledged() >= 100 * (round + 1)), {
+          withinMs: 20_000,
+        });
         const victim = inUse(cluster, store);
         await victim.end("SIGKILL");
         const atKill = acknowledged();
-        await eventually("writes go on without it", () => assert.ok(acknowledged() >= atKill + 50), {
+        await eventually("writes continue without the killed member", () => assert.ok(acknowledged() >= atKill + 50), {
           withinMs: 20_000,
         });
         assert.notEqual(inUse(cluster, store), victim);
@@ -266,12 +272,12 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
         const found = held.get(key);
         if (result === "acknowledged")
           assert.deepEqual(found, { modRevision: revision, version: 1 }, `${key} was acknowledged`);
-        else assert.ok(found === undefined || found.version === 1, `${key} was made twice`);
+        else assert.ok(found === undefined || found.version === 1, `${key} was written twice`);
       }
       const expected = kvs
         .map(({ key, modRevision }) => ({ key, revision: modRevision }))
         .sort((a, b) => a.revision - b.revision);
-      await eventually("the watch is at the end", () => assert.equal(watcher.changes.length, expected.length), {
+      await eventually("the watch has caught up", () => assert.equal(watcher.changes.length, expected.length), {
         withinMs: 20_000,
       });
       assert.deepEqual(watcher.faults, []);

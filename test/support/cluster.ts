@@ -113,7 +113,7 @@ export class ClusterUnderTest {
   /** The member that leads, as it says itself, once there is one among `members`. */
   async leader(members: readonly MemberProcess[] = this.members, withinMs = 15_000): Promise<MemberProcess> {
     return eventually(
-      "a member says that it leads",
+      "a member reports itself as the leader",
       async () => {
         const statuses = await Promise.allSettled(
           members
@@ -126,7 +126,7 @@ export class ClusterUnderTest {
           .filter(({ status }) => status.leader !== 0n && status.leader === status.header?.memberId)
           // A deposed leader that does not know it yet has the lower term.
           .sort((a, b) => Number(b.status.raftTerm - a.status.raftTerm));
-        if (leading[0] === undefined) throw new Error("none does");
+        if (leading[0] === undefined) throw new Error("no member is the leader");
         return leading[0].member;
       },
       { withinMs },

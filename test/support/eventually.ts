@@ -28,7 +28,7 @@ export async function eventually<T>(
     } catch (error) {
       if (performance.now() - started > limitMs) {
         const last = error instanceof Error ? error.message : String(error);
-        throw new Error(`not within ${limitMs} ms: ${description} (last answer: ${last})`, { cause: error });
+        throw new Error(`not within ${limitMs} ms: ${description} (last error: ${last})`, { cause: error });
       }
     }
     await delay(everyMs);

@@ -34,7 +34,7 @@ export const MARIADB: MysqlKind = {
 /** Debian has none. `mysqld` may be MariaDB's, too. */
 export const MYSQL: MysqlKind = {
   name: "MySQL",
-  advice: "install its own server, or name that in QUORATE_MYSQLD",
+  advice: "install MySQL Server, or set QUORATE_MYSQLD to the path of its mysqld",
   probe: ["sh", "-c", '"$0" --version | grep -v MariaDB', MYSQLD],
   optional: true,
   server: MYSQLD,
@@ -95,7 +95,7 @@ export class MariadbServer {
   /** Starts it on its data, and waits until it answers. */
   async restart(): Promise<void> {
     await eventually(
-      `${this.#kind.name} answers`,
+      `${this.#kind.name} accepts queries`,
       async () => {
         if (!this.#process.isRunning) this.#launch();
         try {

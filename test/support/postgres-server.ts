@@ -64,7 +64,7 @@ export class PostgresServer {
   /** Starts it on its data, and waits until it answers. */
   async restart(): Promise<void> {
     await eventually(
-      "PostgreSQL answers",
+      "PostgreSQL accepts queries",
       async () => {
         // Until the last process of the killed one is gone, it refuses to start.
         if (!this.#process.isRunning) this.#launch();

@@ -25,7 +25,7 @@ function seedFromEnvironment(): number {
   if (text === undefined) return randomInt(2 ** 31);
   const seed = Number(text);
   if (!Number.isSafeInteger(seed) || seed < 0) {
-    throw new Error(`QUORATE_CHAOS_SEED is "${text}": use a whole number from 0 up`);
+    throw new Error(`QUORATE_CHAOS_SEED is "${text}": use a non-negative integer`);
   }
   return seed;
 }

@@ -34,12 +34,14 @@ class InstanceProcess {
 
   constructor(endpoint: string, id: string) {
     this.#child = spawn(process.execPath, [instanceProgram, endpoint, id], { stdio: ["ignore", "pipe", "inherit"] });
-    if (this.#child.stdout === null) throw new Error("it has no output");
+    if (this.#child.stdout === null) throw new Error("the instance process has no stdout");
     createInterface(this.#child.stdout).on("line", (line) => this.#lines.push(line));
   }
 
   async waitForLine(line: string): Promise<void> {
-    await eventually(`it says ${line}`, () => assert.ok(this.#lines.includes(line)), { withinMs: WITHIN_MS });
+    await eventually(`the instance prints ${line}`, () => assert.ok(this.#lines.includes(line)), {
+      withinMs: WITHIN_MS,
+    });
   }
 
   signal(signal: NodeJS.Signals): void {
@@ -95,7 +97,7 @@ export async function checkProxyFollowsInstances(proxy: ProxyUnderTest): Promise
     });
     const probe = new Load(port);
     await eventually(
-      "the proxy answers",
+      "the proxy forwards to both instances",
       () => assert.ok(probe.responses.size === 2, `${probe.failures.at(-1)} ${log}`),
       {
         withinMs: WITHIN_MS,
@@ -112,12 +114,12 @@ export async function checkProxyFollowsInstances(proxy: ProxyUnderTest): Promise
     cleanups.push(() => load.stop());
     const diagnostics = (): string => `${load.failures.slice(0, 5).join("; ")}\n${template.stderr}\n${log}`;
     const waitForResponses = (id: string): Promise<void> =>
-      eventually(`${id} answers`, () => assert.ok((load.responses.get(id) ?? 0) > 20, diagnostics()), {
+      eventually(`${id} serves requests`, () => assert.ok((load.responses.get(id) ?? 0) > 20, diagnostics()), {
         withinMs: WITHIN_MS,
       });
     const waitUntilRemoved = (id: string): Promise<void> =>
       eventually(
-        `${id} is left out`,
+        `${id} is removed from the configuration`,
         () => assert.doesNotMatch(readFileSync(config, "utf8"), new RegExp(`# ${id}$`, "m")),
         {
           withinMs: WITHIN_MS,
@@ -137,7 +139,7 @@ export async function checkProxyFollowsInstances(proxy: ProxyUnderTest): Promise
     // What was under way with who is killed may be asked elsewhere only if it may be made twice.
     load.withPosts = false;
     const posted = [...load.responses.values()].reduce((sum, count) => sum + count, 0);
-    await eventually("no post is under way", () => assert.ok(totalResponses(load) > posted + 20), {
+    await eventually("no POST is in flight", () => assert.ok(totalResponses(load) > posted + 20), {
       withinMs: WITHIN_MS,
     });
     b.signal("SIGKILL");

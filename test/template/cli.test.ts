@@ -63,7 +63,7 @@ describe("template", { timeout: 600_000 }, () => {
     const running = new RunningCommand(["template", ...pairs, "--exec", "echo told", "--debounce", "10ms"], { env });
     const member = cluster.member(0);
     await member.client.put("mode", "fast");
-    await eventually("it follows", () => assert.equal(text("one"), "fast"), WITHIN);
+    await eventually("the file is updated", () => assert.equal(text("one"), "fast"), WITHIN);
     await running.waitForOutput(/told/);
     await member.end("SIGKILL");
     await running.waitForOutput(/the cluster is unreachable, keeping the current files: /);
@@ -71,7 +71,7 @@ describe("template", { timeout: 600_000 }, () => {
     member.start();
     await cluster.ready();
     await member.client.put("set/a", "");
-    await eventually("it follows again", () => assert.equal(text("two"), "a!"), WITHIN);
+    await eventually("the file is updated after the restart", () => assert.equal(text("two"), "a!"), WITHIN);
     await running.waitForOutput(/the cluster is reachable again/);
     running.signal("SIGTERM");
     assert.equal((await running.ended()).code, 0);

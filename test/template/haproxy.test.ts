@@ -10,6 +10,6 @@ describe("haproxy behind quorate template", { skip: missing(HAPROXY), timeout: 6
       reload: (folder) => `kill -USR2 "$(cat ${folder}/haproxy.pid)"`,
       start: (folder, config) => ["haproxy", "-W", "-db", "-p", `${folder}/haproxy.pid`, "-f", config],
     });
-    t.diagnostic(`${served} requests were answered`);
+    t.diagnostic(`${served} requests were served`);
   });
 });

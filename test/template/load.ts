@@ -53,7 +53,7 @@ export class Load {
         response.once("error", reject);
       });
       outgoing.once("error", reject);
-      outgoing.once("timeout", () => outgoing.destroy(new Error("no answer in time")));
+      outgoing.once("timeout", () => outgoing.destroy(new Error("the request timed out")));
       outgoing.end(method === "POST" ? "order" : undefined);
     });
   }

@@ -10,6 +10,6 @@ describe("nginx behind quorate template", { skip: missing(NGINX), timeout: 600_0
       reload: (folder, config) => `nginx -p ${folder} -c ${config} -s reload`,
       start: (folder, config) => ["nginx", "-p", folder, "-c", config, "-g", "daemon off;"],
     });
-    t.diagnostic(`${served} requests were answered`);
+    t.diagnostic(`${served} requests were served`);
   });
 });

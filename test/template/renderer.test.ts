@@ -87,7 +87,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
       limits: '<%= keys("limit/").map(({ name, value }) => `${name}:${value}`) .join() %> <%= key("mode", "none") %>',
     });
     const running = renderer.forever(signal);
-    await eventually("first texts", () =>
+    await eventually("the initial render", () =>
       assert.deepEqual([text("web"), text("all"), text("limits")], ["", "", " none"]),
     );
     const a = await services.register({ service: "shop", id: "a", address: "10.0.0.7", port: 80, weight: 2 });
@@ -95,13 +95,13 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     await put("limit/é", "2");
     await put("limit/a", "1");
     await put("mode", "fast");
-    await eventually("what was put", () => {
+    await eventually("the new keys and instances are rendered", () => {
       assert.equal(text("web"), "server a 10.0.0.7:80 2\nserver b [fd00::1]:81 1\n");
       assert.equal(text("limits"), "a:1,é:2 fast");
     });
     await a.drain();
     await remove("mode");
-    await eventually("what drains", () => {
+    await eventually("the drain and the deletion are rendered", () => {
       assert.equal(text("web"), "server b [fd00::1]:81 1\n");
       assert.equal(text("all"), "a=draining,b=up");
       assert.equal(text("limits"), "a:1,é:2 none");
@@ -117,9 +117,9 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     await put("one", "1");
     await put("two", "2");
     void renderer.forever(signal);
-    await eventually("the first", () => assert.equal(text("a"), "1"));
+    await eventually("the first key is rendered", () => assert.equal(text("a"), "1"));
     await put("which", "two");
-    await eventually("the second", () => assert.equal(text("a"), "2"));
+    await eventually("the second key is rendered", () => assert.equal(text("a"), "2"));
   });
 
   test("one that is wrong stays as it is, says why once, and does not hold up the others", async () => {
@@ -132,13 +132,13 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     assert.deepEqual([text("a"), text("b")], [null, "1"]);
     void renderer.forever(signal);
     await put("b", "2");
-    await eventually("the other one", () => assert.equal(text("b"), "2"));
+    await eventually("the other file is updated", () => assert.equal(text("b"), "2"));
     assert.equal(notes.length, 1);
     assert.match(notes[0] ?? "", /a\.eta:2: key "a" not found: create it, or .*; .*\/a is unchanged$/);
     await put("a", "1");
-    await eventually("the key is there", () => assert.equal(text("a"), "x\n1"));
+    await eventually("the new key is rendered", () => assert.equal(text("a"), "x\n1"));
     await remove("a");
-    await eventually("it says so again", () => assert.equal(notes.length, 2));
+    await eventually("the error is reported again", () => assert.equal(notes.length, 2));
     assert.equal(readFileSync(at("a"), "utf8"), "x\n1");
   });
 
@@ -158,12 +158,12 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     assert.equal(log(), "checked\nchecked\nran 1\n");
     await put("a", "ill");
     void renderer.forever(signal);
-    await eventually("it is refused", () => assert.equal(notes.length, 1));
+    await eventually("the check rejects the file", () => assert.equal(notes.length, 1));
     assert.match(notes[0] ?? "", /^--check rejected the rendered file \(exit code 1\); .*\/a is unchanged$/);
     assert.equal(text("a"), "1");
     await put("a", "2");
-    await eventually("it is well again", () => assert.equal(log(), "checked\nchecked\nran 1\nchecked\nran 2\n"));
-    await eventually("nothing else is left", () => {
+    await eventually("it is well again", () => assert.equal(log(), "the valid file is accepted"));
+    await eventually("no temporary files remain", () => {
       assert.deepEqual(
         readdirSync(folder).filter((name) => name.startsWith(".")),
         [],
@@ -180,11 +180,13 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     );
     await put("a", "0;");
     void renderer.forever(signal);
-    await eventually("it has failed", () => assert.equal(notes.length, 1));
+    await eventually("the command has failed", () => assert.equal(notes.length, 1));
     assert.match(notes[0] ?? "", /exit code 1; will retry$/);
     for (let n = 1; n <= 20; n++) await put("a", `${n};`);
     writeFileSync(at("ready"), "");
-    await eventually("it ran with the last", () => assert.match(readFileSync(at("log"), "utf8"), /20;$/));
+    await eventually("the command has run with the latest content", () =>
+      assert.match(readFileSync(at("log"), "utf8"), /20;$/),
+    );
     assert.doesNotMatch(readFileSync(at("log"), "utf8"), /twice/);
   });
 
@@ -229,7 +231,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     assert.equal(await rendered, false);
     assert.match(notes[0] ?? "", /timed out after 200ms and was terminated/);
     const pid = Number(readFileSync(at("pid"), "utf8"));
-    await eventually("it is gone", () => assert.throws(() => process.kill(pid, 0)));
+    await eventually("the child has exited", () => assert.throws(() => process.kill(pid, 0)));
   });
 
   test("a file that cannot be replaced is tried again", async () => {
@@ -237,22 +239,22 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     await put("a", "1");
     mkdirSync(at("a"));
     void renderer.forever(signal);
-    await eventually("it has failed", () =>
+    await eventually("the replacement has failed", () =>
       assert.match(notes[0] ?? "", /\/a is not a regular file: specify a file path/),
     );
     rmdirSync(at("a"));
-    await eventually("it is there", () => assert.equal(text("a"), "1"));
+    await eventually("the file is written", () => assert.equal(text("a"), "1"));
   });
 
   test("stay while the store cannot be reached, and follow what has changed meanwhile", async () => {
     const { renderer, signal, put, text, store } = createFixture({ a: '<%= key("a") %>' });
     await put("a", "1");
     void renderer.forever(signal);
-    await eventually("it is there", () => assert.equal(text("a"), "1"));
+    await eventually("the file is written", () => assert.equal(text("a"), "1"));
     store.faults.refuse(300);
     store.faults.cutWatches();
     assert.equal(text("a"), "1");
-    await eventually("it can be reached", async () => void (await put("a", "2")));
-    await eventually("it follows", () => assert.equal(text("a"), "2"));
+    await eventually("the store is reachable", async () => void (await put("a", "2")));
+    await eventually("the file is updated", () => assert.equal(text("a"), "2"));
   });
 });

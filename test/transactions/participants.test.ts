@@ -127,9 +127,13 @@ for (const kind of KINDS) {
         await database.kill();
         await assert.rejects(local.status(transaction, { timeoutMs: 2_000 }), QuorateError);
         await database.restart();
-        await eventually("it is in doubt", async () => assert.deepEqual(await local.inDoubt(CALL), [transaction]), {
-          withinMs: 30_000,
-        });
+        await eventually(
+          "the branch is in doubt",
+          async () => assert.deepEqual(await local.inDoubt(CALL), [transaction]),
+          {
+            withinMs: 30_000,
+          },
+        );
         await local[decision](transaction, CALL);
         assert.equal(await balance(1), decision === "commit" ? 107 : 100);
         assert.deepEqual(await local.inDoubt(CALL), []);
@@ -200,7 +204,9 @@ for (const kind of KINDS) {
       const branch = await proxied.begin(name(), CALL);
       await add(branch, 1, 7);
       await assert.rejects(branch.commitAlone(CALL), hasCode("OUTCOME_UNKNOWN"));
-      await eventually("it was committed", async () => assert.equal(await balance(1), 107), { withinMs: 10_000 });
+      await eventually("the branch is committed", async () => assert.equal(await balance(1), 107), {
+        withinMs: 10_000,
+      });
     });
 
     test("who has changed nothing takes no further part", async () => {
@@ -263,7 +269,7 @@ for (const kind of KINDS) {
       const waiting = branch.handle.query("UPDATE accounts SET balance = 0 WHERE id = 1", [], {
         signal: controller.signal,
       });
-      controller.abort(new Error("nobody wants it"));
+      controller.abort(new Error("cancelled by the test"));
       await assert.rejects(waiting, hasCode("ABORTED"));
       await branch.rollback(CALL);
       await local.abort(holder, CALL);
@@ -280,7 +286,7 @@ for (const kind of KINDS) {
       await branch.rollback(CALL);
       await local.abort(transaction, CALL);
       await eventually(
-        "nothing is left",
+        "no prepared branch or lock remains",
         async () => {
           for (const left of await remote.inDoubt(CALL)) await remote.abort(left, CALL);
           await database.query("UPDATE accounts SET balance = 100 WHERE id = 1");
@@ -319,7 +325,7 @@ for (const kind of KINDS) {
       const outcomes = await Promise.allSettled([add(one, 2, 1), add(two, 1, 1)]);
       const lost = outcomes.findIndex(({ status }) => status === "rejected");
       const outcome = outcomes[lost];
-      assert.ok(outcome?.status === "rejected", "somebody had to give way");
+      assert.ok(outcome?.status === "rejected", "one branch should have been the deadlock victim");
       hasCode("CONFLICT")(outcome.reason);
       const [loser, winner] = lost === 0 ? [one, two] : [two, one];
       await assert.rejects(loser.prepare(CALL), hasCode("CONFLICT"));

@@ -74,7 +74,7 @@ describe(`${MINUTES} minutes of transfers under kill -9`, { skip, timeout: (MINU
 
   test("nothing stays in doubt, and no lock is left behind", async () => {
     await eventually(
-      "all is finished",
+      "all transactions have finished",
       async () => {
         await auditor.q.transactions.recover();
         assert.deepEqual(await bank.leftovers(auditor.q), []);
@@ -97,11 +97,11 @@ describe(`${MINUTES} minutes of transfers under kill -9`, { skip, timeout: (MINU
     const outcomes = ["committed", "aborted", "unknown", null] as const;
     t.diagnostic(outcomes.map((outcome) => `${outcome ?? "worker killed"} ${ledger.count(outcome)}`).join(", "));
     t.diagnostic(
-      `committed over 1, 2, 3 places: ${[1, 2, 3].map((participantCount) => ledger.countCommittedAcross(participantCount)).join(", ")}`,
+      `committed across 1, 2, 3 participants: ${[1, 2, 3].map((participantCount) => ledger.countCommittedAcross(participantCount)).join(", ")}`,
     );
     t.diagnostic(JSON.stringify(Object.fromEntries([...ledger.reasons].sort(([, a], [, b]) => b - a).slice(0, 20))));
     t.diagnostic(JSON.stringify(Object.fromEntries(faultCounts)));
-    assert.deepEqual(violations.slice(0, 10), [], `${violations.length} faults`);
+    assert.deepEqual(violations.slice(0, 10), [], `${violations.length} violations`);
   });
 
   test("the load was real: transfers were made, aborted, and cut short", () => {
@@ -111,8 +111,8 @@ describe(`${MINUTES} minutes of transfers under kill -9`, { skip, timeout: (MINU
       ledger.countCommittedAcross(2) + ledger.countCommittedAcross(3) > MINUTES * MIN_COMMITTED_PER_MINUTE,
       `${ledger.countCommittedAcross(2)} transfers`,
     );
-    assert.ok(ledger.count("aborted") > 0, "nothing was aborted");
+    assert.ok(ledger.count("aborted") > 0, "no transfer was aborted");
     const killed = [...faultCounts.keys()].some((name) => /worker/.test(name) && /kill/.test(name));
-    assert.ok(!killed || ledger.count(null) > 0, "no worker was killed in the midst of a transfer");
+    assert.ok(!killed || ledger.count(null) > 0, "no worker was killed during a transfer");
   });
 });

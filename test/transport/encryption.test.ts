@@ -107,14 +107,14 @@ suite("encrypted connections between members", { timeout: 120_000 }, () => {
 
     await copy(renewed, "certFile");
     await eventually(
-      "the half is refused",
+      "the partial update is rejected",
       () => assert.match(logged.join("\n"), /cannot load the new certificates .* keeping the previous ones/),
       SOON,
     );
     assert.equal(await sendHello(await old.connect(address, CONNECT_TIMEOUT_MS)), "hello");
     await copy(renewed, "keyFile", "trustedCaFile");
     await eventually(
-      "the new ones are shown",
+      "the new certificates are in use",
       async () => {
         assert.equal(await sendHello(await fresh.connect(address, CONNECT_TIMEOUT_MS)), "hello");
       },

@@ -82,7 +82,7 @@ suite("transport over loopback", { timeout: 20_000 }, () => {
     await b.until(() => b.received.length === count);
     for (const side of [a, b]) {
       side.received.forEach((got, i) => {
-        if (Buffer.compare(got, payload(i)) !== 0) assert.fail(`frame ${i} is not what was sent`);
+        if (Buffer.compare(got, payload(i)) !== 0) assert.fail(`frame ${i} differs from the frame that was sent`);
       });
     }
 

@@ -11,7 +11,7 @@ import { MemoryServer } from "./src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "./src/client/connection/testing/memory-store.ts";
 
 const q = new Quorate(new MemoryStore(new MemoryServer(nodeClock), { clock: nodeClock, random: nodeRandom() }));
-// As a server that goes on answering.
+// Keep the process alive, as a running server would.
 setInterval(() => undefined, 1_000);
 await q.queue("mail").send("hello");
 q.queue("mail", { lanes: 2 }).process(async () => undefined);

@@ -111,7 +111,7 @@ test("a large message whose chunks are gone becomes a dead letter", async () => 
   const chunks = await world.runUntil(q.kv.count({ prefix: "queue/mail//b/" }));
   assert.equal(chunks, 3);
   await world.runUntil(q.kv.delete({ prefix: "queue/mail//b/" }));
-  const worker = queue.process(async () => assert.fail("it cannot be read"));
+  const worker = queue.process(async () => assert.fail("an unreadable message was delivered"));
   await world.advance(5_000);
   assert.deepEqual(await world.runUntil(queue.length()), { ready: 0, inLines: 0, delayed: 0, held: 0, dead: 1 });
   await world.runUntil(worker.drain());
@@ -133,7 +133,7 @@ test("a line whose last place is by a clock that is far ahead takes what was del
   await world.advance(1_000);
   const before = world.server.keyspace.revision;
   await world.advance(5_000);
-  assert.ok(world.server.keyspace.revision - before < 20, "it is tried again and again");
+  assert.ok(world.server.keyspace.revision - before < 20, "moving the delayed message is retried in a busy loop");
   assert.deepEqual(await world.runUntil(queue.deadLetters.replay(dead?.token ?? "")), true);
   const seen: string[] = [];
   for (let left = 3; left > 0; left--) {

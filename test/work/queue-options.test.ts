@@ -166,7 +166,7 @@ test("a quick worker holds more ahead, and gives it back when one handler is slo
   assert.ok((await world.runUntil(queue.length())).held > 50);
   const quick = other.queue("mail").process(async ({ value, attempt }) => void seen.set(value, attempt));
   await world.advance(10_000);
-  assert.ok(seen.size >= 399, `${400 - seen.size} wait for the slow handler, and not only the next one`);
+  assert.ok(seen.size >= 399, `${400 - seen.size} messages are waiting for the slow handler, expected at most one`);
   await world.advance(60_000);
   assert.equal(seen.size, 400);
   assert.ok([...seen.values()].every((attempt) => attempt === 1));
@@ -275,7 +275,7 @@ test("who holds one message at a time gets those without a key, too, however man
       }
     })(),
   );
-  assert.ok(count < 50, `${count} came before`);
+  assert.ok(count < 50, `the message without a key was delivery number ${count}`);
   await world.runUntil(consumer.close());
 });
 
@@ -346,7 +346,7 @@ test("of more lines than a look finds, none waits until others are empty", async
   while (seen.length < 1_500) await world.advance(10);
   await world.runUntil(worker.drain());
   const late = new Set(seen.filter((key) => key >= "customer 60"));
-  assert.ok(late.size >= 3, `of the last twenty ${late.size} had a turn`);
+  assert.ok(late.size >= 3, `only ${late.size} of the last 20 groups were served`);
 });
 
 test("what is not settled when a consumer's scope ends comes again at once, also from a line", async () => {

@@ -56,7 +56,7 @@ test("revisions and round trips are few for a message", async () => {
   );
   await world.runUntil(worker.drain());
   const used = world.server.keyspace.revision - afterSends;
-  assert.ok(used < 481 / 4, `481 messages were worked off with ${used} revisions`);
+  assert.ok(used < 481 / 4, `processing 481 messages took ${used} revisions`);
 });
 
 test("consumers of one program write together", async () => {
@@ -74,7 +74,7 @@ test("consumers of one program write together", async () => {
   );
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
   const used = world.server.keyspace.revision - before;
-  assert.ok(used < 480 / 6, `480 messages were worked off with ${used} revisions`);
+  assert.ok(used < 480 / 6, `processing 480 messages took ${used} revisions`);
 });
 
 test("one that comes to an idle consumer is claimed without a look for it", async () => {
@@ -204,7 +204,7 @@ test("messages of one key come one at a time and in order, with others beside", 
   const workers = clients.map(({ q }) =>
     q.queue("mail", { codec: json<{ key: string; n: number }>() }).process(
       async ({ value, attempt }) => {
-        assert.ok(!busy.has(value.key), "two of one key at once");
+        assert.ok(!busy.has(value.key), "two messages with the same key were processed concurrently");
         busy.add(value.key);
         await new Promise<void>((done) => q.store.clock.after(2, done));
         busy.delete(value.key);

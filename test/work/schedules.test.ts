@@ -88,7 +88,7 @@ test("a program whose clock is a year ahead fires early, but nothing twice, and 
   bad.process.kill();
   await world.advance(200_000);
   const [schedule] = await world.runUntil(q.schedules.list());
-  assert.ok((schedule?.next ?? 0) < good.store.clock.wallClock() + YEAR_MS / 2, "it was moved back");
+  assert.ok((schedule?.next ?? 0) < good.store.clock.wallClock() + YEAR_MS / 2, "the next run time was not moved back");
   await world.advance(1_300_000);
   assert.equal(new Set(ids).size, ids.length);
   assert.ok(ids.length >= 5 && ids.length <= 8, ids.join());

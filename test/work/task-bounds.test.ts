@@ -25,7 +25,7 @@ test("results are kept whole up to 1.3 MB; beyond that the task is done, and its
   runs = 0;
   const large = await world.runUntil(type.submit(1_600_000));
   assert.equal(await world.runUntil(large.result()), null);
-  assert.equal(runs, 1, "it is not made again");
+  assert.equal(runs, 1, "the task must not run again");
   assert.deepEqual(await world.runUntil(type.length()), { blocked: 0, waiting: 0, running: 0 });
   await world.runUntil(worker.drain());
 });
@@ -81,7 +81,7 @@ test("however many results a program waits for, it opens one watch for a type", 
   );
   assert.equal(maxOpen, 1);
   await world.advance(2_000);
-  assert.equal(open, 0, "nobody waits, nothing is watched");
+  assert.equal(open, 0, "the watch must be closed when no caller is waiting");
   const again = await world.runUntil(type.submit(7));
   assert.equal(await world.runUntil(submitter.q.tasks.type<number, number>("wait").handle(again.id).result()), 7);
   await assert.rejects(world.runUntil(submitter.q.tasks.type("wait").handle("nobody").result()), {

@@ -40,7 +40,7 @@ test("never more of a key at work than its limit, whoever works and dies; other 
   assert.equal((await world.runUntil(slow.at(-1)?.status() ?? Promise.reject(new Error()))).state, "blocked");
   assert.equal(await world.runUntil(slow.at(-1)?.cancel() ?? Promise.resolve(false)), true);
   await world.runUntil(Promise.all(slow.slice(0, -1).map((task) => task.result())));
-  assert.ok(maxRunning === 2, `${maxRunning} at once`);
+  assert.ok(maxRunning === 2, `${maxRunning} tasks ran concurrently`);
   await world.advance(1_000);
   assert.equal(await world.runUntil(submitter.q.kv.count({ prefix: "task/send//g/" })), 0);
   assert.deepEqual(await world.runUntil(type.length()), { blocked: 0, waiting: 0, running: 0 });

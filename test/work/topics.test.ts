@@ -83,7 +83,10 @@ test("messages of a key come one at a time and in order, while members come, go 
         .process(
           async ({ value, attempt }) => {
             const other = busy.get(value.key);
-            assert.ok(other === undefined || !other.process.alive, `two of ${value.key} at once`);
+            assert.ok(
+              other === undefined || !other.process.alive,
+              `two messages with key ${value.key} were processed concurrently`,
+            );
             busy.set(value.key, client);
             await new Promise<void>((done) => client.q.store.clock.after(3, done));
             busy.delete(value.key);
@@ -319,7 +322,7 @@ test("one that waits for its next attempt holds up no others of its partition, a
   isRepaired = true;
   const second = startWorker(two);
   await world.advance(30_000);
-  assert.equal(seen.length, 500, "each once");
+  assert.equal(seen.length, 500, "each message must be processed once");
   assert.equal((await world.runUntil(topic.group("g").lag())).messages, 0);
   assert.equal(await world.runUntil(two.q.kv.count({ prefix: "topic/orders//g/g/f/" })), 0);
   await world.runUntil(second.drain());
@@ -397,7 +400,7 @@ test("retention by time and size keeps what a group has not done", async () => {
   const bySize = q.topic("orders", { ...options, retainBytes: 100, retainUndone: false });
   const retained = await world.runUntil(q.kv.count({ prefix: "topic/orders//l/" }));
   assert.equal(retained, messages);
-  assert.equal(await world.runUntil(bySize.trim()), 0, "one block is the least that is kept");
+  assert.equal(await world.runUntil(bySize.trim()), 0, "at least one block is always retained");
   await world.runUntil(bySize.publishAll(Array.from({ length: 50 }, (_, n) => `new ${n}`)));
   assert.equal(await world.runUntil(bySize.trim()), messages);
   assert.equal(await world.runUntil(q.kv.count({ prefix: "topic/orders//l/" })), 50);

@@ -21,7 +21,7 @@ test("it moves with each renewal, and is told of soon after", async () => {
   const { world, remainingTimes, near } = await setUp(3_000);
   await world.advance(60_000);
   // Three renewals in each time to live.
-  assert.ok(remainingTimes.length >= 17 && remainingTimes.length <= 20, `told ${remainingTimes.length} times`);
+  assert.ok(remainingTimes.length >= 17 && remainingTimes.length <= 20, `notified ${remainingTimes.length} times`);
   // Found out within a tenth of the time to live.
   for (const remainingMs of remainingTimes)
     assert.ok(remainingMs > 8_500 && remainingMs <= 10_000, `${remainingMs} ms are left`);

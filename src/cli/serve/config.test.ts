@@ -150,17 +150,17 @@ describe("a setting that cannot be used is refused by name, with its value and w
   const m1 = { name: "m1", "initial-advertise-peer-urls": "http://10.0.0.1:2380" };
   const cases: readonly (readonly [string, ConfigInput, RegExp])[] = [
     ["unknown flag", { flags: { "data-dirr": "x" } }, /^--data-dirr "x" is unknown: did you mean data-dir\?$/],
-    ["far from any flag", { flags: { zzzzzz: "" } }, /^--zzzzzz is unknown: see quorate serve --help/],
+    ["far from any flag", { flags: { zzzzzz: "" } }, /unknown flag with no close match/],
     [
       "unknown variable",
       { env: { QUORATE_NAM: "x" } },
       /^environment variable QUORATE_NAM is unknown: did you mean name\?$/,
     ],
-    ["other nesting", { file: "name:\n  first: x" }, /q\.yaml:1: name does not support nested settings/],
+    ["other nesting", { file: "name:\n  first: x" }, /nested value/],
     ["discovery", { flags: { discovery: "x" } }, /v2 discovery is not supported; use --initial-cluster/],
     ["proxy", { flags: { proxy: "on" } }, /the v2 proxy is not supported/],
     [
-      "no number",
+      "not a number",
       { flags: { "max-txn-ops": "many" } },
       /^--max-txn-ops "many" is not a whole number of operations from 1 to 1000000$/,
     ],
@@ -172,9 +172,9 @@ describe("a setting that cannot be used is refused by name, with its value and w
     ],
     ["fraction", { flags: { "snapshot-count": "1000.5" } }, /^--snapshot-count "1000\.5"/],
     ["negative", { flags: { "history-budget-bytes": "-1" } }, /^--history-budget-bytes "-1"/],
-    ["no boolean", { flags: { "lease-reads": "yes" } }, /^--lease-reads "yes" is unknown: use true or false$/],
+    ["not a boolean", { flags: { "lease-reads": "yes" } }, /^--lease-reads "yes" is unknown: use true or false$/],
     [
-      "no duration",
+      "not a duration",
       { flags: { "watch-progress-notify-interval": "10" } },
       /^--watch-progress-notify-interval "10" is not a duration/,
     ],
@@ -189,12 +189,12 @@ describe("a setting that cannot be used is refused by name, with its value and w
       /^--initial-cluster-state "old" is unknown: use new or existing$/,
     ],
     [
-      "quorum of nobody",
+      "quorum of zero",
       { flags: { engine: "paxos", "phase2-quorum": "0" } },
       /^--phase2-quorum "0" is not a whole number/,
     ],
     [
-      "quorum of an engine that has majorities",
+      "phase 2 quorum with a majority-only engine",
       { flags: { engine: "zab" }, env: { QUORATE_PHASE2_QUORUM: "2" } },
       /^QUORATE_PHASE2_QUORUM "2" is not supported by --engine zab, which always uses a majority: remove it, or use --engine paxos$/,
     ],
@@ -202,37 +202,37 @@ describe("a setting that cannot be used is refused by name, with its value and w
     ["empty name", { flags: { name: " " } }, /^--name " " is empty/],
     ["name with =", { flags: { name: "a=b" } }, /^--name "a=b" contains a separator/],
     [
-      "no URL",
+      "not a URL",
       { flags: { "listen-client-urls": "localhost:2379" } },
       /^--listen-client-urls "localhost:2379" is not a URL of the form/,
     ],
     [
-      "listening on a name",
+      "host name in a listen URL",
       { flags: { "listen-client-urls": "http://db.example:2379" } },
       /cannot listen on host name db\.example; use a local IP address/,
     ],
     [
-      "one port for both",
+      "same port for clients and peers",
       { flags: { "listen-client-urls": "http://localhost:2380" } },
       /^--listen-peer-urls .* shares http:\/\/localhost:2380 with --listen-client-urls/,
     ],
     [
-      "everywhere, not advertised",
+      "wildcard listen address without an advertised URL",
       { flags: { "listen-client-urls": "http://0.0.0.0:2379" } },
       /^--listen-client-urls .* set --advertise-client-urls to a reachable URL/,
     ],
     [
-      "election too short",
+      "election timeout too short",
       { flags: { "heartbeat-interval": "500" } },
       /^--election-timeout "1000" is less than 5 times --heartbeat-interval \(500\): use at least 2500$/,
     ],
     [
-      "not in the cluster",
+      "member missing from the initial cluster",
       { flags: { ...m1, name: "m3", "initial-cluster": cluster } },
       /^--initial-cluster lists m1, m2, but not this member: add m3=http:\/\/10\.0\.0\.1:2380/,
     ],
     [
-      "other URL in the cluster",
+      "peer URL differs from the initial cluster",
       { flags: { name: "m1", "initial-cluster": cluster } },
       /^--initial-cluster has m1 at http:\/\/10\.0\.0\.1:2380, but --initial-advertise-peer-urls is http:\/\/localhost:2380/,
     ],
@@ -247,17 +247,17 @@ describe("a setting that cannot be used is refused by name, with its value and w
       /assigns http:\/\/10\.0\.0\.2:2380 to both m2 and m3/,
     ],
     [
-      "existing without a cluster",
+      "state existing without an initial cluster",
       { flags: { "initial-cluster-state": "existing" } },
       /^--initial-cluster-state "existing" requires --initial-cluster/,
     ],
     [
-      "existing but alone",
+      "state existing with no other members",
       { flags: { ...m1, "initial-cluster": "m1=http://10.0.0.1:2380", "initial-cluster-state": "existing" } },
       /but --initial-cluster-state is existing/,
     ],
     [
-      "no retention",
+      "invalid retention",
       { flags: { "auto-compaction-retention": "soon" } },
       /^--auto-compaction-retention "soon" is not a valid retention period/,
     ],

@@ -35,7 +35,7 @@ function runWorker(next: () => SeedOptions | null, done: (summary: SeedSummary) 
     worker.on("error", (error) => {
       const seed = running === null ? "" : ` in seed ${running.seed}`;
       reject(
-        new Error(`the simulation died${seed}: ${isError(error) ? error.message : String(error)}`, {
+        new Error(`the simulation crashed${seed}: ${isError(error) ? error.message : String(error)}`, {
           cause: error,
         }),
       );

@@ -16,7 +16,7 @@ function renderError(text: string): string {
     assert.equal(error.message.split("\n").length, 1);
     return error.message;
   }
-  throw new Error(`nothing is said against ${text}`);
+  throw new Error(`expected a TemplateError for ${text}`);
 }
 
 describe("templates", () => {

@@ -95,7 +95,7 @@ export class Renderer implements Disposable {
       const outcome = await this.#update(signal);
       if (outcome === "done") this.#backoff.reset();
       if (this.#changes === this.#rendered) {
-        await waitForEvent(this.#notifier.next, signal, outcome === "owed" ? this.#backoff.next() : null);
+        await waitForEvent(this.#notifier.next, signal, outcome === "retry" ? this.#backoff.next() : null);
       }
       await this.#debounce(signal);
     }
@@ -111,9 +111,9 @@ export class Renderer implements Disposable {
   }
 
   /** @returns "owed": something failed that may succeed later; "wrong": only a change can mend it */
-  async #update(signal: AbortSignal): Promise<"done" | "owed" | "wrong"> {
+  async #update(signal: AbortSignal): Promise<"done" | "retry" | "invalid"> {
     const texts = await this.#render(signal);
-    if (texts === null) return "owed";
+    if (texts === null) return "retry";
     this.#isReloadPending ??= await this.#hasReloadMarker();
     let needsRetry = false;
     let hasRenderError = false;
@@ -122,7 +122,7 @@ export class Renderer implements Disposable {
       else if (!(await this.#write(destination, text))) needsRetry = true;
     }
     if (this.#isReloadPending && !(await this.#runReloadCommand())) needsRetry = true;
-    return needsRetry ? "owed" : hasRenderError ? "wrong" : "done";
+    return needsRetry ? "retry" : hasRenderError ? "invalid" : "done";
   }
 
   /** All texts, null for one that cannot be made; null: aborted before all was known. */

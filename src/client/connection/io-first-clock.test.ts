@@ -18,13 +18,13 @@ describe("a timer that is due", () => {
     const clock = new ManualClock();
     const order: string[] = [];
     const ioFirst = ioFirstClock(clock, () => {
-      order.push("heard");
-      clock.soon(() => order.push("followed"));
+      order.push("polled");
+      clock.soon(() => order.push("scheduled"));
       return true;
     });
     ioFirst.after(10, () => order.push("ran"));
     clock.advance(10);
-    assert.deepEqual(order, ["heard", "followed", "ran"]);
+    assert.deepEqual(order, ["polled", "scheduled", "ran"]);
   });
 
   test("does not run when what was heard has cancelled it", () => {

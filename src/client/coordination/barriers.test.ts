@@ -98,11 +98,13 @@ test("so many begin together and end together, round after round", async () => {
     const indexesOf = (event: string): number[] =>
       log.flatMap((entry, index) => (entry === `${round} ${event}` ? [index] : []));
     assert.ok(
-      Math.max(...indexesOf("comes")) < Math.min(...indexesOf("begins")),
+      Math.max(...indexesOf("comes")) <
+        Math.min(...indexesOf("round ${round} began before all participants had arrived")),
       `round ${round} began before all had come`,
     );
     assert.ok(
-      Math.max(...indexesOf("ends")) < Math.min(...indexesOf("over")),
+      Math.max(...indexesOf("ends")) <
+        Math.min(...indexesOf("round ${round} was over before all participants had finished")),
       `round ${round} was over before all had ended`,
     );
   }
@@ -141,7 +143,7 @@ test("a double barrier is not held up by who died in it", async () => {
   assert.ok(left.pending && late.pending);
   await world.advance(8_000);
   assert.equal(left.value, "over");
-  assert.ok(late.pending, "it is alone in the next round");
+  assert.ok(late.pending, "the late participant is alone in the next round");
   const last = new Outcome(enter(one.source));
   await world.advance(1_000);
   assert.ok(late.value?.held && last.value?.held);

@@ -59,8 +59,8 @@ test("an add that is said to have had no effect has none, at whatever moment its
     await world.advance(5_000);
     codes.add(add.code);
     const sum = await world.runUntil(new Counter(world.join().source, "a").get());
-    if (add.code === undefined) assert.equal(sum, 5n, `done in ${timeoutMs} ms`);
-    else if (add.code === "TIMEOUT") assert.equal(sum, 4n, `said to be not done in ${timeoutMs} ms`);
+    if (add.code === undefined) assert.equal(sum, 5n, `succeeded with a timeout of ${timeoutMs} ms`);
+    else if (add.code === "TIMEOUT") assert.equal(sum, 4n, `reported TIMEOUT with a timeout of ${timeoutMs} ms`);
     else assert.equal(add.code, "OUTCOME_UNKNOWN", `in ${timeoutMs} ms`);
   }
   assert.deepEqual(codes, new Set(["OUTCOME_UNKNOWN", "TIMEOUT"]));

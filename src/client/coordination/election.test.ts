@@ -73,7 +73,7 @@ test("the highest number leads, and gets the office of a lower one handed over",
   const five = new Outcome(campaign(5));
   const four = new Outcome(campaign(4));
   await world.advance(500);
-  assert.ok(two.challenged.aborted && two.held, "it is asked before it must");
+  assert.ok(two.challenged.aborted && two.held, "the leader is challenged before it loses the leadership");
   await world.advance(1_000);
   assert.equal((two.signal.reason as { code: string }).code, "HANDED_OVER");
   assert.ok(five.value?.held && four.pending && five.value.fence > two.fence);
@@ -146,7 +146,7 @@ test("a candidate that gives up, or dies, stands in nobody's way", async () => {
   crashing.process.kill();
   await world.runUntil(leadership.resign());
   await world.advance(100);
-  assert.ok(last.pending, "the dead candidate is the highest until its lease ends");
+  assert.ok(last.pending, "the dead candidate has the highest rank until its lease expires");
   await world.advance(20_000);
   assert.ok(last.value?.held);
   await assert.rejects(new RankedElection(one.source, "a").campaign({ number: 0.5 }), { code: "INVALID_ARGUMENT" });

@@ -52,7 +52,7 @@ export class Hold implements HeldLock {
     drop: () => Promise<void> = () => session.writes.discard(key, revision),
   ) {
     session.assertHeld();
-    assert(revision > 0, `${what} is held with the fence ${revision}`);
+    assert(revision > 0, `${what} is held with the invalid fencing token ${revision}`);
     this.what = what;
     this.key = key;
     this.fence = BigInt(revision);

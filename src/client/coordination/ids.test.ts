@@ -73,7 +73,7 @@ test("one program's snowflakes grow, also when the clock goes back and another w
     store.random.uint32 = () => worker;
     for (let n = 0; n < 3; n++) {
       const id = await world.runUntil(ids.next());
-      assert.ok(id > last, `${id} was given after ${last}`);
+      assert.ok(id > last, `${id} was issued after ${last}`);
       assert.equal((id >> 12n) & 1_023n, BigInt(worker));
       last = id;
     }
@@ -131,7 +131,7 @@ test("so many in a window, all programs together", async () => {
   await world.advance(2_000);
   assert.ok((waiting.value ?? 0) >= 2_000);
   await world.advance(3_000);
-  assert.equal(world.server.keyspace.leases.size, 0, "leases that were not needed are gone");
+  assert.equal(world.server.keyspace.leases.size, 0, "unused leases are gone");
   assert.throws(() => new RateLimiter(world.client().store, "r", { limit: 0, windowMs: 1 }), {
     code: "INVALID_ARGUMENT",
   });

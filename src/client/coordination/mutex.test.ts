@@ -50,7 +50,7 @@ test("nothing waits in an uncontended lock: one transaction", async () => {
   const lock = await world.runUntil(new Mutex(source, "a").acquire());
   assert.equal(world.timeline.now - before, 1);
   await world.runUntil(lock.release());
-  assert.equal(world.timeline.now - before, 2, "and one to release it");
+  assert.equal(world.timeline.now - before, 2, "releasing takes one more round trip");
 });
 
 test("names that contain each other are different locks", async () => {
@@ -156,7 +156,7 @@ test("a waiter that dies holds up nobody for longer than its lease", async () =>
   await world.advance(10);
   two.process.kill();
   await world.advance(7_000);
-  assert.ok(third.pending, "the waiter before it left, but the lock is held");
+  assert.ok(third.pending, "the preceding waiter has expired, but the lock is still held");
   await world.runUntil(first.release());
   await world.advance(10);
   assert.ok(third.value?.held);

@@ -71,7 +71,7 @@ export class Reentry<Resource> {
       // One that was lost is gone with its session; the entries are those of another place now.
       if (this.#resource !== resource) return;
       this.#entryCount -= 1;
-      assert(this.#entryCount >= 0, "a place was left more often than it was entered");
+      assert(this.#entryCount >= 0, "a resource was released more often than it was acquired");
       if (this.#entryCount > 0) return;
       this.#resource = null;
       await this.#release(resource);

@@ -12,7 +12,7 @@ test("no more permits are held than there are, and who came first gets them firs
   await world.advance(10);
   const last = new Outcome(semaphore().acquire());
   await world.advance(10);
-  assert.ok(three.pending && last.pending, "one is free, but the one before it wants more");
+  assert.ok(three.pending && last.pending, "one permit is free, but the earlier waiter needs three");
   assert.equal(await world.runUntil(semaphore().tryAcquire()), null);
   assert.deepEqual(
     (await world.runUntil(semaphore().standing())).map(({ permits, holds }) => [permits, holds]),
@@ -64,9 +64,9 @@ test("a long line costs each who waits in it no more than there are permits", as
   const replies = await Promise.all(txn.mock.calls.map(async ({ result }) => await result));
   const responses = replies.flatMap((reply) => reply?.responses ?? []);
   const keysRead = responses.map((response) => (response.type === "range" ? response.result.kvs.length : 0));
-  assert.ok(Math.max(...keysRead) <= 3, `one read ${Math.max(...keysRead)} others`);
+  assert.ok(Math.max(...keysRead) <= 3, `a single read returned ${Math.max(...keysRead)} keys`);
   const { events } = world.server.hub.counters;
-  assert.ok(events <= 50 * 2 * 3, `all were told of ${events} who left`);
+  assert.ok(events <= 50 * 2 * 3, `the waiters received ${events} watch events`);
 });
 
 test("all who use a name must agree on the number", async () => {

@@ -101,7 +101,7 @@ export class SnowflakeIds {
       }
     }
     if (time >= worker.until) return null;
-    assert(time > worker.time || sequence > worker.sequence, "an id would be given twice");
+    assert(time > worker.time || sequence > worker.sequence, "an ID would be issued twice");
     worker.time = time;
     worker.sequence = sequence;
     return (BigInt(time) << (WORKER_BITS + SEQUENCE_BITS)) | (worker.number << SEQUENCE_BITS) | BigInt(sequence);

@@ -136,7 +136,7 @@ export class WaitQueue {
         const { createRevision } = ahead;
         assert(
           createRevision < waiter.revision,
-          `${this.description}: place ${waiter.revision} was to wait for ${createRevision}, which came later`,
+          `${this.description}: the waiter at revision ${waiter.revision} would wait for the later waiter at ${createRevision}`,
         );
         await this.waitForDeletion(ahead.key, view.revision, ctx);
         backoff.reset();

@@ -11,7 +11,7 @@ test("a cache follows its range, and is as new as the store after a refresh", as
   assert.equal(cache.get("a")?.value, "1");
   reader.store.faults.latencyMs = () => 50;
   await world.runUntil(writer.put("c/b", "2"));
-  assert.equal(cache.size, 1, "the news is on its way");
+  assert.equal(cache.size, 1, "the watch event has not arrived yet");
   await world.runUntil(cache.refresh());
   assert.deepEqual(
     cache.entries().map(({ key, value }) => `${key}=${value}`),

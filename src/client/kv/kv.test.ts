@@ -61,7 +61,11 @@ test("an entry can be looked at, on the console and as JSON", async () => {
   assert.deepEqual(JSON.parse(JSON.stringify(entry)), expected);
   assert.equal(inspect(entry), inspect(expected));
   await world.runUntil(kv.of(bytes).put("a", Uint8Array.of(65, 255)));
-  assert.match(inspect(await world.runUntil(kv.get("a"))), /value: 'A\ufffd'/, "what is no text is no reason to throw");
+  assert.match(
+    inspect(await world.runUntil(kv.get("a"))),
+    /value: 'A\ufffd'/,
+    "inspecting a value that is not valid UTF-8 must not throw",
+  );
 });
 
 test("a schema checks what is written and what is read, and says where it is wrong", async () => {
@@ -194,7 +198,7 @@ test("a range comes in pages of one revision, in either order", async () => {
   const pages = kv.range({ prefix: "p/" }, { pageSize: 2 });
   await world.runUntil(pages.next());
   await world.runUntil(kv.delete({ prefix: "p/" }));
-  assert.equal(await keys(pages), "123456789", "the rest of what was there when it began");
+  assert.equal(await keys(pages), "123456789", "later pages are read at the revision of the first page");
 });
 
 test("a namespace is a keyspace of its own", async () => {

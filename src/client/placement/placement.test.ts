@@ -330,7 +330,7 @@ describe("bounded loads", () => {
         `${node.id} has ${load(node)} of ${n + 1}`,
       );
     });
-    assert(onOwner > 3_500, `${onOwner} of 5000 are at home`);
+    assert(onOwner > 3_500, `${onOwner} of 5000 keys are on their owner`);
   });
 
   test("who is excluded gets nothing, and a factor of 1 or less is refused", () => {

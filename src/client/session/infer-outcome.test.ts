@@ -25,22 +25,27 @@ const claim = { compare: [isAbsent("c"), isCreatedAt("m", 20)], success: [putOp(
 const settle = { compare: [isCreatedAt("c", 40)], success: [deleteOp("m"), deleteOp("c")], failure: [] };
 
 const cases = [
-  ["a claim that is there since then was made", claim, { c: [TXN_REVISION, TXN_REVISION], m: [20, 20] }, true],
-  ["another's claim that was there before: it was not", claim, { c: [49, 49], m: [20, 20] }, false],
-  ["a claim of later: nobody knows", claim, { c: [51, 51], m: [20, 20] }, null],
-  ["no claim any more: nobody knows", claim, { m: [20, 20] }, null],
-  ["a message that was made anew before: its condition failed", claim, { m: [30, 30] }, false],
-  ["what was to be deleted and is there since before: it was not", settle, { m: [20, 20] }, false],
-  ["what was to be deleted came again later: nobody knows", settle, { m: [60, 60] }, null],
-  ["no condition can fail", { compare: [], success: [deleteOp("m")], failure: [] }, {}, true],
   [
-    "a range that holds what is older was not empty",
+    "a put was applied if its key has the transaction's revision",
+    claim,
+    { c: [TXN_REVISION, TXN_REVISION], m: [20, 20] },
+    true,
+  ],
+  ["a put was not applied if its key has an earlier revision", claim, { c: [49, 49], m: [20, 20] }, false],
+  ["the outcome of a put is unknown if its key has a later revision", claim, { c: [51, 51], m: [20, 20] }, null],
+  ["the outcome of a put is unknown if its key is missing", claim, { m: [20, 20] }, null],
+  ["a write was not applied if a compared key was recreated before the transaction", claim, { m: [30, 30] }, false],
+  ["a delete was not applied if its key predates the transaction and still exists", settle, { m: [20, 20] }, false],
+  ["the outcome of a delete is unknown if its key was created after the transaction", settle, { m: [60, 60] }, null],
+  ["a write without conditions was applied", { compare: [], success: [deleteOp("m")], failure: [] }, {}, true],
+  [
+    "a write that requires an empty range was not applied if the range has an older key",
     { ...settle, compare: [isAbsent("a", "b")] },
     { ab: [3, 3] },
     false,
   ],
   [
-    "a range that holds what is newer says nothing",
+    "the outcome of a write that requires an empty range is unknown if the range has only newer keys",
     { ...settle, compare: [isAbsent("a", "b")] },
     { ab: [70, 70] },
     null,

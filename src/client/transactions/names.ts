@@ -40,7 +40,7 @@ export function leaseOfSlot(slot: string): string {
 
 export function transactionName({ realm, slot, epoch }: NameParts): TransactionName {
   const name = `${TRANSACTION_PREFIX}${realm}-${slot}-${epoch.toString(36)}`;
-  assert(NAME.test(name) && name.length <= MAX_NAME_LENGTH, `a transaction is called ${name}`);
+  assert(NAME.test(name) && name.length <= MAX_NAME_LENGTH, `invalid transaction name ${name}`);
   return name;
 }
 

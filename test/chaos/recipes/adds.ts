@@ -67,11 +67,11 @@ export class AddLedger {
       const max = outcome === "not made" ? 0 : 1;
       const min = outcome === "made" ? 1 : 0;
       if (times < min || times > max) {
-        faults.push(`add ${number} to ${target.counter} (its caller knows: ${outcome}) was made ${times} times`);
+        faults.push(`add ${number} to ${target.counter} (reported outcome: ${outcome}) was applied ${times} times`);
       }
     }
     for (const [counter, remainder] of remainders)
-      if (remainder !== 0n) faults.push(`${counter} has ${remainder} that nobody added`);
+      if (remainder !== 0n) faults.push(`${counter} has a remainder of ${remainder} that no add explains`);
     return { faults, unknownApplied };
   }
 }

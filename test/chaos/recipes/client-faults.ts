@@ -31,7 +31,7 @@ function randomCompetitor({ competitors }: Competition, random: Seeded): Competi
 /** In the order in which they take turns. */
 export const CLIENT_FAULTS: readonly ClientFault[] = [
   {
-    name: "SIGSTOP of a holder that writes, until another does",
+    name: "SIGSTOP of a writing holder until another holder writes",
     async inject(competition, random) {
       const { referee } = competition;
       const domain = random.pick(DOMAINS_WITH_WRITES);
@@ -55,7 +55,7 @@ export const CLIENT_FAULTS: readonly ClientFault[] = [
     },
   },
   {
-    name: "a client cut from all members",
+    name: "a client partitioned from all members",
     async inject(competition, random) {
       const client = randomCompetitor(competition, random);
       const cutMs = random.below(BEYOND_LEASE_MS);
@@ -75,7 +75,7 @@ export const CLIENT_FAULTS: readonly ClientFault[] = [
     },
   },
   {
-    name: "a client cut from one member",
+    name: "a client partitioned from one member",
     async inject(competition, random) {
       const client = randomCompetitor(competition, random);
       const member = random.below(client.links.endpoints.length);

@@ -58,7 +58,7 @@ export class Competition {
       WORKLOADS.map((use) => this.referee.uses(competitor.name, use));
     const before = new Map(this.competitors.map((competitor) => [competitor, uses(competitor)]));
     await eventually(
-      "everybody gets everything",
+      "every competitor uses every recipe",
       () => {
         if (this.#violations.length > 0) return;
         const waiting = [...before].flatMap(([competitor, counts]) => {
@@ -88,7 +88,7 @@ export class Competition {
     this.competitors = [];
     this.referee.stopAll();
     for (const competitor of competitors) {
-      const exitStatus = await within(`${competitor.name} ends by itself`, STOPPED_WITHIN_MS, competitor.ended);
+      const exitStatus = await within(`${competitor.name} exits`, STOPPED_WITHIN_MS, competitor.ended);
       assert(exitStatus === "exit code 0", `${competitor.name} ended with ${exitStatus}:\n${competitor.log}`);
     }
   }
@@ -108,7 +108,7 @@ export class Competition {
     this.competitors.push(competitor);
     void competitor.ended.then((exitStatus) => {
       if (this.competitors.includes(competitor)) {
-        this.unexpectedExits.push(`${name} ended by itself with ${exitStatus}:\n${competitor.log}`);
+        this.unexpectedExits.push(`${name} exited unexpectedly with ${exitStatus}:\n${competitor.log}`);
       }
     });
   }

@@ -200,7 +200,7 @@ async function addOnce(kind: CounterKind, counterOf: (name: string) => Adder): P
   try {
     const sum = await counterOf(target.counter).add(target.delta, randomTimeout());
     if (timesApplied(sum, target) !== 1) {
-      const message = `add ${number} to ${target.counter} gave ${sum}, in which it is ${timesApplied(sum, target)} times`;
+      const message = `add ${number} to ${target.counter} returned ${sum}, which includes it ${timesApplied(sum, target)} times`;
       refereeConnection.notify({ type: "broken", message });
     }
   } catch (error) {

@@ -79,12 +79,12 @@ describe("adds", () => {
       [299, 3],
     ]) {
       const { faults } = log.audit(sums((number) => (number === wrong ? (times ?? 0) : correct(number))));
-      assert.equal(faults.length, 1, `add ${wrong} made ${times} times: ${faults.join("; ")}`);
+      assert.equal(faults.length, 1, `increment ${wrong} applied ${times} times: ${faults.join("; ")}`);
     }
     assert.equal(
       log.audit(sums(correct).set("plain/1", 4n ** 200n)).faults.length,
       14 + 1,
-      "14 are gone, and one is foreign",
+      "expected 14 lost increments and one that no client requested",
     );
   });
 });

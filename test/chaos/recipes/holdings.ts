@@ -23,7 +23,7 @@ export class Holdings {
     this.#held.set(domain, byToken);
     const known = byToken.get(fence);
     if (known !== undefined && known.grant !== grant) {
-      this.duplicateTokens.push(`${domain}: fence ${fence} was given to ${known.grant} and to ${grant}`);
+      this.duplicateTokens.push(`${domain}: fencing token ${fence} was given to both ${known.grant} and ${grant}`);
     }
     const first = Math.min(at, known?.first ?? at);
     const last = Math.max(at, known?.last ?? at);
@@ -75,5 +75,5 @@ export function findOrderViolations(holdings: readonly Holding[], limit: number)
 const ORDER_WINDOW = 50;
 
 function formatHolding({ grant, fence, first, last }: Holding): string {
-  return `${grant} with fence ${fence} from ${first} to ${last}`;
+  return `${grant} with fencing token ${fence} from ${first} to ${last}`;
 }

@@ -27,21 +27,21 @@ function partition(name: string, cut: (cluster: ClusterUnderTest, links: Proxied
 
 /** In the order in which they take turns. */
 export const PARTITION_FAULTS: readonly Fault[] = [
-  partition("the leader cut off from all", async (cluster, links) => {
+  partition("leader isolated from all members", async (cluster, links) => {
     const leader = await cluster.leader();
     links.cut([leader], cluster.others(leader));
     return leader.name;
   }),
-  partition("a leader that hears but is not heard", async (cluster, links) => {
+  partition("leader can receive but not send", async (cluster, links) => {
     const leader = await cluster.leader();
     for (const other of cluster.others(leader)) links.cutOneWay(leader, other);
     return leader.name;
   }),
-  partition("all members apart", async (cluster, links) => {
+  partition("every member isolated", async (cluster, links) => {
     for (const member of cluster.members) links.cut([member], cluster.others(member));
     return "all";
   }),
-  partition("a leader that is heard but hears nothing", async (cluster, links) => {
+  partition("leader can send but not receive", async (cluster, links) => {
     const leader = await cluster.leader();
     for (const other of cluster.others(leader)) links.cutOneWay(other, leader);
     return leader.name;

@@ -38,7 +38,7 @@ export class AttemptLog {
         for (const [earlierFence, checkpointed] of checkpointedSteps) {
           if (earlierFence < fence && checkpointed > step) {
             violations.push(
-              `${task}: fence ${earlierFence} had made step ${checkpointed}, and fence ${fence} began with ${step}`,
+              `${task}: the attempt with fencing token ${earlierFence} checkpointed step ${checkpointed}, but the one with token ${fence} started from step ${step}`,
             );
           }
         }

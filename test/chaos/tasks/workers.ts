@@ -49,7 +49,7 @@ const started = Array.from({ length: workers }, () => {
         if (stall) await stop.promise;
       }
       if (n % 10 === 1) await context.guard.put(`chaos/guarded/${n}`, `${fence}`);
-      if (n % 50 === 3 && attempt === 1) throw new Error("stumbles");
+      if (n % 50 === 3 && attempt === 1) throw new Error("simulated failure of the first attempt");
       context.effect(`chaos/effect/${n}`, String(n * n));
       return n * n;
     },

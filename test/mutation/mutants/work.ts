@@ -63,7 +63,7 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: messageGroup,
-        text: '      if (settlement === "gone") return true;',
+        text: '      if (settlement === "removed") return true;',
         replacement: "      if (settlement !== null) return true;",
       },
     ],
@@ -152,10 +152,10 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: delivery,
-        text: '    await this.#commitSettlement("back", [deleteOp(message.key), putDelayed, ...extraOps(location)]);',
+        text: '    await this.#commitSettlement("requeued", [deleteOp(message.key), putDelayed, ...extraOps(location)]);',
         replacement:
           "    await this.#parts.claim.write({ request: { compare: [], success: [deleteOp(message.key)], failure: [] } });\n" +
-          '    await this.#commitSettlement("back", [putDelayed, ...extraOps(location)]);',
+          '    await this.#commitSettlement("requeued", [putDelayed, ...extraOps(location)]);',
       },
     ],
   },

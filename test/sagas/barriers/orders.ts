@@ -88,7 +88,7 @@ export async function checkEveryOrder(service: Service): Promise<void> {
     await Promise.all(pair.map(call));
     // Whoever asks again is told what it has come to; then it is undone, if it was done.
     await call("cancel");
-    assert.equal(await service.sum(), before, `${pair.join(" and ")} at once`);
+    assert.equal(await service.sum(), before, `${pair.join(" and ")} concurrently`);
     assert.equal(await call("try"), (await call("try")) === "duplicate" ? "duplicate" : "STEP_REFUSED");
     assert.equal(await service.sum(), before);
   }

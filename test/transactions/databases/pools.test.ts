@@ -52,7 +52,9 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
     await rolledBack.handle.query("INSERT INTO t VALUES (3, 3)");
     await rolledBack.rollback(CALL);
     await participant.close();
-    await eventually("all are back", () => assert.equal(pool.idleCount, pool.totalCount), { withinMs: 5_000 });
+    await eventually("all connections are back in the pool", () => assert.equal(pool.idleCount, pool.totalCount), {
+      withinMs: 5_000,
+    });
     const states = await Promise.all(
       Array.from({ length: 4 }, async () => {
         const client = await pool.connect();

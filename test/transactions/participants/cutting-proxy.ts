@@ -41,7 +41,7 @@ export class CuttingProxy {
     });
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     const address = server.address();
-    if (address === null || typeof address === "string") throw new Error("the door has no port");
+    if (address === null || typeof address === "string") throw new Error("the proxy has no port");
     return new CuttingProxy(server, sockets, address.port);
   }
 

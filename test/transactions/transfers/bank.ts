@@ -78,8 +78,8 @@ export class Bank {
     this.workers = [];
     for (const worker of workers) worker.stop();
     for (const worker of workers) {
-      const exitStatus = await within(`${worker.name} ends by itself`, STOPPED_WITHIN_MS, worker.ended);
-      assert(exitStatus === "exit code 0", `${worker.name} ended with ${exitStatus}:\n${worker.log}`);
+      const exitStatus = await within(`${worker.name} exits`, STOPPED_WITHIN_MS, worker.ended);
+      assert(exitStatus === "exit code 0", `${worker.name} exited with ${exitStatus}:\n${worker.log}`);
     }
   }
 
@@ -165,7 +165,7 @@ export class Bank {
     this.workers.push(worker);
     void worker.ended.then((exitStatus) => {
       if (this.workers.includes(worker))
-        this.unexpectedErrors.push(`${name} ended by itself with ${exitStatus}:\n${worker.log}`);
+        this.unexpectedErrors.push(`${name} exited unexpectedly with ${exitStatus}:\n${worker.log}`);
     });
     try {
       await within(`${name} is ready`, READY_WITHIN_MS, Promise.race([worker.ready, worker.ended]));

@@ -22,7 +22,7 @@ async function killAndRestart(
   await server.kill();
   await delay(downtimeMs);
   await server.restart();
-  return `${downtimeMs} ms away`;
+  return `down for ${downtimeMs} ms`;
 }
 
 /** Of workers, databases and members in turn. */
@@ -47,7 +47,7 @@ export const FAULTS: readonly Fault[] = [
       await leader.end("SIGKILL");
       await delay(downtimeMs);
       leader.start();
-      return `${leader.name}, ${downtimeMs} ms away`;
+      return `${leader.name}, down for ${downtimeMs} ms`;
     },
   },
   {
@@ -55,7 +55,7 @@ export const FAULTS: readonly Fault[] = [
     inject: ({ postgres }, random) => killAndRestart(postgres, random),
   },
   {
-    name: "SIGSTOP of a worker, beyond its session",
+    name: "SIGSTOP of a worker until its session expires",
     async inject(bank, random) {
       const worker = random.pick(bank.workers);
       const frozenMs = BEYOND_LEASE_MS + random.below(1_000);
@@ -83,7 +83,7 @@ export const FAULTS: readonly Fault[] = [
       await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
       await delay(downtimeMs);
       for (const member of cluster.members) member.start();
-      return `${downtimeMs} ms away`;
+      return `down for ${downtimeMs} ms`;
     },
   },
   {

@@ -34,7 +34,7 @@ export class Ledger {
 
   recordOutcome(id: string, outcome: Outcome, cause: string): void {
     const entry = this.#entries.get(id);
-    if (entry === undefined) throw new Error(`the transfer ${id} ended without a beginning`);
+    if (entry === undefined) throw new Error(`transfer ${id} ended but was never started`);
     entry.outcome = outcome;
     if (cause === "") return;
     const reason = `${outcome}: ${cause.slice(0, 60)}`;
@@ -61,18 +61,18 @@ export class Ledger {
     for (const { transfer, outcome } of this.#entries.values()) {
       const participants = [...participantsOf(transfer)];
       const seen = participants.filter((participant) => contents.get(participant)?.applied.has(transfer.id) === true);
-      const description = `${transfer.id} (${outcome ?? "its worker was killed"}), over ${participants.join(", ")}`;
+      const description = `${transfer.id} (${outcome ?? "its worker was killed"}), across ${participants.join(", ")}`;
       if (seen.length > 0 && seen.length < participants.length)
-        violations.push(`${description}: made only at ${seen.join(", ")}`);
+        violations.push(`${description}: applied only in ${seen.join(", ")}`);
       if (outcome === "committed" && seen.length === 0)
-        violations.push(`${description}: was acknowledged, and is lost`);
+        violations.push(`${description}: was acknowledged, but is lost`);
       if (outcome === "aborted" && seen.length > 0)
-        violations.push(`${description}: was aborted, and is made at ${seen.join(", ")}`);
+        violations.push(`${description}: was aborted, but is applied in ${seen.join(", ")}`);
       if (seen.length === participants.length) applied.push(transfer);
     }
     for (const [participant, { balances, applied: ids }] of contents) {
       for (const id of ids)
-        if (!this.#entries.has(id)) violations.push(`${participant} has ${id}, which nobody has begun`);
+        if (!this.#entries.has(id)) violations.push(`${participant} has transfer ${id}, which no worker started`);
       for (let account = 0; account < ACCOUNTS_PER_PARTICIPANT; account++) {
         const expected =
           INITIAL_BALANCE + sum(applied.flatMap(({ moves }) => moves.filter(isAt(participant, account))));

@@ -40,7 +40,7 @@ const OUTCOME_BY_ERROR_CODE: ReadonlyMap<string, Outcome> = new Map([
   ["OUTCOME_UNKNOWN", "unknown"],
   ["TRANSACTION_ABORTED", "aborted"],
 ]);
-const DELIBERATE_ABORT = "the worker has changed its mind";
+const DELIBERATE_ABORT = "the worker aborted the transfer on purpose";
 
 const settings = JSON.parse(process.argv[2] ?? "{}") as WorkerSettings;
 const random = seeded(settings.seed);
@@ -136,7 +136,7 @@ async function applyMove(tx: GlobalTransaction, id: string, { participant, accou
   if (participant === "kv") {
     const kv = tx.on(q.kv);
     const balance = (await kv.get(`bank/account/${account}`))?.text();
-    if (balance === undefined) throw new Error(`account ${account} is not there for ${id}`);
+    if (balance === undefined) throw new Error(`account ${account} not found in transfer ${id}`);
     await kv.put(`bank/account/${account}`, String(Number(balance) + delta));
     return;
   }

@@ -31,7 +31,7 @@ class RecordedStream {
         ended: (error) => this.ends.push(error),
       },
     );
-    assert.equal(this.ends.length, 0, "not before open has returned");
+    assert.equal(this.ends.length, 0, "ended must not be called before open returns");
   }
 }
 
@@ -39,7 +39,7 @@ function createChannel(): { t: TestClient; createChannel: GrpcChannel; lost: Err
   const lost: Error[] = [];
   const t = new TestClient();
   const grpcChannel = new GrpcChannel({ endpoint: "here:1", client: t.client, maxRequestBytes: 100, clock: t.clock });
-  t.onShutdown = () => grpcChannel.lose(t.shutdownReasons[0] ?? new Error("it was not told why"));
+  t.onShutdown = () => grpcChannel.lose(t.shutdownReasons[0] ?? new Error("no shutdown reason was recorded"));
   grpcChannel.onLost((reason) => lost.push(reason));
   return { t, createChannel: grpcChannel, lost };
 }

@@ -256,7 +256,7 @@ test("options that cannot be used are named", async () => {
 
 const hasOpenssl = spawnSync("openssl", ["version"]).status === 0;
 
-describe("encrypted", { skip: !hasOpenssl && "there is no openssl to make certificates with" }, () => {
+describe("encrypted", { skip: !hasOpenssl && "openssl is needed to create certificates" }, () => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-tls-"));
   let server: grpc.Server;
   let port: number;

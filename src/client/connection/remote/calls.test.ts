@@ -22,7 +22,7 @@ function threeMembers(world: StoreFixture): ScriptedMember[] {
 
 function connectedMember(members: readonly ScriptedMember[]): ScriptedMember {
   const [used] = members.filter(({ connections }) => connections > 0);
-  assert.ok(used !== undefined, "none is in use");
+  assert.ok(used !== undefined, "no member is connected");
   return used;
 }
 
@@ -53,7 +53,11 @@ describe("which member is asked", () => {
     first.on(methods.put, throwing(errorResponse(etcdErrors.noLeader())));
     const reply = await world.runUntil(store.put(putRequest("a", "1")));
     assert.equal(reply.header.revision, 6);
-    assert.equal(first.callsOf(methods.put).length, 1, "it had no effect there, so it is made elsewhere");
+    assert.equal(
+      first.callsOf(methods.put).length,
+      1,
+      "the write had no effect on the first member, so it is retried on another",
+    );
     await world.runUntil(store.put(putRequest("a", "2")));
     assert.equal(first.callsOf(methods.put).length, 1);
     assert.equal(first.callsOf(methods.put)[0]?.metadata["hasleader"], "true");
@@ -70,7 +74,7 @@ describe("which member is asked", () => {
     const tookMs = world.clock.now() - startedAt;
     assert.ok(tookMs >= 2_000 && tookMs < 2_100, `${tookMs} ms`);
     await world.runUntil(store.range(rangeRequest("a"), { timeoutMs: 4_000 }));
-    assert.ok(world.clock.now() - startedAt < 2_200, "the next does not wait for it again");
+    assert.ok(world.clock.now() - startedAt < 2_200, "the next read does not wait for the frozen member");
   });
 
   test("endpoints that do not answer at all cost a moment, not their time to connect", async () => {
@@ -128,18 +132,18 @@ describe("which member is asked", () => {
 
 describe("a write", () => {
   const cases: [string, Error, boolean][] = [
-    ["a connection that breaks under it", failure("UNAVAILABLE", GrpcStatus.unavailable, true), true],
-    ["a time out of the member", errorResponse(etcdErrors.timeout()), true],
-    ["a time out for the leader's failure", errorResponse(etcdErrors.timeoutDueToLeaderFail()), true],
-    ["a member that stops", errorResponse(etcdErrors.serverStopped()), true],
-    ["a change of leader", errorResponse(etcdErrors.leaderChanged()), true],
+    ["a lost connection", failure("UNAVAILABLE", GrpcStatus.unavailable, true), true],
+    ["a timeout on the member", errorResponse(etcdErrors.timeout()), true],
+    ["a timeout caused by leader failure", errorResponse(etcdErrors.timeoutDueToLeaderFail()), true],
+    ["a stopping member", errorResponse(etcdErrors.serverStopped()), true],
+    ["a leader change", errorResponse(etcdErrors.leaderChanged()), true],
     ["an unknown error", failure("UNKNOWN", GrpcStatus.unknown, true), true],
-    ["an answer that cannot be taken", failure("RESPONSE_TOO_LARGE", GrpcStatus.resourceExhausted, true), true],
-    ["an answer that cannot be read", failure("MALFORMED_RESPONSE", GrpcStatus.dataLoss, true), true],
-    ["a refusal of what is asked", errorResponse(etcdErrors.keyNotProvided()), false],
-    ["a lack of space at a Quorate member", fromQuorate(errorResponse(etcdErrors.noSpace())), false],
-    ["a refusal of who asks", errorResponse(etcdErrors.permissionDenied()), false],
-    ["a request that cannot be sent", failure("REQUEST_TOO_LARGE", GrpcStatus.invalidArgument, false), false],
+    ["an oversize response", failure("RESPONSE_TOO_LARGE", GrpcStatus.resourceExhausted, true), true],
+    ["a malformed response", failure("MALFORMED_RESPONSE", GrpcStatus.dataLoss, true), true],
+    ["an invalid-argument error", errorResponse(etcdErrors.keyNotProvided()), false],
+    ["NOSPACE from a Quorate member", fromQuorate(errorResponse(etcdErrors.noSpace())), false],
+    ["a permission error", errorResponse(etcdErrors.permissionDenied()), false],
+    ["a client-side size limit error", failure("REQUEST_TOO_LARGE", GrpcStatus.invalidArgument, false), false],
   ];
   for (const [description, error, isOutcomeUnknown] of cases) {
     test(`${description} ${isOutcomeUnknown ? "leaves its outcome unknown" : "is passed on"}, and it is never repeated`, async () => {

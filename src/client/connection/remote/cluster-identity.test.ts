@@ -94,7 +94,7 @@ describe("a new generation", () => {
       assert.equal(
         world.a.callsOf(methods.range).length,
         reads + 1,
-        "no floor of the old cluster forces a second read",
+        "the old cluster's revision must not force a second read",
       );
     });
 

@@ -66,7 +66,7 @@ describe("a read is", () => {
     lagging.memberRevision = 3;
     assert.equal(await lagging.read({ consistency: "session" }), 3, "nothing was read before");
     await lagging.world.runUntil(lagging.store.put(putRequest("a", "1")));
-    assert.equal(await lagging.read({ consistency: "session" }), 11, "its own write");
+    assert.equal(await lagging.read({ consistency: "session" }), 11, "reads its own write");
     lagging.memberRevision = 11;
     lagging.reads.length = 0;
     assert.equal(await lagging.read({ consistency: "session" }), 11);
@@ -75,25 +75,25 @@ describe("a read is", () => {
     assert.equal(await lagging.read({ consistency: "session" }), 20);
     lagging.memberRevision = 12;
     lagging.clusterRevision = 21;
-    assert.equal(await lagging.read({ consistency: "session" }), 21, "what was read once is not unread");
+    assert.equal(await lagging.read({ consistency: "session" }), 21, "reads are monotonic");
   });
 
   test("no staler than a bound: held against what the cluster said, and when it was asked", async () => {
     const lagging = new LaggingMember();
     const bound = { consistency: { maxStalenessMs: 1_000 } };
     lagging.memberRevision = 3;
-    assert.equal(await lagging.read(bound), 10, "nothing is known yet");
+    assert.equal(await lagging.read(bound), 10, "no cluster revision is known yet");
     assert.deepEqual(lagging.reads, ["cluster"]);
     lagging.memberRevision = 10;
     lagging.clusterRevision = 15;
     await lagging.world.advance(900);
     lagging.reads.length = 0;
-    assert.equal(await lagging.read(bound), 10, "10 was the cluster's less than a second ago");
+    assert.equal(await lagging.read(bound), 10, "revision 10 was current less than a second ago");
     assert.deepEqual(lagging.reads, ["here"]);
     await lagging.world.advance(200);
-    assert.equal(await lagging.read(bound), 15, "nobody has asked the cluster for more than a second");
+    assert.equal(await lagging.read(bound), 15, "the last linearizable read was more than a second ago");
     lagging.memberRevision = 12;
-    assert.equal(await lagging.read(bound), 15, "the member is behind what the cluster was a second ago");
+    assert.equal(await lagging.read(bound), 15, "the member is behind the revision of the last linearizable read");
   });
 
   test("of a revision that the member does not have yet, made of the cluster", async () => {

@@ -59,7 +59,7 @@ describe("a renewal", () => {
       };
     }
     const { sentAt } = await world.runUntil(world.store(members).keepLeaseAlive(7n));
-    assert.ok(sentAt >= 200, `sent at ${sentAt}: the one before was never answered`);
+    assert.ok(sentAt >= 200, `sentAt is ${sentAt}, but the first attempt got no response`);
   });
 
   test("leaves a member that does not answer while there is time for another", async () => {
@@ -89,7 +89,7 @@ describe("a renewal", () => {
     const sent = world.clock.now();
     const second = await world.runUntil(store.keepLeaseAlive(7n));
     assert.equal(second.sentAt, sent);
-    assert.ok(world.clock.now() >= sent + 200, "its own answer, not the one that was on its way");
+    assert.ok(world.clock.now() >= sent + 200, "the second renewal must wait for its own response");
     assert.equal(countStreams(members), 1);
   });
 

@@ -129,7 +129,7 @@ async function runScenario(seed: number): Promise<void> {
     assert.deepEqual(
       revisions,
       [...new Set(revisions)].sort((a, b) => a - b),
-      `${name}: in order, none twice`,
+      `${name}: revisions must be strictly increasing`,
     );
   }
   await store.close();

@@ -130,7 +130,11 @@ describe("a watch", () => {
       message: /at revision 2, but the client has already seen revision 10/,
     });
     assert.deepEqual(batches, ["10:a"]);
-    assert.equal(await world.runUntil(store.watch(watchRequest("a")).ready), 3, "what was seen before counts no more");
+    assert.equal(
+      await world.runUntil(store.watch(watchRequest("a")).ready),
+      3,
+      "revisions seen before the restore must be ignored",
+    );
   });
 
   test("goes on if what is gone is only what it did not need", async () => {
@@ -199,7 +203,7 @@ describe("a watch", () => {
       store.watch(watchRequest("d")),
     ];
     await world.runUntil(Promise.all([stopped.ready, aborted.ready, closed.ready]));
-    assert.equal(streams.length, 1, "all on one");
+    assert.equal(streams.length, 1, "all watches must share one stream");
     stream(0).send(response(1, 11, { events: [put("a", 11)] }));
     const first = (async () => {
       for await (const batch of stopped) return batch.revision;
@@ -250,9 +254,9 @@ describe("a consumer that does not take", () => {
     const late = consume(slow);
     await world.advance(10);
     const [, , recreated] = receivedRequests(stream(0), "createRequest");
-    assert.ok(recreated !== undefined, "it is made again");
+    assert.ok(recreated !== undefined, "the watch must be recreated");
     assert.equal(Number(recreated.startRevision), 10 + late.batches.length);
-    assert.ok(late.batches.length < 10, "no more was kept than it may");
+    assert.ok(late.batches.length < 10, "the buffer must stay within its limit");
     const rest = revisions.slice(late.batches.length - 1).map((revision) => put("a", revision));
     stream(0).send(response(Number(recreated.watchId), 30, { events: rest }));
     await world.advance(10);

@@ -62,14 +62,14 @@ export class MemoryFaults {
 }
 
 export function unavailable(): QuorateError {
-  return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, "no member can be reached: ordered by the test");
+  return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, "no member can be reached: injected by the test");
 }
 
 export function outcomeUnknown(reason: string): QuorateError {
   return new QuorateError(
     "OUTCOME_UNKNOWN",
     GrpcStatus.unavailable,
-    `the write may or may not have taken effect (${reason}): read to find out before it is repeated`,
+    `the write may or may not have taken effect (${reason}): check the current state before retrying`,
     { retryable: false },
   );
 }

@@ -186,7 +186,7 @@ export class MemoryStore implements Store {
       const compacted = new QuorateError(
         "COMPACTED",
         GrpcStatus.outOfRange,
-        `changes from revision ${firstRevision} on are compacted: read anew, and watch from there`,
+        `revision ${firstRevision} has been compacted: read the current state and watch from there`,
       );
       try {
         const watcher = server.hub.watch(
@@ -274,7 +274,7 @@ export class MemoryStore implements Store {
       if (unknown === null) {
         this.#roundTrip(run, call);
       } else {
-        const respond = (): void => call.reject(outcomeUnknown("ordered by the test"));
+        const respond = (): void => call.reject(outcomeUnknown("injected by the test"));
         const apply = (): void => {
           try {
             run();
@@ -316,7 +316,7 @@ export class MemoryStore implements Store {
     return new Promise((resolve, reject) => {
       if (this.#closed) return reject(closed());
       if (signal?.aborted === true) return reject(aborted(signal));
-      if (!(timeoutMs > 0)) return reject(storeErrors.invalidArgument(`timeoutMs is ${timeoutMs}: give more than 0`));
+      if (!(timeoutMs > 0)) return reject(storeErrors.invalidArgument(`timeoutMs is ${timeoutMs}: it must be above 0`));
       const end = (): void => {
         call.isSettled = true;
         timer.cancel();
@@ -338,14 +338,12 @@ export class MemoryStore implements Store {
       };
       let makeError: ((reason: string) => QuorateError) | null = null;
       const onAbort = (): void => {
-        call.reject(
-          makeError === outcomeUnknown || signal === undefined ? outcomeUnknown("given up") : aborted(signal),
-        );
+        call.reject(makeError === outcomeUnknown || signal === undefined ? outcomeUnknown("aborted") : aborted(signal));
       };
       const onClose = (error: QuorateError): void =>
         call.reject(makeError === outcomeUnknown ? outcomeUnknown("the store was closed") : error);
       const timer = this.clock.after(timeoutMs, () =>
-        call.reject((makeError ?? timedOut)(`no answer within ${timeoutMs} ms`)),
+        call.reject((makeError ?? timedOut)(`no response within ${timeoutMs} ms`)),
       );
       signal?.addEventListener("abort", onAbort, { once: true });
       this.#closeListeners.add(onClose);
@@ -371,17 +369,22 @@ interface PendingCall<T> {
 }
 
 function closed(): QuorateError {
-  return new QuorateError("CLOSED", GrpcStatus.cancelled, "the store is closed: make a new one");
+  return new QuorateError("CLOSED", GrpcStatus.cancelled, "the store is closed: create a new one");
 }
 
 function aborted(signal: AbortSignal): QuorateError {
-  return new QuorateError("ABORTED", GrpcStatus.cancelled, "the call was given up by its signal", {
+  return new QuorateError("ABORTED", GrpcStatus.cancelled, "the call was aborted by its signal", {
     cause: signal.reason,
   });
 }
 
 function timedOut(reason: string): QuorateError {
-  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${reason}: the read had no effect, ask again`, {
-    retryable: true,
-  });
+  return new QuorateError(
+    "TIMEOUT",
+    GrpcStatus.deadlineExceeded,
+    `${reason}: the read had no effect and can be retried`,
+    {
+      retryable: true,
+    },
+  );
 }

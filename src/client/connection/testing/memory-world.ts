@@ -56,7 +56,7 @@ export class MemoryWorld {
     };
     promise.then(onSettled, onSettled);
     const ended = await this.timeline.run(MAX_RUN_MS, () => settled);
-    assert(ended, `nothing came of it within ${MAX_RUN_MS} virtual milliseconds`);
+    assert(ended, `the promise did not settle within ${MAX_RUN_MS} ms of virtual time`);
     return promise;
   }
 }

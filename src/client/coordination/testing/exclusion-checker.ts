@@ -50,9 +50,11 @@ export class ExclusionChecker {
     const { client, hold, weight, shared } = holding;
     if (!hold.held) return;
     this.grants += 1;
-    const description = `${client}, let in with the fence ${hold.fence}`;
+    const description = `${client}, granted with fencing token ${hold.fence}`;
     if (this.#ordered && hold.fence <= this.#highest) {
-      throw new Violation(`${this.name}: ${description}, came after ${this.#highest}: not in the order of the line`);
+      throw new Violation(
+        `${this.name}: ${description}, came after token ${this.#highest}, which violates the queue order`,
+      );
     }
     if (hold.fence > this.#highest) this.#highest = hold.fence;
     // A dead process does nothing more, whatever its last thought was.
@@ -63,7 +65,9 @@ export class ExclusionChecker {
       taken += other.weight;
       if (taken <= this.#limit) continue;
       const signalNote = other.process.paused || other.signal.aborted ? "" : ", and its signal is not aborted";
-      throw new Violation(`${this.name}: ${description}, beside ${other.client} with ${other.hold.fence}${signalNote}`);
+      throw new Violation(
+        `${this.name}: ${description}, overlaps with ${other.client}, which has token ${other.hold.fence}${signalNote}`,
+      );
     }
     this.#held.push({ ...holding, signal: hold.signal });
   }
@@ -88,7 +92,7 @@ export class FencedResource {
   write(hold: Hold): void {
     if (hold.fence < this.#highest) {
       throw new Violation(
-        `${this.name}: a write with ${hold.fence} of one who holds it came after one with ${this.#highest}`,
+        `${this.name}: a holder wrote with token ${hold.fence} after a write with token ${this.#highest}`,
       );
     }
     this.#highest = hold.fence;

@@ -46,7 +46,7 @@ export interface SwarmResult {
 }
 
 /** What one add became. */
-type AddOutcome = "under way" | "acknowledged" | "unknown";
+type AddOutcome = "in flight" | "acknowledged" | "unknown";
 
 interface SwarmClient extends Participant {
   readonly name: string;
@@ -219,7 +219,7 @@ class Swarm {
     counter: { add(delta: bigint, options?: { timeoutMs?: number }): Promise<bigint> },
   ): Promise<void> {
     const index = this.addOutcomes.length;
-    this.addOutcomes.push("under way");
+    this.addOutcomes.push("in flight");
     try {
       await counter.add(
         BASE ** BigInt(index),
@@ -316,7 +316,10 @@ export async function runSwarm(seed: number): Promise<SwarmResult> {
   swarm.faultsStopped = true;
   const madeProgress = await timeline.run(RECOVERY_MS, () => swarm.violation !== null || swarm.allMadeProgress());
   check();
-  assert(madeProgress, `seed ${seed}: somebody waits for ever: ${[...swarm.progress].join(", ")}`);
+  assert(
+    madeProgress,
+    `seed ${seed}: a client made no progress after the faults stopped: ${[...swarm.progress].join(", ")}`,
+  );
   swarm.stopping = true;
   // Those who hold let go; the leases of the dead end.
   await timeline.run(30_000);
@@ -348,7 +351,7 @@ function checkSum(seed: number, sum: bigint, addOutcomes: readonly AddOutcome[])
     rest /= BASE;
     assert(
       times === 1n || (times === 0n && outcome !== "acknowledged"),
-      `seed ${seed}: add ${index}, which is ${outcome}, was made ${times} times`,
+      `seed ${seed}: addition ${index} (${outcome}) was applied ${times} times`,
     );
   }
   assert(rest === 0n, `seed ${seed}: the counter has ${rest} more than was added`);

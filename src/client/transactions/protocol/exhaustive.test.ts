@@ -51,7 +51,7 @@ function countByDescription(explorer: Explorer, states: readonly number[]): stri
 function assertTerminates(explorer: Explorer): void {
   const [first] = nonTerminatingStates(explorer);
   if (first === undefined) return;
-  assert.fail(`${describeState(explorer, first)} has no end:\n${explorer.traceTo(first).join("\n")}`);
+  assert.fail(`${describeState(explorer, first)} never terminates:\n${explorer.traceTo(first).join("\n")}`);
 }
 
 describe("two-phase commit, exhaustively", () => {

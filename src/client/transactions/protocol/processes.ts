@@ -12,7 +12,7 @@ export function without(set: readonly ProcessId[], removed: readonly ProcessId[]
 
 /** @throws InvariantViolation if there is none, or one twice */
 export function checkedParticipants(participants: readonly ProcessId[]): readonly ProcessId[] {
-  assert(participants.length > 0, "a transaction without participants: there is nothing to agree on");
+  assert(participants.length > 0, "a transaction needs at least one participant");
   const sorted = [...participants].sort();
   for (const [index, id] of sorted.entries()) {
     assert(id !== sorted[index + 1], `participant "${id}" is named twice: name each once`);

@@ -36,7 +36,7 @@ function* successors(
   /** The process records what happened, gives the saga up, and another one takes it over. */
   const afterHandover = (input: SagaInput): ModelState => {
     const { record: left, attempts: started } = after(input, nothing, record, true);
-    assert.equal(started.length, 0, "who leaves begins something");
+    assert.equal(started.length, 0, "an owner that is releasing the saga started an attempt");
     return after({ type: "owned", takenOver: true }, nothing, left);
   };
   const after = (input: SagaInput, left: Omit<ModelState, "record">, before = record, leaving = false): ModelState => {
@@ -55,10 +55,10 @@ function* successors(
     const failed = { type: "failed", step, kind, reason: "r" } as const;
     const done = { type: "done", step, kind, output: step } as const;
     yield { description: `${kind} ${step} done`, node: after(done, left) };
-    yield { description: `${kind} ${step} done, and left`, node: afterHandover(done) };
+    yield { description: `${kind} ${step} done, then released`, node: afterHandover(done) };
     yield { description: `${kind} ${step} failed`, node: after({ ...failed, final: false, clean: false }, left) };
     yield {
-      description: `${kind} ${step} failed, and left`,
+      description: `${kind} ${step} failed, then released`,
       node: afterHandover({ ...failed, final: false, clean: false }),
     };
     if (kind === "run")
@@ -70,7 +70,7 @@ function* successors(
     yield { description: `${kind} ${step} due`, node: after({ type: "due", step, kind }, left) };
   }
   yield { description: "taken over", node: after({ type: "owned", takenOver: true }, nothing) };
-  yield { description: "cancelled, and left", node: afterHandover({ type: "cancelled", reason: "c" }) };
+  yield { description: "cancelled, then released", node: afterHandover({ type: "cancelled", reason: "c" }) };
   yield { description: "cancelled", node: after({ type: "cancelled", reason: "c" }, { attempts, pauses }) };
 }
 
@@ -80,41 +80,44 @@ function check(plan: Plan, { record, attempts, pauses }: ModelState, trace: stri
   const defined = plan.stages.flatMap((stage) => stage.steps.map((step) => ({ ...step, forward: stage.forward })));
   const runs = attempts.filter(({ kind }) => kind === "run");
   if (attempts.some(({ kind }) => kind === "compensate")) {
-    assert.equal(runs.length, 0, `something is undone while something is done: ${trace}`);
+    assert.equal(runs.length, 0, `a compensation runs concurrently with a step: ${trace}`);
   }
   for (const { name, forward, attempts: maxAttempts, compensateAttempts } of defined) {
     const step = steps[name];
     assert.ok(
       (step?.attempts ?? 0) <= maxAttempts && (step?.undoAttempts ?? 0) <= compensateAttempts,
-      `too often: ${trace}`,
+      `attempt limit exceeded: ${trace}`,
     );
-    if (step?.undo !== undefined) assert.ok(!forward, `undone behind the pivot: ${trace}`);
-    if (step?.undo !== undefined) assert.notEqual(step.run, "refused", `undone, though it did nothing: ${trace}`);
+    if (step?.undo !== undefined) assert.ok(!forward, `a step after the pivot was compensated: ${trace}`);
+    if (step?.undo !== undefined) assert.notEqual(step.run, "refused", `a refused step was compensated: ${trace}`);
   }
   plan.stages.forEach((stage, at) => {
     if (!stage.steps.some(({ name }) => steps[name] !== undefined)) return;
     for (const before of plan.stages.slice(0, at).flatMap(({ steps: stageSteps }) => stageSteps)) {
-      assert.equal(steps[before.name]?.run, "done", `begun before those in front were done: ${trace}`);
+      assert.equal(steps[before.name]?.run, "done", `a step started before the earlier stages completed: ${trace}`);
     }
     for (const { name } of stage.steps) {
       if (steps[name]?.undo === undefined) continue;
       for (const later of plan.stages.slice(at + 1).flatMap(({ steps: stageSteps }) => stageSteps)) {
         const { run, undo } = steps[later.name] ?? {};
         const isUndone = run === undefined || run === "refused" || undo === "done" || later.compensate === null;
-        assert.ok(isUndone, `undone before those behind: ${trace}`);
+        assert.ok(isUndone, `a step was compensated before a later step: ${trace}`);
       }
     }
   });
   if (isInProgress(record)) {
-    assert.ok(attempts.length + pauses.length > 0, `it waits for nothing: ${trace}`);
+    assert.ok(
+      attempts.length + pauses.length > 0,
+      `the saga is in progress with no attempt or retry pending: ${trace}`,
+    );
     return;
   }
-  assert.equal(attempts.length + pauses.length, 0, `it has ended, and something goes on: ${trace}`);
+  assert.equal(attempts.length + pauses.length, 0, `the saga has ended with an attempt or retry pending: ${trace}`);
   for (const { name, compensate } of defined) {
     const step = steps[name];
     if (state === "done") assert.equal(step?.run, "done", `done without ${name}: ${trace}`);
     if (state === "compensated" && step !== undefined && step.run !== "refused" && compensate !== null) {
-      assert.equal(step.undo, "done", `${name} may have been done, and is not undone: ${trace}`);
+      assert.equal(step.undo, "done", `${name} may have taken effect but was not compensated: ${trace}`);
     }
   }
   if (state === "stuck") {

@@ -84,7 +84,7 @@ export class MemoryDatabase {
 
   prepare(name: TransactionName): PreparedVote {
     const branch = this.#branches.get(name);
-    if (branch === undefined) throw refused(`${name} is not under way at ${this.name}`);
+    if (branch === undefined) throw refused(`${name} has no branch at ${this.name}`);
     if (branch.writes.size === 0) {
       this.#branches.delete(name);
       return "readOnly";
@@ -164,7 +164,7 @@ export class MemoryParticipant implements Participant<MemoryHandle> {
       prepare: (options) => this.#call("prepare", name, options, () => this.database.prepare(name)),
       commitAlone: (options) =>
         this.#call("commitAlone", name, options, () => {
-          if (!this.database.hasBranch(name)) throw refused(`${name} is not under way at ${this.database.name}`);
+          if (!this.database.hasBranch(name)) throw refused(`${name} has no branch at ${this.database.name}`);
           this.database.commit(name);
         }),
       rollback: async (options) => {

@@ -23,7 +23,7 @@ export interface ClaimedMessage {
 
 /** A line that was claimed. */
 export interface ClaimedGroup {
-  readonly type: "line";
+  readonly type: "group";
   readonly claim: Claim;
   readonly partition: number;
   readonly groupKey: ByteString;
@@ -43,7 +43,7 @@ export interface MessageCandidate {
 
 export type Candidate =
   | MessageCandidate
-  | { readonly type: "line"; readonly partition: number; readonly groupKey: ByteString };
+  | { readonly type: "group"; readonly partition: number; readonly groupKey: ByteString };
 
 /** With two puts for each message, a run stays within the operations of one step. */
 const MAX_RUN = 24;
@@ -72,7 +72,9 @@ export class Claimer {
     const results: Results = new Map();
     try {
       await allFinished([
-        ...candidates.filter((candidate) => candidate.type === "line").map((group) => this.#claimGroup(group, results)),
+        ...candidates
+          .filter((candidate) => candidate.type === "group")
+          .map((group) => this.#claimGroup(group, results)),
         ...splitIntoRuns(candidates).map((run) => this.#claimRun(run, results)),
       ]);
     } catch (error) {
@@ -144,7 +146,7 @@ export class Claimer {
     }
   }
 
-  async #claimGroup(candidate: Extract<Candidate, { type: "line" }>, results: Results): Promise<void> {
+  async #claimGroup(candidate: Extract<Candidate, { type: "group" }>, results: Results): Promise<void> {
     const { partition, groupKey } = candidate;
     const batcher = this.#batcher;
     const key = this.#layout.groupClaim(partition, groupKey);
@@ -157,7 +159,7 @@ export class Claimer {
     });
     if (!result.succeeded) return;
     const claim = new Claim(batcher, key, result.revision, `the message group ${groupKey}`);
-    results.set(candidate, { type: "line", claim, partition, groupKey });
+    results.set(candidate, { type: "group", claim, partition, groupKey });
   }
 }
 

@@ -53,7 +53,7 @@ export class Deliverer<T> {
       this.#unsettled.delete(id);
       onSettled(settlement);
     };
-    stopListening = claim.onEnd(() => onEnd("back"));
+    stopListening = claim.onEnd(() => onEnd("requeued"));
     const { store } = sessions;
     const parts = { claim, message, fence, condition, inGroup, store, layout, attempt, visibilityMs, onEnd };
     try {

@@ -35,7 +35,7 @@ export interface StoredMessage {
 }
 
 /** What becomes of it is told to who delivered it. */
-export type Settlement = "gone" | "back" | { readonly retryInMs: number };
+export type Settlement = "removed" | "requeued" | { readonly retryInMs: number };
 
 export interface DeliveryParts {
   readonly store: Store;
@@ -200,7 +200,7 @@ export class Delivery<T = unknown> {
     this.#beginSettlement();
     this.#finish();
     const attemptsKey = this.#parts.layout.attempts(this.#parts.message.messageId);
-    await this.#commitSettlement("back", [
+    await this.#commitSettlement("requeued", [
       this.attempt === 1 ? deleteOp(attemptsKey) : putOp(attemptsKey, `${this.attempt - 1}`),
     ]);
   }
@@ -214,7 +214,7 @@ export class Delivery<T = unknown> {
     const { message, inGroup } = this.#parts;
     // A claim of the message is deleted with it, and nobody deletes a message that is claimed; a line's claim stays.
     const compare = inGroup ? [isCreatedAt(message.key, message.createRevision)] : [];
-    return this.#commitSettlement("gone", [deleteOp(message.key), ...success], compare);
+    return this.#commitSettlement("removed", [deleteOp(message.key), ...success], compare);
   }
 
   async #requeue(delayMs: number, extraOps: (location: MessageLocation) => readonly RequestOp[]): Promise<void> {
@@ -227,11 +227,11 @@ export class Delivery<T = unknown> {
     }
     const { l: partition, p: priority } = stored.envelope;
     if (delayMs === 0)
-      return await this.#commitSettlement("back", extraOps({ lane: partition, priority, token: messageId }));
+      return await this.#commitSettlement("requeued", extraOps({ lane: partition, priority, token: messageId }));
     const dueMs = store.clock.wallClock() + delayMs;
     const putDelayed = putOp(layout.delayed(dueMs, messageId), encodeStored(stored));
     const location = { lane: partition, priority, token: messageId, dueMs };
-    await this.#commitSettlement("back", [deleteOp(message.key), putDelayed, ...extraOps(location)]);
+    await this.#commitSettlement("requeued", [deleteOp(message.key), putDelayed, ...extraOps(location)]);
   }
 
   /** Its time is over. */
@@ -246,7 +246,7 @@ export class Delivery<T = unknown> {
     compare: readonly Compare[] = [],
   ): Promise<void> {
     const { claim, layout, message, inGroup, onEnd } = this.#parts;
-    const wakeKeys = inGroup || settlement === "gone" ? [] : [layout.wake(message.stored.envelope.l)];
+    const wakeKeys = inGroup || settlement === "removed" ? [] : [layout.wake(message.stored.envelope.l)];
     const request = { compare, success: inGroup ? success : [claim.releaseOp, ...success], failure: [] };
     try {
       const { succeeded } = await claim.write({ request, marks: wakeKeys });
@@ -261,7 +261,7 @@ export class Delivery<T = unknown> {
         // Nobody is left to say anything else of it: if it is still there, it comes again.
         this.#finish();
         if (!inGroup) await claim.drop([layout.wake(message.stored.envelope.l)]);
-        onEnd(hasCode(error, "FENCED") ? "gone" : { retryInMs: 0 });
+        onEnd(hasCode(error, "FENCED") ? "removed" : { retryInMs: 0 });
       }
       throw error;
     }

@@ -39,7 +39,7 @@ export class Dispatcher {
     window.acquire(claims.length);
     const starting: Promise<void>[] = [];
     for (const claimed of claims) {
-      if (claimed.type === "line") this.#startGroup(claimed);
+      if (claimed.type === "group") this.#startGroup(claimed);
       else if (claimed.isSuspect && this.#isLastAttempt(claimed.priorAttempts)) void this.#startMessage(claimed, true);
       else starting.push(this.#startMessage(claimed, false));
     }

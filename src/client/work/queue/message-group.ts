@@ -116,8 +116,8 @@ export async function runGroup(
       await receiver.deliver({ message, priorAttempts, fence }, resolve);
       const settlement = await ctx.race(promise);
       endIsolation?.();
-      if (settlement === "gone") return true;
-      if (settlement === "back" || settlement.retryInMs === 0) continue;
+      if (settlement === "removed") return true;
+      if (settlement === "requeued" || settlement.retryInMs === 0) continue;
       receiver.park();
       await ctx.sleep(settlement.retryInMs);
       if (!receiver.tryUnpark()) return false;

@@ -223,7 +223,7 @@ export class Scanner {
       const groupKeys = markers.kvs
         .map(({ key }) => key.slice(markerPrefixLength))
         .filter((groupKey) => !claims.has(`@${groupKey}`));
-      for (const groupKey of groupKeys) groups.push({ type: "line", partition, groupKey });
+      for (const groupKey of groupKeys) groups.push({ type: "group", partition, groupKey });
       needsDeeperScan ||=
         (ready.more && unclaimed < Math.min(want, perPartition)) || (markers.more && groupKeys.length === 0);
       const isComplete = !ready.more && !markers.more && !this.#groupCursors.has(partition);

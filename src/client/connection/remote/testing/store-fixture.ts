@@ -48,7 +48,7 @@ export class StoreFixture {
     };
     promise.then(onSettled, onSettled);
     const ended = await this.timeline.run(MAX_RUN_MS, () => settled);
-    if (!ended) throw new Error(`nothing came of it within ${MAX_RUN_MS} virtual milliseconds`);
+    if (!ended) throw new Error(`the promise did not settle within ${MAX_RUN_MS} ms of virtual time`);
     return promise;
   }
 }

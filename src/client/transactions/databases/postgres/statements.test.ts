@@ -5,7 +5,7 @@ import { beginStatement, globalId, isControl, transactionOf } from "./statements
 describe("names of prepared transactions", () => {
   test("are found again, by their own participant alone", () => {
     const gid = globalId("t".repeat(60), "n".repeat(60));
-    assert.ok(Buffer.byteLength(gid) < 200, "PostgreSQL takes less than 200 bytes");
+    assert.ok(Buffer.byteLength(gid) < 200, "PostgreSQL requires fewer than 200 bytes");
     assert.equal(transactionOf(gid, "n".repeat(60)), "t".repeat(60));
     assert.equal(transactionOf(gid, "other"), null);
   });

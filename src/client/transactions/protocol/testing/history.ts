@@ -34,7 +34,7 @@ export const emptyHistory: History = {
 
 /** Epochs of simulated runs are few. */
 export function bitOf(epoch: Epoch): number {
-  assert(epoch >= 0 && epoch < 31, `epoch ${epoch} of a simulated run has no bit: let it begin fewer transactions`);
+  assert(epoch >= 0 && epoch < 31, `epoch ${epoch} does not fit in the bitmask: run fewer transactions`);
   return 1 << epoch;
 }
 

@@ -275,7 +275,7 @@ export class Moves {
   /** `p1 takes prepare(epoch 1) from c` */
   describeDelivery(envelope: number): string {
     const { from, to, message } = this.envelopes.at(envelope);
-    return `${to} takes ${describe(message)} from ${from}`;
+    return `${to} receives ${describe(message)} from ${from}`;
   }
 
   /** `is prepared, writes prepared(epoch 1), says vote(epoch 1, vote yes) to c` */
@@ -287,7 +287,7 @@ export class Moves {
     });
     const parts = [state === null ? "is down" : `is ${this.#model.phaseOf(state)}`];
     if (pending.length > 0) parts.push(`writes ${pending.map(({ record }) => record.type).join(", ")}`);
-    if (messages.length > 0) parts.push(`says ${messages.join(", ")}`);
+    if (messages.length > 0) parts.push(`sends ${messages.join(", ")}`);
     return parts.join("; ");
   }
 }

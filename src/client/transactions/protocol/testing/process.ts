@@ -116,8 +116,8 @@ function performEffects(host: Host, before: Process, effects: readonly ModelEffe
       process = { ...process, history: { ...history, begun: history.begun | bitOf(message.epoch) } };
       if (!host.model.canSend(roleOf(host.id), process.disk, message)) {
         fault ??= [
-          "durable before said",
-          `${host.id} says ${describe(message)} to ${to}, and its disk knows nothing of it`,
+          "persist before send",
+          `${host.id} sends ${describe(message)} to ${to} before the required record is durable`,
         ];
       }
     } else if (effect.type === "outcome") {

@@ -27,7 +27,9 @@ export function check(all: readonly Observation[], faultFree: boolean): Fault | 
     stability(all) ??
     atomicity(all, committed & aborted) ??
     validity(all, committed) ??
-    (faultFree && aborted !== 0 ? ["validity", `epoch ${latestOf(aborted)} is aborted, and nothing failed`] : null) ??
+    (faultFree && aborted !== 0
+      ? ["validity", `epoch ${latestOf(aborted)} is aborted although nothing failed`]
+      : null) ??
     nothingForgotten(all, committed)
   );
 }
@@ -75,7 +77,7 @@ function nothingForgotten(all: readonly Observation[], committed: number): Fault
   for (const { id, history, isIdle } of all.slice(1)) {
     const forgotten = isIdle ? committed & history.yes & ~history.committed : 0;
     if (forgotten !== 0)
-      return ["nothing forgotten", `${id} has never heard that epoch ${latestOf(forgotten)} is committed`];
+      return ["nothing forgotten", `${id} is idle but has not applied the commit of epoch ${latestOf(forgotten)}`];
   }
   return null;
 }

@@ -20,5 +20,5 @@ export function runProtocolSeed(seed: number): { readonly property: string; read
   }
   const [first] = plan.graph ? nonTerminatingStates(explorer) : [];
   if (first === undefined) return null;
-  return { property: "comes to an end", message: `${plan.name}\n${explorer.traceTo(first).join("\n")}` };
+  return { property: "termination", message: `${plan.name}\n${explorer.traceTo(first).join("\n")}` };
 }

@@ -149,7 +149,7 @@ class SwarmRun {
     if (random.chance(this.#crashRate)) this.#crash();
     if (random.chance(0.05)) {
       this.#partitioned = new Set(this.#actors.filter(() => random.chance(0.4)).map(({ host }) => host.id));
-      this.#trace(`the network parts: ${[...this.#partitioned].join(", ")} on one side`);
+      this.#trace(`network partition: ${[...this.#partitioned].join(", ")} on one side`);
     }
   }
 
@@ -216,7 +216,7 @@ class SwarmRun {
       const { state, history } = actor.process;
       if (actor.incarnation !== incarnation || state?.phase.name !== "voting" || state.phase.epoch !== epoch) return;
       const vote = (history.asked & bitOf(epoch)) === 0 ? chosen : "no";
-      this.#trace(`${actor.host.id}'s resource answers ${vote} in epoch ${epoch}`);
+      this.#trace(`${actor.host.id}'s resource votes ${vote} in epoch ${epoch}`);
       this.#applyReaction(actor, applyEvent(actor.host, actor.process, { type: "answered", epoch, vote }, this.#now));
     });
   }
@@ -245,7 +245,7 @@ class SwarmRun {
       this.#partitioned.has(from) !== this.#partitioned.has(to)
     )
       return;
-    this.#trace(`${to} takes ${describe(message)} from ${from}`);
+    this.#trace(`${to} receives ${describe(message)} from ${from}`);
     this.#applyReaction(actor, applyEvent(actor.host, actor.process, { type: "message", from, message }, this.#now));
   }
 
@@ -261,7 +261,7 @@ class SwarmRun {
     for (const { host, process } of this.#actors) {
       if (process.state?.phase.name === "idle") continue;
       const phase = process.state === null ? "down" : twoPhaseModel.phaseOf(process.state);
-      return this.#fail("comes to an end", `${host.id} is ${phase} long after the last fault`);
+      return this.#fail("termination", `${host.id} is ${phase} long after the last fault`);
     }
   }
 

@@ -10,7 +10,7 @@ export class Interned<Value> {
     const key = JSON.stringify(value);
     const known = this.#numbers.get(key);
     if (known !== undefined) return known;
-    if (this.values.length > 0xffff) throw new Error(`more than ${0xffff} kinds of values, this is one: ${key}`);
+    if (this.values.length > 0xffff) throw new Error(`more than ${0xffff} distinct values, including ${key}`);
     this.#numbers.set(key, this.values.length);
     return this.values.push(value) - 1;
   }

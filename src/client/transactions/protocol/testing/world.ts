@@ -74,7 +74,7 @@ export class World {
     for (const [at, facts] of all.entries()) {
       const process = words[at] as number;
       if (!facts.isUp) {
-        this.#step(visit, words, at, moves.start(at, process), StepKind.recovery, () => `${moves.ids[at]} comes back`);
+        this.#step(visit, words, at, moves.start(at, process), StepKind.recovery, () => `${moves.ids[at]} restarts`);
         continue;
       }
       for (const action of facts.localActions) {
@@ -135,7 +135,7 @@ export class World {
           visit,
           next,
           StepKind.loss,
-          () => `what ${moves.ids[from]} said is lost: ${moves.describeDelivery(envelope)} not`,
+          () => `a message from ${moves.ids[from]} is lost before ${moves.describeDelivery(envelope)}`,
         );
       if (!all[to]?.isUp) return;
       const result = moves.receive(to, words[to] as number, envelope);
@@ -184,7 +184,7 @@ export class World {
       visit,
       next,
       StepKind.crash,
-      () => `${describeCause()}: ${this.moves.ids[at]} crashes before that is durable`,
+      () => `${describeCause()}: ${this.moves.ids[at]} crashes before its write is durable`,
     );
   }
 
@@ -232,13 +232,13 @@ function describeAction(id: string, action: LocalAction): string {
     case "begin":
       return `${id} begins`;
     case "answer":
-      return `${id}'s resource answers ${action.vote}`;
+      return `${id}'s resource votes ${action.vote}`;
     case "sync":
       return `${id}'s oldest write is durable`;
     case "resend":
-      return `${id} says it again`;
+      return `${id} retransmits`;
     case "limit":
-      return `${id} runs out of patience`;
+      return `${id} times out`;
     default:
       return action satisfies never;
   }
