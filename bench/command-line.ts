@@ -1,6 +1,6 @@
-/** What a benchmark's command line says, or why it cannot be used. */
+/** Helpers that validate a benchmark's command-line arguments. */
 
-/** Says why, and ends with exit code 2. */
+/** Prints a usage error and exits with code 2. */
 export function exitWithUsageError(message: string): never {
   console.error(`bench: ${message}`);
   process.exit(2);

@@ -1,4 +1,4 @@
-/** The packed package against etcd 3.7, BullMQ and redlock. bench/README.md describes the options. */
+/** Compares the packed package with etcd 3.7, BullMQ and redlock. bench/README.md describes the options. */
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism, loadavg, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -17,7 +17,7 @@ import { isPrecise } from "./median.ts";
 import { installPacked } from "./packed.ts";
 import { formatNumber } from "./table.ts";
 
-/** Without --runs, pairs are added between these limits until the ratio is precise. */
+/** Without --runs, the number of run pairs grows from MIN_RUNS until the ratio is precise, up to MAX_RUNS. */
 const MIN_RUNS = 5;
 const MAX_RUNS = 32;
 

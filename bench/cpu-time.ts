@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 
 const MS_PER_TICK = 10;
 
-/** The user and system time of Linux processes, with all their threads. */
+/** Returns the total user and system CPU time of the given Linux processes, including all their threads. */
 export function cpuMs(processes: readonly { readonly pid: number | null | undefined }[]): number {
   return processes.reduce((sum, { pid }) => {
     const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1)?.split(" ") ?? [];

@@ -1,4 +1,7 @@
-/** How long each dashboard page takes to open on one member with many tasks and keys: from navigation until its data is shown. */
+/**
+ * Measures the load time of each dashboard page, from navigation until its data is shown, on one member with many tasks
+ * and keys.
+ */
 import { parseArgs } from "node:util";
 import type { Page } from "playwright-core";
 import { NonRetryableError, type Quorate } from "../src/index.ts";

@@ -1,7 +1,7 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 
-/** Of all files below a folder; those that vanish meanwhile count for nothing. */
+/** Returns the total size of all files under `folder`. Files that are deleted during the scan count as 0. */
 export function diskBytes(folder: string): number {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())

@@ -1,12 +1,12 @@
 /**
- * The engines side by side, one three-member cluster each with default settings: puts at 1x1 and 50x1, and how long
- * nobody can write after `kill -9` of the leader.
+ * Compares the consensus engines, each on a three-member cluster with default settings. Measures puts at 1x1 and 50x1
+ * (connections x streams), and how long writes are unavailable after `kill -9` of the leader.
  *
  *   npm run bench -- --engines [--seconds 5] [--repeat 3] [--rounds 5] [--only raft,paxos] [--check]
  *
- * Turns alternate between the engines, so that what else the machine does meets all of them. `--check` ends with exit
- * code 1 if a promise of the project is broken: each engine has at least 0.8 of Raft's puts at 50x1, and at most twice
- * its time without writes.
+ * Runs alternate between the engines, so that background load affects all of them equally. `--check` exits with code 1
+ * if a target is missed: each engine must reach 0.8 of Raft's put throughput at 50x1, and be unavailable for at most
+ * twice as long as Raft.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

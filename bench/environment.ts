@@ -1,4 +1,7 @@
-/** What every benchmark says about where it ran: numbers without it mean little. */
+/**
+ * Describes the date, the machine and the tool versions. Benchmarks print this so that their results can be
+ * interpreted.
+ */
 import { availableParallelism, totalmem } from "node:os";
 import { ETCD, H2LOAD, versionOf } from "../test/support/programs.ts";
 

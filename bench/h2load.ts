@@ -1,11 +1,11 @@
-/** One run of h2load, and what it printed as numbers. */
+/** Runs h2load and parses its output. */
 
 import { parseDuration } from "../src/shared/arguments/duration.ts";
 import { output } from "../test/support/programs.ts";
 
 export interface LoadLevel {
   readonly connections: number;
-  /** Requests on their way at once on each connection. */
+  /** The number of concurrent requests on each connection. */
   readonly streams: number;
 }
 
@@ -16,12 +16,12 @@ export interface Measurement {
   readonly failed: number;
 }
 
-/** `50x1`: connections and streams on each. */
+/** Formats a load level as connections x streams per connection, such as `50x1`. */
 export function levelName({ connections, streams }: LoadLevel): string {
   return `${connections}x${streams}`;
 }
 
-/** Loads `endpoint` (host:port) for `seconds` after one second of warm-up. */
+/** Sends requests to `endpoint` (host:port) for `seconds`, after one second of warm-up. */
 export async function h2load(
   endpoint: string,
   level: LoadLevel,
@@ -51,7 +51,10 @@ export async function h2load(
   return parse(text);
 }
 
-/** The lines that matter look like `finished in 5.00s, 1621.20 req/s, ...` and `time for request: 300us 9ms 617us ...`. */
+/**
+ * Parses the lines `finished in 5.00s, 1621.20 req/s, ...`, `... 8106 succeeded, 0 failed` and `time for request: 300us
+ * 9ms 617us ...`.
+ */
 function parse(text: string): Measurement {
   const perSecond = /finished in [^,]+, ([\d.]+) req\/s/.exec(text)?.[1];
   const counts = /(\d+) succeeded, (\d+) failed/.exec(text);
@@ -67,7 +70,7 @@ function parse(text: string): Measurement {
   };
 }
 
-/** h2load's `617us`, `1.20ms` or `2.03s`. */
+/** Converts an h2load duration, such as `617us`, `1.20ms` or `2.03s`, to milliseconds. */
 function milliseconds(text: string): number {
   const ms = parseDuration(text);
   if (ms === null) throw new Error(`h2load printed "${text}" where a duration was expected`);

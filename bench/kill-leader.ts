@@ -2,7 +2,7 @@ import type { ClusterUnderTest } from "../test/support/cluster.ts";
 import { eventually } from "../test/support/eventually.ts";
 import { OpenLoopWriter } from "./open-loop-writer.ts";
 
-/** Writes before the kill and after the first acknowledgement, so that the gap has both its edges. */
+/** How long writes must succeed before the fault and after recovery, so that both ends of the gap are measured. */
 const STEADY_MS = 500;
 
 /**

@@ -1,12 +1,12 @@
-/** One rung of the ladder on one cluster, and the proof that what was answered took effect. */
+/** Measures one load level on one cluster, and verifies that acknowledged puts were applied. */
 import type { ClusterUnderTest } from "../test/support/cluster.ts";
 import { h2load, type LoadLevel, levelName, type Measurement } from "./h2load.ts";
 import { BENCH_KEY, type Method, writePayload } from "./payloads.ts";
 
 /**
- * Loads the cluster's leader for `seconds`.
- * @param folder where the request's bytes are put for the load generator.
- * @throws Error if requests failed, or puts were answered that are not there.
+ * Sends requests to the cluster's leader for `seconds`.
+ * @param folder the directory in which the request payload is written for h2load
+ * @throws Error if a request failed, or if fewer puts were applied than acknowledged.
  */
 export async function measureLevel(
   cluster: ClusterUnderTest,
@@ -19,7 +19,7 @@ export async function measureLevel(
   const before = Number((await leader.client.get(BENCH_KEY)).header?.revision);
   const measured = await h2load(leader.endpoint, level, writePayload(folder, method), seconds);
   const after = Number((await leader.client.get(BENCH_KEY)).header?.revision);
-  // To h2load an answer with a gRPC error is a success. That puts took effect shows in the revision.
+  // h2load counts a response with a gRPC error as a success, so use the revision to verify that the puts were applied.
   const applied = after - before;
   const description = `${cluster.target}${cluster.engine === null ? "" : ` (${cluster.engine})`}`;
   if (method === "put" && applied < measured.succeeded) {
@@ -31,7 +31,7 @@ export async function measureLevel(
   return measured;
 }
 
-/** The run with the median rate; of an even number, the better of the middle two. */
+/** Returns the run with the median rate. For an even number of runs, returns the faster of the middle two. */
 export function medianRun(runs: readonly Measurement[]): Measurement {
   const sorted = runs.toSorted((a, b) => a.perSecond - b.perSecond);
   const run = sorted[sorted.length >> 1];

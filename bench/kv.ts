@@ -1,13 +1,14 @@
 /**
- * The same load on a real etcd and on Quorate, in one run: three members each on loopback, default settings, h2load at
- * the leader, one rung after the other and on each rung first the one, then the other. Only the ratios mean something.
+ * Runs the same key-value load on etcd and on Quorate. Each has three members on loopback with default settings, and
+ * h2load sends requests to the leader. Each load level (`--rungs`, as connections x streams) runs on etcd and then on
+ * Quorate. Only the ratios are meaningful.
  *
  *   node bench/kv.ts [--seconds 5] [--only put,range,serializable] [--rungs 1x1,50x1] [--warm-up 5] [--repeat 1]
  *     [--check]
  *
- * `--warm-up` seconds of puts run on both before the first rung: a process that has just started is not what a fleet
- * meets. With `--repeat`, both take turns that often on each rung and the median run of each counts. `--check` ends
- * with exit code 1 if a promise of the project is not kept.
+ * Both clusters first receive `--warm-up` seconds of puts, because a newly started process is not representative of
+ * production. With `--repeat`, each level alternates between the clusters that many times, and the median run is
+ * reported. `--check` exits with code 1 if a target is missed.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-/** The middle value; of an even number, half way between the middle two; 0 of none. */
+/** Returns the median: the mean of the middle two for an even number of values, and 0 for an empty list. */
 export function median(times: readonly number[]): number {
   const sorted = times.toSorted((a, b) => a - b);
   const half = sorted.length >> 1;
@@ -6,7 +6,7 @@ export function median(times: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : (upper + (sorted[half - 1] ?? 0)) / 2;
 }
 
-/** The chance that the true median lies beyond one end of the interval. */
+/** The maximum probability that the true median lies beyond one end of the confidence interval. */
 const TAIL = 0.05;
 /** Two independent medians with this relative error are within 15% of each other. */
 const MAX_ERROR = 0.1;

@@ -1,11 +1,12 @@
 /**
- * A million keys of 256 bytes on three members: put, a member killed and restarted, a member wiped and caught up, all
- * while someone writes and feels every pause; then what it costs in memory and on disk.
+ * Scale test with a million keys of 256 bytes on three members. Writes the keys, kills and restarts a member, and
+ * replaces a member with an empty one that must catch up. A concurrent writer measures latency throughout. Finally
+ * reports memory and disk usage.
  *
  *   node bench/million.ts [--keys 1000000] [--value-bytes 256] [--target quorate|etcd] [--check]
  *
- * `--check` ends with exit code 1 if a restart takes 10 s, the leader stalls for more than 50 ms while a member catches
- * up, or the members' hashes differ.
+ * `--check` exits with code 1 if a restart takes 10 s or more, the leader stalls for more than 50 ms while a member
+ * catches up, or the members' hashes differ.
  */
 import { parseArgs } from "node:util";
 import { Cluster } from "../src/shared/wire/gen/etcdserverpb/cluster_pb.ts";
@@ -70,11 +71,14 @@ async function load(): Promise<void> {
   await endProbe("a writer beside it", probe, leader);
 }
 
-/** Little load: a long wait is a pause of the member's own making, or of a machine with too few processors. */
+/**
+ * Measures latency during a snapshot. The load is light, so high latency means that the member paused or the machine
+ * has too few cores.
+ */
 async function snapshot(): Promise<void> {
   const leader = await cluster.leader();
   const probe = await beginProbe(leader);
-  // Enough small writes for the leader's own snapshot to come due (snapshot-count counts entries).
+  // Write enough entries to trigger a snapshot on the leader (snapshot-count counts log entries).
   await putMany({
     prefix: "small/",
     count: 30_000,

@@ -3,10 +3,10 @@ import { MemberClient } from "../test/support/member-client.ts";
 import type { MemberProcess } from "../test/support/member-process.ts";
 
 const PUT_TIMEOUT_MS = 10_000;
-/** Acknowledgements that were on their way when the leader died are no sign of recovery. */
+/** Acknowledgements within this time of the fault were already in flight, so they do not indicate recovery. */
 const LATE_MS = 20;
 
-/** Puts at a fixed rate, and the moments at which they were acknowledged. */
+/** Sends puts at a fixed rate without waiting for responses, and records when each is acknowledged. */
 export class OpenLoopWriter {
   readonly #clients: MemberClient[];
   readonly #acknowledged: number[] = [];
@@ -19,7 +19,7 @@ export class OpenLoopWriter {
     this.#running = this.#send();
   }
 
-  /** Throws unless acknowledgements have been coming for `ms`, the first of them after `since`. */
+  /** Throws unless the acknowledgements received after `since` span at least `ms`. */
   assertSteady(ms: number, since: number = Number.NEGATIVE_INFINITY): void {
     const first = this.#acknowledged.find((at) => at > since + LATE_MS);
     if (first === undefined) throw new Error("nothing was acknowledged");
@@ -27,7 +27,7 @@ export class OpenLoopWriter {
       throw new Error("puts have not been acknowledged for long enough");
   }
 
-  /** The longest time between two acknowledgements, the first of them at or before or after `since`, in milliseconds. */
+  /** Returns the longest interval between consecutive acknowledgements that ends after `since`, in milliseconds. */
   longestGap(since: number): number {
     let previous = since;
     let longest = 0;

@@ -1,4 +1,7 @@
-/** Offers three members ten times the puts that they sustain, and checks that memory is bounded and the leader stays. */
+/**
+ * Sends three members ten times the put rate that they can sustain, and checks that memory stays bounded and no
+ * election occurs.
+ */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -11,7 +14,7 @@ import { installPacked } from "./packed.ts";
 import { formatNumber, table } from "./table.ts";
 
 const FACTOR = 10;
-/** The default history budget, log and queues, with the garbage collector's headroom. */
+/** Allows for the default history budget, the log and the queues, plus headroom for the garbage collector. */
 const MAX_RSS_MIB = 2_048;
 const SAMPLE_MS = 500;
 
@@ -23,7 +26,10 @@ interface Load {
   readonly guarded: boolean;
 }
 
-/** On shared cores only the last is sure to be sent at the full rate: plain puts cost about as much to reject as to apply. */
+/**
+ * If the load generator shares cores with the members, only `txn` reliably reaches the full rate, because rejecting a
+ * plain put costs about as much as applying it.
+ */
 const loads: readonly Load[] = [
   { id: "put-256", keys: 1_000, valueBytes: 256, guarded: false },
   { id: "put-512k", keys: 100, valueBytes: 512 * 1024, guarded: false },
@@ -67,7 +73,7 @@ async function survives(cluster: ClusterUnderTest, { id, keys, valueBytes, guard
     return (1_000 * operations) / elapsedMs;
   };
   await goLoad(cluster, { ...closedLoop, workload: "fill", clients: Math.ceil(keys / 20) });
-  // Pipelined requests are cheaper than those of waiting clients, so raise the rate until the cluster falls behind.
+  // Pipelined requests are cheaper than closed-loop requests, so raise the rate until the cluster falls behind.
   let sustained = await throughput({ ...closedLoop, workload: guarded ? "guarded" : "put" });
   for (let tried = 0; sustained >= 0.9 * tried; ) {
     tried = 3 * sustained;

@@ -1,13 +1,13 @@
 /**
- * Loaded into a member (`node --import`): on SIGUSR2 it writes the longest pauses since the last time into
- * `$PAUSE_METER_FOLDER/<pid>.json` and begins anew. `pause-reader.ts` is the other end.
+ * Preloaded into a member with `node --import`. On SIGUSR2, writes the longest pauses since the previous signal to
+ * `$PAUSE_METER_FOLDER/<pid>.json` and resets them. `pause-reader.ts` reads that file.
  */
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PerformanceObserver } from "node:perf_hooks";
 
 export interface Pauses {
-  /** The longest time between two turns of the event loop beyond what a timer of 1 ms asks for, in milliseconds. */
+  /** The longest event-loop delay, in milliseconds, measured as the lateness of a 1 ms timer. */
   readonly eventLoopDelayMs: number;
   /** The longest single garbage collection on the main thread, in milliseconds. */
   readonly collectionMs: number;

@@ -11,13 +11,13 @@ const RESPONSE_TIMEOUT_MS = 30_000;
 export class PauseReader {
   readonly #folder: string = mkdtempSync(join(tmpdir(), "quorate-pauses-"));
 
-  /** What a member's process needs in its environment to be measured. */
+  /** The environment variables that load the pause meter into a member's process. */
   get env(): Record<string, string> {
     const meter = new URL("pause-meter.ts", import.meta.url).href;
     return { NODE_OPTIONS: `--import=${meter}`, PAUSE_METER_FOLDER: this.#folder };
   }
 
-  /** The longest pauses since the last call. */
+  /** Returns the member's longest pauses since the previous call. */
   async take(member: MemberProcess): Promise<Pauses> {
     if (member.pid === null) throw new Error(`${member.name} is not running`);
     const file = join(this.#folder, `${member.pid}.json`);

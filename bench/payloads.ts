@@ -1,4 +1,4 @@
-/** The bytes that h2load sends: one framed gRPC request, the same in every stream. */
+/** Builds the payload that h2load sends on every stream: one framed gRPC request. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
@@ -7,10 +7,10 @@ import { PutRequestSchema, RangeRequestSchema } from "../src/shared/wire/gen/etc
 export const BENCH_KEY = "/bench/key-0000001";
 const VALUE_BYTES = 256;
 
-/** What a rung asks for. */
+/** The request type to benchmark. `range` is a linearizable read. */
 export type Method = "put" | "range" | "serializable";
 
-/** gRPC's five bytes before a message: not compressed, and its length. */
+/** Prepends the five-byte gRPC header: the compression flag (0) and the message length. */
 function framed(message: Uint8Array): Buffer {
   const frame = Buffer.alloc(5 + message.length);
   frame.writeUInt32BE(message.length, 1);
@@ -18,7 +18,7 @@ function framed(message: Uint8Array): Buffer {
   return frame;
 }
 
-/** Writes the request of `method` into `folder`; returns the file and the gRPC path that it is for. */
+/** Writes the request for `method` to a file in `folder`. Returns the file and the gRPC method path. */
 export function writePayload(folder: string, method: Method): { readonly file: string; readonly path: string } {
   const key = Buffer.from(BENCH_KEY);
   const file = join(folder, `${method}.bin`);

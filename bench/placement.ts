@@ -1,13 +1,15 @@
 /**
- * Which node has a key, of 1,000: our ring, rendezvous and jump hashing beside npm's `hashring` (ketama's) and
- * `consistent-hash`. How long a lookup takes, how even the shares are, and what moves when a node leaves.
+ * Compares our ring, rendezvous and jump hashing with the npm packages `hashring` (ketama) and `consistent-hash`, on
+ * 1,000 nodes. Measures lookup time, how evenly keys are distributed, and how many keys move when a node is removed.
  *
  *   npm run bench -- --placement [--nodes 1000] [--rounds 9] [--check]
  *
- * Keys are texts that a program would have (`user/123456/cart`), each looked up once before it comes again, so that no cache
- * of results helps; `hashring` has one, and is measured with and without it. Subjects take turns, and the round in the
- * middle counts, in processor time. `--check` ends with exit code 1 if a promise is broken: our ring under 1 µs a lookup, at
- * most 1/N and 5 % of the keys moved, none between nodes that stay.
+ * Keys are realistic strings (`user/123456/cart`), and none repeats within a pass, so result caches do not help.
+ * `hashring` has such a cache, and is measured with and without it. Rounds alternate between the implementations, and
+ * the median CPU time is reported.
+ *
+ * `--check` exits with code 1 if a target is missed: a lookup in our ring takes under 1 µs, at most 1/N + 5% of the
+ * keys move, and no key moves between the remaining nodes.
  */
 import { parseArgs } from "node:util";
 import { jump } from "../src/client/placement/jump.ts";
@@ -23,9 +25,9 @@ import { formatNumber, table } from "./table.ts";
 const TARGET_NS = 1_000;
 const MAX_EXTRA_MOVED = 0.05;
 const KEYS = 200_000;
-/** Rendezvous asks every node: it gets as many keys as it can look up in about the same time. */
+/** Rendezvous hashing scores every node on each lookup, so it gets fewer keys to keep its run time similar. */
 const RENDEZVOUS_KEYS = 500;
-/** The first subjects are ours. */
+/** The number of leading entries of `subjects` that are Quorate's implementations. */
 const QUORATE_SUBJECTS = 4;
 
 const { values } = parseArgs({
@@ -38,15 +40,18 @@ const { values } = parseArgs({
 const count = parseIntegerOption("nodes", values.nodes, 2);
 const rounds = parseIntegerOption("rounds", values.rounds);
 
-/** Looks up the name of the node that has a key. */
+/** Returns the name of the node that owns a key. */
 type Lookup = (key: string) => string;
 
 interface Subject {
   readonly name: string;
   readonly keys: number;
-  /** Of nodes in this order. */
+  /** Builds a lookup function for the nodes, in the given order. */
   build(nodes: readonly string[]): Lookup;
-  /** The same without its last node, and not built anew where the library can do that. */
+  /**
+   * Returns lookup functions for before and after removing the last node. Removes it in place if the library supports
+   * that.
+   */
   withoutLast(nodes: readonly string[]): { readonly before: Lookup; readonly after: Lookup };
 }
 
@@ -77,7 +82,7 @@ const quorateSubject = (name: string, place: (nodes: readonly PlacementNode[]) =
 
 const subjects: readonly Subject[] = [
   quorateSubject("ring", (nodes) => ring(nodes)),
-  // As many points as `consistent-hash` has.
+  // The same number of points per node as `consistent-hash` uses.
   quorateSubject("ring of 40 points a node", (nodes) => ring(nodes, { points: 40 })),
   quorateSubject("jump", jump),
   quorateSubject("rendezvous", rendezvous, RENDEZVOUS_KEYS),
@@ -98,7 +103,7 @@ const built = subjects.map((subject) => {
 let found = 0;
 for (let round = 0; round < rounds; round++) {
   for (const { subject, lookup, samples } of built) {
-    // Once unmeasured: what the others have left in the caches is no part of a lookup.
+    // Run one untimed pass first, so that CPU cache misses caused by the previous subject are not measured.
     for (let n = 0; n < subject.keys; n++) found += lookup(keys[n] as string).length;
     const started = process.threadCpuUsage();
     for (let n = 0; n < subject.keys; n++) found += lookup(keys[n] as string).length;
@@ -131,7 +136,10 @@ console.log(
 console.log(`\nShares are relative to a fair one. Of ${count} nodes one left: ${percent(1 / count)} had to move.`);
 if (values.check) checkTargets();
 
-/** Shares relative to a fair one; null: too few keys to tell. */
+/**
+ * Returns the smallest and largest share of keys per node, relative to an even share. Both are null if there are too
+ * few keys.
+ */
 function balance(subject: Subject, lookup: Lookup): { readonly min: number | null; readonly max: number | null } {
   if (subject.keys < 100 * count) return { min: null, max: null };
   const shares = new Map(nodes.map((node) => [node, 0]));
@@ -143,7 +151,9 @@ function balance(subject: Subject, lookup: Lookup): { readonly min: number | nul
   return { min: Math.min(...shares.values()) / fair, max: Math.max(...shares.values()) / fair };
 }
 
-/** Parts of all keys. */
+/**
+ * Removes the last node. Returns the fraction of keys that moved, and the fraction that moved between remaining nodes.
+ */
 function movement(subject: Subject): { readonly moved: number; readonly between: number } {
   const { before, after } = subject.withoutLast(nodes);
   const removed = nodes.at(-1);
@@ -191,7 +201,10 @@ function hashRings(Ring: HashRingClass): Subject[] {
   }));
 }
 
-/** Draws its points by chance: two processes place keys differently, so before and after are one object. */
+/**
+ * `consistent-hash` chooses its points randomly, so two instances place keys differently. `withoutLast` therefore uses
+ * one instance.
+ */
 function consistentHashes(Ring: new () => ConsistentHash): Subject {
   const make = (all: readonly string[]): ConsistentHash => {
     const instance = new Ring();

@@ -1,14 +1,13 @@
 /**
- * Recipes beside npm's alternatives: locks, semaphores, counters and elections of our library on three members of Quorate
- * (all in processes of their own, or one embedded), and on three of etcd; of `etcd3` on the same etcd; of `redlock` on one
- * Redis.
+ * Compares our locks, semaphores, counters and elections with npm alternatives. Our library runs on three Quorate
+ * members (all in separate processes, or one of them embedded) and on three etcd members. `etcd3` runs on the same etcd
+ * cluster, and `redlock` on one Redis server.
  *
  *   npm run bench -- --recipes [--seconds 3] [--repeat 3] [--warm-up 15] [--only lock,counter] [--check]
  *
- * Turns alternate between the subjects, so that what else the machine does meets all of them. `--warm-up` seconds of
- * locking by several clients run on each before the first turn: a process that has just started is not what a fleet
- * uses, and code that compiles while it runs is slow at first. `--check` ends with exit
- * code 1 if the project's promise is broken: acquire and release without contention, at least twice as often as `etcd3`.
+ * Runs alternate between the subjects, so that background load affects all of them equally. Each subject first gets
+ * `--warm-up` seconds of locking by several clients, because a new process is slow until the JIT compiler has optimized
+ * it. `--check` exits with code 1 if uncontended acquire and release is less than twice as fast as with `etcd3`.
  */
 import { parseArgs } from "node:util";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
@@ -38,7 +37,7 @@ const { values } = parseArgs({
 const seconds = parseIntegerOption("seconds", values.seconds);
 const repeat = parseIntegerOption("repeat", values.repeat);
 const warmUp = parseIntegerOption("warm-up", values["warm-up"]);
-// Names have commas of their own, with a space behind.
+// Split only at commas that are not followed by a space, because workload names contain ", ".
 const prefixes = values.only.split(/,(?! )/);
 const selected = workloads.filter(({ name }) => prefixes.some((kind) => name.startsWith(kind)));
 if (selected.length === 0) {
@@ -48,7 +47,7 @@ if (selected.length === 0) {
 }
 
 console.log(`${describeEnvironment()}; Redis: ${versionOf(REDIS)}`);
-/** To be stopped in the end. */
+/** The servers to stop when the benchmark ends. */
 const servers: { stop(): Promise<void> }[] = [];
 try {
   const { etcd3, quorate, subjects } = await startAll();
@@ -82,7 +81,7 @@ async function startAll(): Promise<{ etcd3: Subject; quorate: Subject; subjects:
   return { etcd3, quorate, subjects };
 }
 
-/** The run in the middle of each subject, by its rate. */
+/** Runs the workload on each subject in alternation, and returns each subject's run with the median rate. */
 async function runAlternating(workload: Workload, subjects: readonly Subject[]): Promise<Map<Subject, Sample>> {
   const runs = new Map<Subject, Sample[]>();
   for (let repetition = 1; repetition <= repeat; repetition++) {

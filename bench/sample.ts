@@ -1,4 +1,4 @@
-/** What one run of a measure came to. */
+/** The throughput and latency of one benchmark run. */
 export interface Sample {
   readonly perSecond: number;
   readonly p50Ms: number;

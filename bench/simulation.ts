@@ -1,6 +1,6 @@
 /**
- * How fast the simulator is: virtual seconds of a busy cluster of three in one real second, on one core, without faults
- * and with those that the seeds draw.
+ * Measures the simulator's speed in virtual seconds per CPU second, on a busy three-member cluster. Runs once without
+ * faults and once with the faults that the seeds generate.
  *
  *   node bench/simulation.ts [--seeds 10]
  */
@@ -14,7 +14,7 @@ const seeds = Number(values.seeds);
 if (!Number.isInteger(seeds) || seeds < 1)
   throw new Error(`--seeds is "${values.seeds}": use a whole number from 1 up`);
 
-/** Runs seeds, and says what a second of processor time brought. */
+/** Runs the seeds, and returns a table row of rates and costs. */
 async function measure(name: string, options: Omit<SeedOptions, "seed">): Promise<string[]> {
   let virtualMs = 0;
   let events = 0;

@@ -87,7 +87,7 @@ function peer(name: string, loader: "import" | "require" = "import"): Program {
   return script(`import "${name}" ${version}`, `${name}.mjs`, `import "${name}";`);
 }
 
-/** Node does not report a child's resource usage, so bash's `time` does. */
+/** Returns the program's CPU time. Uses bash's `time`, because Node does not report a child's resource usage. */
 async function cpuMs({ name, args }: Program): Promise<number> {
   // A minimal environment: NODE_OPTIONS, NODE_COMPILE_CACHE and NODE_EXTRA_CA_CERTS would change the result.
   const env = { PATH: process.env["PATH"], TIMEFORMAT: "%3U %3S" };

@@ -1,4 +1,4 @@
-/** Rows of text in columns: the first to the left, the others to the right. */
+/** Formats rows as aligned columns. The first column is left-aligned, and the others are right-aligned. */
 export function table(rows: readonly (readonly string[])[]): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
   return rows
@@ -14,7 +14,7 @@ export function table(rows: readonly (readonly string[])[]): string {
     .join("\n");
 }
 
-/** `11,227` or, below 100, `0.62`. */
+/** Formats a number as a rounded integer (`11,227`), or with two decimals if it is below 100 (`0.62`). */
 export function formatNumber(value: number): string {
   return value >= 100 ? Math.round(value).toLocaleString("en-US") : value.toFixed(2);
 }

@@ -6,7 +6,7 @@
  *   npm run bench -- transactions --protocols [--check]      only 2PC against 3PC, over all three stores, in short runs
  *
  * "Prepared and committed by hand" runs both phases without recording a decision, so the difference from 2PC is the
- * coordinator's cost. Runs alternate between the variants, and the median counts.
+ * coordinator's cost. Runs alternate between the variants, and the median is reported.
  */
 import { parseArgs } from "node:util";
 import { connect } from "../src/client/api/connect.ts";
@@ -29,9 +29,9 @@ import {
   type WriteMethod,
 } from "./transactions/methods.ts";
 
-/** Of each pool: each under way has one, and a few are left. */
+/** The size of each connection pool: one connection per transaction in flight, plus a few spare. */
 const CONNECTIONS = ROWS + 8;
-/** The least throughput of 3PC, relative to 2PC. */
+/** The minimum throughput of 3PC, relative to 2PC. */
 const TARGET = 0.5;
 const ALL_THREE = "all three stores";
 
@@ -53,7 +53,7 @@ if (Math.max(...inFlight) > ROWS)
   exitWithUsageError(`--in-flight is "${values["in-flight"]}": use numbers up to ${ROWS}`);
 
 console.log(`${describeEnvironment()}\n${versionOf(POSTGRES)}; ${versionOf(MARIADB)}`);
-/** To be ended, the last one first. */
+/** Cleanup functions, which run in reverse order. */
 const cleanups: (() => Promise<unknown>)[] = [];
 try {
   const servers = await startAll();
@@ -106,7 +106,7 @@ async function startAll(): Promise<Servers> {
   return { q, postgres, mariadb };
 }
 
-/** The run in the middle of each way, by its rate. */
+/** Runs the methods in alternation, and returns each method's run with the median rate. */
 async function runAlternating(
   stores: readonly TargetStore[],
   methods: readonly WriteMethod[],

@@ -1,11 +1,12 @@
 /**
- * A million queued messages: whether sending and receiving are as fast as with ten thousand, what it costs in memory and
- * on disk, and how long a member takes to be back.
+ * Scale test with a million queued messages. Compares send and receive rates with those of a queue of ten thousand, and
+ * reports memory usage, disk usage and a member's restart time.
  *
  *   npm run bench -- work-million [--messages 1000000] [--beside 10000] [--turn 3000] [--repeat 5] [--check]
  *
- * Two clusters of three members, one with few messages and one with many; turns alternate between them, so that what else
- * the machine does meets both. `--check` ends with exit code 1 if a rate with many is not within 20 % of that with few.
+ * Each queue has its own three-member cluster. `--beside` is the depth of the small queue, and `--turn` is the number
+ * of messages per run. Runs alternate between the clusters, so that background load affects both equally. `--check`
+ * exits with code 1 if a rate on the large queue is more than 20% below that on the small one.
  */
 import { parseArgs } from "node:util";
 import { connect } from "../src/client/api/connect.ts";
@@ -28,7 +29,7 @@ import { type Payload, type Sender, type Subject, TEXT } from "./work/subject.ts
 const QUEUE = "bench/million";
 const BATCH = 500;
 const SENDERS = 8;
-/** In a transaction. */
+/** The number of puts per transaction when filling the queue. */
 const PUTS_PER_TXN = 100;
 const CONCURRENCY = 32;
 const MIN_RATIO = 0.8;
@@ -55,7 +56,7 @@ interface FilledQueue {
   readonly subject: Subject;
   readonly enqueued: number[];
   readonly dequeued: number[];
-  /** Processor time of all members for a message that is sent and received; µs. */
+  /** The CPU time of all members per message sent and received, in microseconds, for each run. */
   readonly cpuUs: number[];
 }
 
@@ -73,9 +74,12 @@ try {
   for (const { cluster } of filled) await cluster.stop();
 }
 
-/** The keys that sends write, in transactions that are nothing but puts: sends are what the turns measure. */
+/**
+ * Starts a cluster and fills its queue by writing the message keys directly, in transactions of plain puts.
+ * `measureRun` measures real sends.
+ */
 async function fill(depth: number): Promise<void> {
-  // Enough room for what a million messages and their history take.
+  // Raise the quota to fit a million messages and their history.
   const cluster = await ClusterUnderTest.start({ target: "quorate", flags: ["--quota-backend-bytes=8589934592"] });
   const { endpoint } = await cluster.leader();
   filled.push({
@@ -115,7 +119,7 @@ async function connectToQueue(endpoint: string) {
   return { store: q.store, queue: q.queue(QUEUE), close: () => q.close() };
 }
 
-/** As many as it takes out again. */
+/** Sends a number of messages and receives the same number, so that the queue depth stays about constant. */
 async function measureRun(
   { depth, cluster, subject, enqueued, dequeued, cpuUs }: FilledQueue,
   repetition: number,
@@ -149,7 +153,7 @@ async function send(senders: readonly Sender[], count: number): Promise<number> 
   return (1_000 * count) / (performance.now() - startedAt);
 }
 
-/** From the first that is handled to the last. */
+/** Receives `count` messages, and returns the rate per second between the first and the last. */
 async function receive(subject: Subject, count: number): Promise<number> {
   const { promise: done, resolve } = Promise.withResolvers<void>();
   let startedAt = 0;
@@ -180,7 +184,7 @@ function reportRates(): void {
   checkTarget("dequeue", few.dequeued, many.dequeued);
 }
 
-/** Each turn beside the one before it: what the machine does otherwise changes more from turn to turn. */
+/** Uses the median ratio of back-to-back runs, because background load varies less within a pair than between pairs. */
 function checkTarget(description: string, few: readonly number[], many: readonly number[]): void {
   const ratio = median(many.map((rate, index) => rate / (few[index] ?? rate)));
   const met = ratio >= MIN_RATIO;
@@ -204,7 +208,10 @@ async function footprint(): Promise<void> {
   console.log(`\n${table([["MiB", "resident", "heap used", "disk"], ...rows])}\n`);
 }
 
-/** A member that was killed, until it answers a linearizable read; then that messages come as before. */
+/**
+ * Kills a follower and times its restart, until it serves a linearizable read. Then times a new consumer that receives
+ * a message.
+ */
 async function restart({ depth, cluster, subject }: FilledQueue): Promise<void> {
   const [follower] = cluster.others(await cluster.leader());
   if (follower === undefined) throw new Error("there is no follower");

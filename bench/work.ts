@@ -1,12 +1,10 @@
 /**
- * Queues and tasks beside the alternative from npm: our library on three members of Quorate, BullMQ on one Redis with
- * `appendfsync always`.
+ * Compares our queues and tasks, on three Quorate members, with BullMQ on one Redis server with `appendfsync always`.
  *
  *   npm run bench -- --work [--messages 6000] [--repeat 3] [--only "process|submit"] [--check]
  *
- * Turns alternate between the subjects, so that what else the machine does meets all of them. `--check` ends with exit
- * code 1 if the project's promise is broken: a queue works off at least as many messages a second as BullMQ, with 1 and
- * with 4 workers.
+ * Runs alternate between the subjects, so that background load affects all of them equally. `--check` exits with code 1
+ * if our queue processes fewer messages per second than BullMQ, with 1 or with 4 workers.
  */
 import { parseArgs } from "node:util";
 import * as library from "../src/index.ts";
@@ -64,7 +62,7 @@ try {
   await Promise.all([cluster.stop(), redis.stop()]);
 }
 
-/** The run in the middle of each subject. */
+/** Runs the workload on each subject in alternation, and returns each subject's median run. */
 async function runAlternating(workload: Workload, subjects: readonly Subject[]): Promise<Map<Subject, Sample>> {
   const runs = new Map<Subject, Sample[]>();
   for (let repetition = 1; repetition <= repeat; repetition++) {
@@ -90,7 +88,7 @@ function formatSample({ perSecond, p50Ms }: Sample): string {
   return perSecond === null ? `${formatNumber(p50Ms ?? 0)} ms` : `${formatNumber(perSecond)} a second`;
 }
 
-/** Each of ours beside the one of theirs before it. */
+/** Prints the results. Subjects come in pairs, BullMQ first, and each ratio is relative to the pair's BullMQ result. */
 function report({ name }: Workload, subjects: readonly Subject[], medians: ReadonlyMap<Subject, Sample>): void {
   const rows = subjects.map((subject, at) => {
     const sample = medians.get(subject);

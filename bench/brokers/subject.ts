@@ -1,4 +1,6 @@
-/** What the broker benchmark drives: Quorate or a bare client, on one queue or topic. */
+/**
+ * The interface that the broker benchmark uses for one queue or topic, implemented with Quorate or with a bare client.
+ */
 import { bytes } from "../../src/client/kv/codec.ts";
 import { openChannel } from "../../test/backends/messages/channel.ts";
 import type { Kind, MessageClient } from "../../test/backends/messages/fixture.ts";

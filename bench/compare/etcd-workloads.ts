@@ -4,7 +4,7 @@ import type { ClusterUnderTest } from "../../test/support/cluster.ts";
 import { goLoad, type LoadFlags } from "./go-load.ts";
 import { type Run, startCluster, type Workload } from "./workload.ts";
 
-/** Between the last request and the reading of RSS. */
+/** The delay between the last request and reading the RSS. */
 const SETTLE_MS = 5_000;
 const MANY_KEYS = 100_000;
 
@@ -51,7 +51,7 @@ function cold(unit: Workload["unit"], measure: (cluster: ClusterUnderTest) => Pr
   };
 }
 
-/** Of the largest member. */
+/** A workload that measures the highest RSS of any member, after writing `keys` keys. */
 function memory(keys: number): Kind {
   return cold("MiB", async (cluster) => {
     if (keys > 0) await fill(cluster, keys);

@@ -15,13 +15,16 @@ import type { Subject } from "../work/subject.ts";
 import { type Setup, startCluster, type Workload } from "./workload.ts";
 
 const MESSAGES_PER_SECOND_OF_RUN = 8_000;
-/** Members take a snapshot and compact about every 100,000 messages. A shorter run either pays for that or does not. */
+/**
+ * Members take a snapshot and compact about every 100,000 messages. Runs are lengthened so that each one includes that
+ * cost.
+ */
 const BACKLOG_STRETCH = 4;
 
 type Servers = Parameters<typeof cpuMs>[0];
 type Feature = "queue" | "tasks";
 
-/** Starts to count CPU time. The result stops counting, and divides by the number of operations. */
+/** Starts measuring CPU time. The returned function gives the CPU time used since then, per operation. */
 function meter(servers: Servers): (operations: number) => { serverUs: number; clientUs: number } {
   const [server, client] = [cpuMs(servers), cpuMs([process])];
   return (operations) => ({

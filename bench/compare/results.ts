@@ -3,7 +3,7 @@ import { isPrecise, median, medianInterval } from "../median.ts";
 import { formatNumber } from "../table.ts";
 import type { Run, Workload } from "./workload.ts";
 
-/** The most that the CPU time per operation may grow at ten times the size. */
+/** The maximum factor by which CPU time per operation may grow at ten times the size. */
 const MAX_GROWTH = 1.5;
 
 export interface Result {
@@ -54,7 +54,7 @@ export function comparisonRow(result: Result, other: string = result.workload.pe
   return { cells, met: meetsTarget(result) && !slowTail };
 }
 
-/** Of the servers' CPU time per operation. `ours` has ten times the size of `theirs`. */
+/** Returns the ratios of server CPU time per operation. `ours` ran at ten times the size of `theirs`. */
 export function growths(result: Result): number[] {
   return ratios(result, ({ serverUs = 0 }) => serverUs);
 }

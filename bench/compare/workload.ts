@@ -1,4 +1,4 @@
-/** What the comparison needs from a workload, and the systems that it runs on. */
+/** The workload interface of the comparison benchmark, and the systems that workloads run on. */
 import { join } from "node:path";
 import type * as library from "../../src/index.ts";
 import { ClusterUnderTest } from "../../test/support/cluster.ts";
@@ -12,7 +12,7 @@ export interface Build {
 }
 
 export interface Setup {
-  /** Null: the workload's peer. */
+  /** The Quorate build to measure, or null to measure the workload's peer. */
   readonly build: Build | null;
   /** The length of a run. Workloads with a backlog derive its size from this. */
   readonly seconds: number;
@@ -23,7 +23,7 @@ export interface Setup {
 }
 
 export interface Run {
-  /** In the workload's unit. */
+  /** The measured result, in the workload's unit. */
   readonly value: number;
   readonly p99Ms?: number;
   /** CPU time per operation, of all server processes together and of the clients. */
@@ -36,9 +36,9 @@ export interface Workload {
   readonly name: string;
   readonly peer: "etcd" | "BullMQ" | "redlock";
   readonly unit: "/s" | "ms" | "MiB";
-  /** For rates the lowest ratio to the peer, for times the highest ratio, and for memory the highest value. */
+  /** The minimum ratio to the peer for rates, the maximum ratio for latencies, and the maximum value for memory. */
   readonly target: number;
-  /** What `Setup.scale` multiplies, if anything. */
+  /** The quantity that `Setup.scale` multiplies, such as "keys". Absent if the workload does not scale. */
   readonly scales?: string;
   /** Each run starts its own servers, so there is no warm-up. */
   readonly cold?: boolean;
@@ -48,7 +48,7 @@ export interface Workload {
   open(setup: Setup): Promise<() => Promise<Run>>;
 }
 
-/** Three members with default settings, of Quorate or of etcd 3.7. */
+/** Starts three Quorate members with default settings, or three etcd 3.7 members if `build` is null. */
 export async function startCluster(build: Build | null, resources: AsyncDisposableStack): Promise<ClusterUnderTest> {
   const profile = build?.profile;
   const env = profile === undefined ? {} : { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${JSON.stringify(profile)}` };

@@ -14,7 +14,7 @@ import { type Subject, TTL_SECONDS } from "./subject.ts";
 const EMBEDDED = "own";
 const READY_WITHIN_MS = 60_000;
 
-/** Three members: one within this process, which leads, and two processes of their own. */
+/** A three-member cluster whose leader is embedded in this process. The other two members are separate processes. */
 export class EmbeddedLeaderCluster {
   readonly #folder: string;
   readonly #others: readonly MemberProcess[];
@@ -81,7 +81,7 @@ export class EmbeddedLeaderCluster {
     rmSync(this.#folder, { recursive: true, force: true });
   }
 
-  /** A leader that is told to end hands over; until our own has it. */
+  /** Restarts the leader with SIGTERM, which makes it transfer leadership, until the embedded member is the leader. */
   async #moveLeadershipToEmbedded(): Promise<void> {
     for (;;) {
       const leader = await eventually("a leader is elected", () => this.#leader(), { withinMs: READY_WITHIN_MS });
@@ -106,7 +106,7 @@ export class EmbeddedLeaderCluster {
   }
 }
 
-/** A store that several clients share, of which none may close it. */
+/** Wraps a store so that `close()` does nothing, which lets several clients share it. */
 function withoutClose(store: Store): Store {
   return new Proxy(store, {
     get: (target, name) => {

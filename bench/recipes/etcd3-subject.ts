@@ -1,7 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { type Client, importBenchPackage, type Release, retryDelayMs, type Subject, TTL_SECONDS } from "./subject.ts";
 
-/** Of the package `etcd3`, what is used here. */
+/** The part of the `etcd3` package's API that the benchmark uses. */
 interface Etcd3Package {
   readonly Etcd3: new (options: { readonly hosts: string }) => Etcd3;
   readonly EtcdLockFailedError: new () => Error;
@@ -43,7 +43,7 @@ export async function etcd3Subject(endpoint: string): Promise<Subject> {
 
 function clientOf(library: Etcd3Package, client: Etcd3): Client {
   return {
-    // Its lock does not wait: it fails when it is taken.
+    // An etcd3 lock fails instead of waiting if it is already held, so retry.
     lock: async (name): Promise<Release> => {
       for (;;) {
         const lock = client.lock(name).ttl(TTL_SECONDS);
@@ -57,7 +57,7 @@ function clientOf(library: Etcd3Package, client: Etcd3): Client {
       }
     },
     permit: null,
-    // It has no counter; its software transactions are what one is made of.
+    // etcd3 has no counter, so build one on its software transactional memory.
     add: (name) =>
       client.stm({ retries: 10_000 }).transact(async (tx) => {
         const value = (await tx.get(name).number()) ?? 0;

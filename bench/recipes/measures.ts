@@ -1,4 +1,4 @@
-/** What is measured of a subject, each for a number of seconds. */
+/** The workloads of the recipes benchmark. Each runs for a given number of seconds. */
 
 import { setTimeout as delay } from "node:timers/promises";
 import { type Sample, sample } from "../sample.ts";
@@ -6,18 +6,21 @@ import type { Client, Release, Subject } from "./subject.ts";
 
 export interface Workload {
   readonly name: string;
-  /** Null: the subject does not have it. */
+  /** Resolves with null if the subject does not support the workload. */
   run(subject: Subject, seconds: number): Promise<Sample | null>;
 }
 
-/** Done before it counts, each client. */
+/** The number of untimed warm-up iterations of each loop. */
 const WARM_UP = 5;
-/** For a candidate that waits to begin to watch. */
+/** The time allowed for a waiting candidate to start its watch. */
 const SETTLE_MS = 20;
 
 type Operation = () => Promise<void>;
 
-/** Each of a number of clients does something over and over. @param acts what one client does at once, by its number */
+/**
+ * Creates a workload in which each of `clients` clients repeats its operations in a loop.
+ * @param operationsOf returns the operations that one client runs concurrently, or null if they are unsupported
+ */
 function concurrentWorkload(
   name: string,
   clients: number,
@@ -43,7 +46,7 @@ function concurrentWorkload(
   };
 }
 
-/** Does all of them over and over. */
+/** Repeats each operation in its own concurrent loop for `seconds`, and returns the throughput and latency. */
 export async function measureLoops(loops: readonly Operation[], seconds: number): Promise<Sample> {
   await Promise.all(
     loops.map(async (operation) => {
@@ -78,7 +81,7 @@ function acquireAndRelease(
   ];
 }
 
-/** One resigns while another waits: how long until that one leads. */
+/** Measures the time from a leader's resignation until the waiting candidate is elected. */
 const leadershipTransfer: Workload = {
   name: "election, hand-over",
   run: async (subject, seconds) => {
@@ -114,7 +117,10 @@ const leadershipTransfer: Workload = {
 
 export const UNCONTENDED = "lock, 1 client";
 
-/** Every client has a lock of its own: many calls at once, so that all that runs is soon compiled. */
+/**
+ * Gives each warm-up client its own lock, so that many calls run concurrently and the JIT compiler optimizes the code
+ * quickly.
+ */
 let warmUpLocks = 0;
 export const WARM_UP_WORKLOAD: Workload = concurrentWorkload("warm-up", 8, ({ lock }) =>
   acquireAndRelease(lock, `warm-up ${warmUpLocks++}`),

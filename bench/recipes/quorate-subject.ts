@@ -2,7 +2,7 @@ import { connect } from "../../src/client/api/connect.ts";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { type Client, PERMITS, type Subject, TTL_SECONDS } from "./subject.ts";
 
-/** Our library, on whatever answers at an endpoint. */
+/** The Quorate client library, connected to the Quorate or etcd server at `endpoint`. */
 export function quorateSubject(name: string, endpoint: string): Subject {
   return {
     name,
@@ -10,7 +10,7 @@ export function quorateSubject(name: string, endpoint: string): Subject {
   };
 }
 
-/** A client that is closed with `q`. */
+/** Adapts `q` to the benchmark's `Client` interface. Closing the client closes `q`. */
 export function clientOf(q: Quorate): Client {
   const counters = new Map<string, ReturnType<Quorate["counter"]>>();
   const highRate = new Map<string, ReturnType<Quorate["highRateCounter"]>>();
@@ -40,7 +40,7 @@ export function clientOf(q: Quorate): Client {
   };
 }
 
-/** Nobody who is in his right mind waits for ever. */
+/** The timeout for acquiring a lock, a permit or leadership. */
 const ACQUIRE_TIMEOUT_MS = 60_000;
 
 function getOrCreate<T>(cache: Map<string, T>, name: string, make: () => T): T {

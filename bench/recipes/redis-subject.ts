@@ -14,7 +14,7 @@ export const REDIS: Program = {
   probe: ["redis-server", "--version"],
 };
 
-/** Of the packages `ioredis` and `redlock`, what is used here. */
+/** The parts of the `ioredis` and `redlock` APIs that the benchmark uses. */
 type IoRedis = new (options: { readonly port: number; readonly enableAutoPipelining?: boolean }) => RedisClient;
 
 interface RedisClient {
@@ -28,7 +28,10 @@ type Redlock = new (
   options: { readonly retryCount: number; readonly retryDelay: number; readonly retryJitter: number },
 ) => { lock(name: string, ttlMs: number): Promise<{ unlock(): Promise<void> }> };
 
-/** A Redis that has on disk what it acknowledges, as the others do; one server, which others may lose with its machine. */
+/**
+ * A Redis server that fsyncs before it acknowledges a write, like the other subjects. Unlike them, it is not
+ * replicated.
+ */
 export class RedisServer {
   readonly port: number;
   readonly #child: ChildProcess;

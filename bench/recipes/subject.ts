@@ -1,26 +1,26 @@
-/** What is measured: a library with the server that it talks to, behind what all of them can be asked for. */
+/** The common interface of the benchmark's subjects. A subject is a client library together with its server. */
 
-/** Gives up what was got. */
+/** Releases a lock or permit, or resigns leadership. */
 export type Release = () => Promise<void>;
 
-/** A client with a connection of its own. What its library does not have is null. */
+/** A client with its own connection. Operations that its library does not support are null. */
 export interface Client {
-  /** Waits for a lock. */
+  /** Acquires a lock, waiting if it is held. */
   readonly lock: ((name: string) => Promise<Release>) | null;
-  /** Waits for one of `PERMITS`. */
+  /** Acquires one of a semaphore's `PERMITS` permits, waiting if none is free. */
   readonly permit: ((name: string) => Promise<Release>) | null;
-  /** Adds 1. */
+  /** Increments a counter. */
   readonly add: ((name: string) => Promise<void>) | null;
-  /** Adds 1, in the way that is made for many adds at once. */
+  /** Increments a counter, using the library's method for many concurrent increments. */
   readonly addHighRate: ((name: string) => Promise<void>) | null;
   readonly election: ElectionClient | null;
   close(): Promise<void>;
 }
 
 export interface ElectionClient {
-  /** Waits until it leads. */
+  /** Resolves when this client is elected. */
   campaign(name: string): Promise<Release>;
-  /** How many lead or wait. */
+  /** Returns the number of candidates, including the leader. */
   candidateCount(name: string): Promise<number>;
 }
 
@@ -30,10 +30,10 @@ export interface Subject {
 }
 
 export const PERMITS = 3;
-/** Of leases and sessions, seconds; the same for all. */
+/** The TTL of leases and sessions, for all subjects. */
 export const TTL_SECONDS = 30;
 
-/** For libraries that do not wait in a line: until they ask again, ms. Of the same size as Redlock's own, a tenth as long. */
+/** The retry delay for locks that poll instead of queueing. It is a tenth of Redlock's default. */
 export const RETRY_MS = 20;
 export const RETRY_JITTER_MS = 10;
 
@@ -41,7 +41,7 @@ export function retryDelayMs(): number {
   return RETRY_MS + (2 * Math.random() - 1) * RETRY_JITTER_MS;
 }
 
-/** A package of `bench/package.json`, which nothing but the benchmarks needs. */
+/** Imports the default export of a benchmark-only dependency, listed in `bench/package.json`. */
 export async function importBenchPackage<T>(name: string): Promise<T> {
   try {
     const { default: main } = (await import(name)) as { readonly default: T };

@@ -1,4 +1,4 @@
-/** Ways to write the same row or key in several stores. Each loop has its own row. */
+/** Methods of writing the same row or key to several stores. Each benchmark loop has its own row. */
 import type { Pool as MysqlPool } from "mysql2/promise";
 import type pg from "pg";
 import type { Quorate } from "../../src/client/api/quorate.ts";
@@ -7,38 +7,38 @@ import { postgres } from "../../src/client/transactions/databases/postgres/postg
 import type { GlobalTransaction } from "../../src/client/transactions/global-transaction.ts";
 import type { Branch, Participant } from "../../src/client/transactions/participant.ts";
 
-/** Rows that are there before. */
+/** The number of rows that are inserted before the benchmark starts. */
 export const ROWS = 128;
 const CALL = { timeoutMs: 60_000 };
 const UPDATE = "UPDATE accounts SET balance = balance + 1 WHERE id = ";
 
-/** What is written to. */
+/** The clients of the servers that the benchmark writes to. */
 export interface Servers {
   readonly q: Quorate;
   readonly postgres: pg.Pool;
   readonly mariadb: MysqlPool;
 }
 
-/** One store. @param row below `ROWS` */
+/** A store that the benchmark writes to. Every `row` argument must be less than `ROWS`. */
 export interface TargetStore {
   readonly name: string;
-  /** By itself: durable when it is answered. */
+  /** Writes outside a transaction. The write is durable when the promise resolves. */
   write(row: number): Promise<unknown>;
   writeIn(tx: GlobalTransaction, row: number): Promise<unknown>;
-  /** A branch with the write in it, without a coordinator; null: such a place has none to show. */
+  /** Begins a transaction branch without a coordinator and writes in it. Null if the store does not expose branches. */
   readonly branch: ((transaction: string, row: number) => Promise<ManualBranch>) | null;
 }
 
-/** What a branch is, once its work is done. */
+/** A transaction branch that has made its write and is ready to be prepared. */
 export interface ManualBranch {
   prepare(): Promise<unknown>;
   commit(): Promise<void>;
 }
 
-/** How the writes are made. */
+/** A method of writing to several stores. */
 export interface WriteMethod {
   readonly name: string;
-  /** Null: these stores do not support it. */
+  /** Returns a function that writes one row to all the stores, or null if they do not support this method. */
   of(stores: readonly TargetStore[]): ((row: number) => Promise<unknown>) | null;
 }
 
@@ -93,7 +93,7 @@ export const BASELINE_METHODS: readonly WriteMethod[] = [
   },
 ];
 
-/** What is measured. */
+/** The method under test: `q.transaction` with the given protocol. */
 export function coordinated(q: Quorate, protocol: "2pc" | "3pc"): WriteMethod {
   return {
     name: `q.transaction, ${protocol.toUpperCase()}`,

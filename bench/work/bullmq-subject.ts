@@ -1,6 +1,6 @@
 import type { Payload, Subject } from "./subject.ts";
 
-/** Of the package `bullmq`, what is used here. */
+/** The part of the `bullmq` package's API that the benchmark uses. */
 interface BullMq {
   readonly Queue: new (name: string, options: Options) => BullQueue;
   readonly Worker: new (
@@ -29,8 +29,8 @@ interface BullWorker {
 }
 
 /**
- * BullMQ on one Redis.
- * @param keeps whether what came of a job is kept, as with tasks, or forgotten, as with messages
+ * BullMQ on one Redis server.
+ * @param keepResults whether completed jobs are retained, like tasks, or removed, like messages
  */
 export async function bullSubject(name: string, port: number, keepResults: boolean): Promise<Subject> {
   const { Queue, Worker } = await bullMq();
@@ -48,7 +48,7 @@ export async function bullSubject(name: string, port: number, keepResults: boole
     },
     worker: async (queue, concurrency, handle) => {
       const worker = new Worker(bullName(queue), ({ data }) => handle(data), { ...options, concurrency });
-      // Said when it is closed while it waits for work.
+      // BullMQ emits an error if a worker is closed while it waits for a job.
       worker.on("error", () => undefined);
       await worker.waitUntilReady();
       return { close: () => worker.close() };
@@ -56,7 +56,7 @@ export async function bullSubject(name: string, port: number, keepResults: boole
   };
 }
 
-/** Its names have no colons and slashes. */
+/** Converts a queue name to one that is safe for BullMQ, by replacing slashes. */
 function bullName(queue: string): string {
   return queue.replaceAll("/", "-");
 }

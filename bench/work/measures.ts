@@ -1,10 +1,10 @@
-/** What is measured of a subject: each on a queue of its own, with messages that count up. */
+/** The workloads of the queue benchmark. Each run uses a new queue and sequentially numbered messages. */
 
 import { setTimeout as delay } from "node:timers/promises";
 import { sample } from "../sample.ts";
 import { type Payload, type Sender, type Subject, TEXT, type Worker } from "./subject.ts";
 
-/** A rate, or times; what is not measured is null. */
+/** Throughput and latency. Fields that the workload does not measure are null. */
 export interface Sample {
   readonly perSecond: number | null;
   readonly p50Ms: number | null;
@@ -13,13 +13,13 @@ export interface Sample {
 
 export interface Workload {
   readonly name: string;
-  /** @param messages how many; measures of single ones take fewer */
+  /** @param messages the number of messages; workloads that handle one message at a time use a fraction of it */
   run(subject: Subject, messages: number): Promise<Sample>;
 }
 
-/** Sent before it counts. */
+/** The number of untimed warm-up messages. */
 const WARM_UP = 200;
-/** In one call of `sendAll`. */
+/** The number of messages per `sendAll` call. */
 const BATCH = 100;
 const PAUSE_MS = 10;
 const SEQUENTIAL_DIVISOR = 20;
@@ -104,7 +104,7 @@ export function processing(workers: number, concurrency: number, onStart?: () =>
   };
 }
 
-/** From the call of `send` until its handler begins, with a worker that idles. */
+/** Measures the time from calling `send` until an idle worker starts the handler. */
 export const latency: Workload = {
   name: "submit to start",
   run: (subject, messages) =>

@@ -3,10 +3,10 @@ import type { Payload, Subject } from "./subject.ts";
 
 type Endpoints = string | readonly string[];
 
-/** For machines that do much else. */
+/** A long connect timeout, for heavily loaded machines. */
 const CONNECT_OPTIONS = { connectTimeoutMs: 60_000 };
 
-/** Our queues. */
+/** The subject for Quorate's queues. */
 export function queueSubject(name: string, endpoint: Endpoints, { connect, json }: typeof library): Subject {
   const codec = json<Payload>();
   return {
@@ -33,7 +33,7 @@ async function drainAndClose(worker: { drain(): Promise<void> }, q: library.Quor
   await q.close();
 }
 
-/** Our tasks: each leaves a record of its result. */
+/** The subject for Quorate's tasks. Unlike a message, each task stores its result. */
 export function taskSubject(name: string, endpoint: Endpoints, { connect }: typeof library): Subject {
   return {
     name,

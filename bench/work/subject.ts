@@ -1,6 +1,6 @@
-/** What is measured: something that takes work and hands it out, behind what all of them can be asked for. */
+/** The common interface of the queue benchmark's subjects. */
 
-/** What a message says: of about a hundred bytes as JSON. */
+/** A message body, about 100 bytes as JSON. */
 export interface Payload {
   readonly n: number;
   readonly text: string;
@@ -8,15 +8,15 @@ export interface Payload {
 
 export const TEXT: string = "x".repeat(80);
 
-/** Puts work in, on a connection of its own. */
+/** A producer with its own connection. */
 export interface Sender {
   send(work: Payload): Promise<void>;
-  /** Many in one call. */
+  /** Sends a batch of messages in one call. */
   sendAll(payloads: readonly Payload[]): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Works, on a connection of its own, until it is closed. */
+/** A consumer with its own connection. It processes messages until it is closed. */
 export interface Worker {
   close(): Promise<void>;
 }
@@ -24,6 +24,6 @@ export interface Worker {
 export interface Subject {
   readonly name: string;
   sender(queue: string): Promise<Sender>;
-  /** @param concurrency so many at once */
+  /** @param concurrency the maximum number of concurrent `handle` calls */
   worker(queue: string, concurrency: number, handle: (work: Payload) => Promise<void>): Promise<Worker>;
 }
