@@ -5,7 +5,7 @@ import type { ActionName, ErrorBody, Input, Output, QueryName } from "../src/das
 const QUERY_TIMEOUT_MS = 10_000;
 const ACTION_TIMEOUT_MS = 70_000;
 
-/** A route's input, in which optional fields may also be undefined. */
+/** A route's input type, with optional fields that may also be undefined. */
 export type Loose<T> = { [K in keyof T]: T[K] | (undefined extends T[K] ? undefined : never) };
 
 export class ApiError extends Error {

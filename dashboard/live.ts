@@ -1,4 +1,4 @@
-/** Live data, by polling. */
+/** Hooks that keep data current by polling. */
 import { useEffect, useState } from "react";
 import type { Input, Output, QueryName } from "../src/dashboard/protocol.ts";
 import { type ApiError, events, type Loose, request } from "./api.ts";
@@ -17,7 +17,7 @@ export function useLive<Name extends QueryName>(
   return usePolled(name, input, intervalMs);
 }
 
-/** Keeps one request in flight at most, and pauses while the tab is hidden. */
+/** Polls a route, with at most one request in flight. Polling pauses while the tab is hidden. */
 export function usePolled<T>(name: string, input: unknown, intervalMs: number): Live<T> {
   const key = JSON.stringify([name, input]);
   const [state, setState] = useState<Live<T> & { key: string }>({ key });

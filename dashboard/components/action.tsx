@@ -11,7 +11,7 @@ export function useReadOnly(): boolean {
 interface ActionProps<T> {
   readonly label: string;
   readonly run: () => Promise<T>;
-  /** The question of the confirmation dialog. Without it, the action runs at once. */
+  /** The question shown in the confirmation dialog. If omitted, the action runs immediately. */
   readonly confirm?: ReactNode;
   readonly danger?: boolean;
   readonly primary?: boolean;

@@ -1,4 +1,4 @@
-/** What pages are built from. */
+/** The components and helpers that pages are built from. */
 export { ApiError, get, post } from "../api.ts";
 export * from "../format.ts";
 export { type Live, type Sample, useLive, useSamples } from "../live.ts";

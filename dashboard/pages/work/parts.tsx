@@ -71,7 +71,7 @@ export function PayloadView({ payload: { text, format, size, truncated } }: { pa
   );
 }
 
-/** One line in a table, which expands to the whole preview. */
+/** A one-line table cell that expands to show the full payload preview. */
 export function PayloadCell({ payload }: { payload: Payload | null }): ReactNode {
   if (payload === null) return <span className="muted">–</span>;
   return (

@@ -24,7 +24,7 @@ export function TopicsPage(): ReactNode {
   return <GroupDetails key={JSON.stringify([name, group])} name={name} group={group} />;
 }
 
-/** The list has only the first page of each topic's groups. */
+/** Returns a "≥" prefix if the topic has more groups than the first page, which is all that the list loads. */
 const lowerBound = ({ groups }: TopicRow): string => (groups.next === null ? "" : "≥ ");
 
 function TopicList(): ReactNode {
