@@ -11,7 +11,7 @@ export type MemberId = bigint;
 /** A cluster ID: an unsigned 64-bit integer that is the same on every member. */
 export type ClusterId = bigint;
 
-/** One replicated log and its keyspace. A process may host many; unsigned 32-bit. */
+/** Identifies a replicated log and its keyspace: an unsigned 32-bit integer. A process may host many groups. */
 export type GroupId = number;
 
 /** A pending timer or scheduled call. */
@@ -49,27 +49,28 @@ export interface Random {
   uint64(): bigint;
 }
 
-/** Error codes a disk answers with, beside others that a system may add. */
+/** Common disk error codes. The operating system may report others. */
 export type DiskErrorCode = "ENOENT" | "EEXIST" | "ENOSPC" | "EIO" | "EACCES" | "EROFS" | "EBUSY" | (string & {});
 
-/** What a failing disk operation throws or rejects with. */
+/** The error of a failed disk operation. */
 export interface DiskError extends Error {
   readonly code: DiskErrorCode;
 }
 
-/** An open file. Offsets and sizes in bytes. Operations on one file may overlap; the caller orders them. */
+/** An open file. Offsets and sizes are in bytes. Operations on one file may overlap, and the caller must order them. */
 export interface DiskFile {
   readonly path: string;
   size(): Promise<number>;
   /** Reads up to `into.length` bytes at `offset`; resolves to the number read (0 at the end of the file). */
   read(into: Uint8Array, offset: number): Promise<number>;
-  /** Writes all pieces one behind the other at `offset`. Not durable until `sync`. */
+  /** Writes the pieces consecutively, starting at `offset`. The data is not durable until `sync`. */
   write(pieces: readonly Uint8Array[], offset: number): Promise<void>;
-  /** Makes data and size durable. After a rejection nothing about unsynced data may be believed. */
+  /** Makes the file's data and size durable. If it rejects, the state of all unsynced data is unknown. */
   sync(): Promise<void>;
   /**
-   * `write`, then `sync`, in as few trips as the machine allows. A rejection with ENOSPC or EDQUOT is the write's: it
-   * did not fit and may be tried again. A sync that fails never rejects with these, whatever the system calls it.
+   * Performs `write` and then `sync`, with as few I/O round trips as the platform allows. ENOSPC or EDQUOT means that
+   * the write did not fit and may be retried. A failed sync never rejects with these codes, even if the operating
+   * system reported one.
    */
   writeAndSync(pieces: readonly Uint8Array[], offset: number): Promise<void>;
   /**
@@ -82,20 +83,23 @@ export interface DiskFile {
 }
 
 export interface Disk {
-  /** `read`: must exist. `write`: opened for reading and writing, created if missing. `create`: must not exist. */
+  /**
+   * Opens a file. With `read`, it must exist. With `write`, it is opened for reading and writing, and created if
+   * missing. With `create`, it must not exist.
+   */
   open(path: string, mode: "read" | "write" | "create"): Promise<DiskFile>;
-  /** Names in a directory, sorted. */
+  /** Returns the sorted names of a directory's entries. */
   list(directory: string): Promise<string[]>;
   /** Creates a directory and its parents. */
   makeDirectory(directory: string): Promise<void>;
   rename(from: string, to: string): Promise<void>;
-  /** Removes a file, or a directory with all that is in it. A missing one is no error. */
+  /** Removes a file, or a directory recursively. Succeeds if the path does not exist. */
   remove(path: string): Promise<void>;
   /** Makes creations, renames and removals in a directory durable. */
   syncDirectory(directory: string): Promise<void>;
   /**
-   * Takes the directory for this process until it ends or `release` is called.
-   * @throws DiskError with code EBUSY if another process has it.
+   * Locks the directory until this process exits or calls `release`.
+   * @throws DiskError with code EBUSY if another process holds the lock.
    */
   lock(directory: string, options?: LockOptions): Promise<{ release(): Promise<void> }>;
 }
@@ -108,11 +112,11 @@ export interface LockOptions {
 
 /** One end of a byte stream between two processes. */
 export interface Connection {
-  /** Where the other end is, for log lines. */
+  /** The remote address, for logging. */
   readonly remote: string;
-  /** Queues pieces; returns the number of bytes now queued and not yet taken by the system. */
+  /** Queues pieces for sending. Returns the number of queued bytes that the operating system has not accepted yet. */
   write(pieces: readonly Uint8Array[]): number;
-  /** At most one handler each. `close` comes exactly once, after which nothing else does. */
+  /** Each event has at most one handler. The close handler is called exactly once, and no event follows it. */
   onData(handle: (chunk: Uint8Array) => void): void;
   onClose(handle: (reason: Error | null) => void): void;
   /**
@@ -120,12 +124,12 @@ export interface Connection {
    * copy goes to the `onData` handler instead.
    */
   onBorrowedData?(handle: (chunk: Uint8Array) => boolean): void;
-  /** Called whenever the queue of `write` ran empty. */
+  /** Sets the handler that is called whenever the write queue becomes empty. */
   onDrain(handle: () => void): void;
-  /** Flow control: stop or go on receiving. */
+  /** Stops receiving data until `resume` is called (flow control). */
   pause(): void;
   resume(): void;
-  /** Closes at once; queued bytes may be lost. */
+  /** Closes the connection immediately. Queued bytes may be lost. */
   destroy(reason?: Error): void;
 }
 
@@ -137,7 +141,7 @@ export interface Address {
   readonly path?: string;
   /** Whether the address comes from an `https://` or `unixs://` URL. */
   readonly tls?: boolean;
-  /** A listener on 0.0.0.0 then accepts no IPv6 connections. */
+  /** If true, a listener on 0.0.0.0 accepts no IPv6 connections. */
   readonly ipv4Only?: boolean;
 }
 
@@ -148,7 +152,7 @@ export interface Listener {
 
 export interface Network {
   listen(address: Address, accept: (connection: Connection) => void): Promise<Listener>;
-  /** Rejects if the connection is refused or does not come up within `timeoutMs`. */
+  /** Rejects if the connection is refused or is not established within `timeoutMs`. */
   connect(address: Address, timeoutMs: number): Promise<Connection>;
 }
 

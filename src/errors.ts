@@ -1,8 +1,8 @@
 /**
- * The one error class of the house, and the assertion that stays on in production.
+ * The library's error classes, and assertions that stay enabled in production.
  *
- * `status` is the gRPC code that etcd answers with for the same fault, so that the server maps nothing: a
- * `QuorateError` made anywhere below reaches a client as etcd would have said it.
+ * `QuorateError.status` is the gRPC status that etcd returns for the same failure. The server therefore needs no error
+ * mapping: an error from any layer reaches the client with etcd's status.
  */
 
 import type { ErrorCode } from "./error-codes.ts";
@@ -68,8 +68,8 @@ export class InvariantViolation extends Error {
 }
 
 /**
- * States what must be true, in production too. A false condition ends the member.
- * Remote input is never checked with this: a bad peer must not be able to stop us.
+ * Asserts an invariant, in production too. A violation stops the member. Never use it to validate remote input, because
+ * a faulty peer must not be able to stop a member.
  */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new InvariantViolation(message);

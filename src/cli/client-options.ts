@@ -1,4 +1,4 @@
-/** What a client verb works with: a connection as its options say, and output in the format asked for. */
+/** Sets up a client subcommand: connects according to its options, and prints in the requested output format. */
 import type { Command } from "commander";
 import type { Quorate } from "../client/api/quorate.ts";
 import type { CallOptions } from "../client/connection/store.ts";
@@ -21,30 +21,30 @@ import type { Terminal } from "./terminal.ts";
 
 export { addClientOptions };
 
-/** One result in each format. Plain output is a byte string. */
+/** Renders a result in each output format. `plain` returns a byte string. */
 export interface Output {
   readonly plain: () => string;
   readonly table: () => string;
   readonly json: () => Json;
 }
 
-/** What every verb with output has. */
+/** The output settings that are available to every subcommand that prints results. */
 export interface CommandContext {
   readonly format: OutputFormat;
   readonly hex: boolean;
   readonly terminal: Terminal;
-  /** Prints in the format asked for. */
+  /** Prints a result in the requested format. */
   readonly print: (output: Output) => void;
 }
 
-/** What a verb that makes single calls works with. */
+/** The context of a subcommand that makes gRPC calls directly. */
 export interface ClientContext extends CommandContext {
   readonly client: ClusterClient;
-  /** Whether endpoints were named, rather than defaulted. */
+  /** True if the user specified the endpoints, false if they are the default. */
   readonly endpointsGiven: boolean;
 }
 
-/** What a verb that uses the library works with. */
+/** The context of a subcommand that uses the client library. */
 export interface LibraryContext<Q = Quorate> extends CommandContext {
   readonly q: Q;
   /** Applies `--command-timeout` to a request, if the client does not do that itself. */
@@ -59,7 +59,9 @@ export type Connector<Q> = <T>(
   run: (context: LibraryContext<Q>) => Promise<T>,
 ) => Promise<T>;
 
-/** Reads the options, runs the verb, and closes the connections whatever happens. */
+/**
+ * Creates a `ClusterClient` from the subcommand's options, calls `run`, and closes the connections even if it throws.
+ */
 export async function withClient(
   terminal: Terminal,
   command: Command,
@@ -104,8 +106,8 @@ export async function openQuorate(
 }
 
 /**
- * The same with the whole library.
- * @param options `ttlMs`: of what the verb holds; `signal` gives the connecting up
+ * Like `withClient`, but passes a `Quorate` library client to `run`.
+ * @param options `ttlMs` is the session TTL; `signal` aborts the connection attempt
  */
 export async function withQuorate<T>(
   terminal: Terminal,
@@ -124,12 +126,12 @@ export async function withQuorate<T>(
   }
 }
 
-/** An argument that the library rejects was given on the command line. */
+/** Converts the library's `INVALID_ARGUMENT` into a usage error, because the argument came from the command line. */
 export function asUsageError(error: unknown): unknown {
   return hasCode(error, "INVALID_ARGUMENT") ? usageError(oneLine(error)) : error;
 }
 
-/** For a verb that may do without a connection. */
+/** Creates the output context without connecting, for subcommands that may not need a connection. */
 export function createCommandContext(terminal: Terminal, command: Command): CommandContext {
   const format = formatOf(command, terminal);
   return {

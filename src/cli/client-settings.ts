@@ -1,6 +1,6 @@
 /**
- * What every client verb can be told: as an option before or after the verb, else as a `QUORATE_*` environment variable,
- * else the default.
+ * The options that all client subcommands share. An option may appear before or after the subcommand. If it is absent,
+ * its `QUORATE_*` environment variable applies, and then its default.
  */
 import { createSecureContext } from "node:tls";
 import { type Command, Option } from "commander";
@@ -23,7 +23,7 @@ interface ClientOption {
   readonly flags: string;
   readonly description: string;
   readonly variable: string;
-  /** Undefined: without it there is none. */
+  /** The default value. Undefined if the option has no default. */
   readonly fallback?: string;
 }
 
@@ -105,12 +105,15 @@ type ClientOptionKey =
   | "password";
 type ClientSwitchKey = "insecureSkipTlsVerify" | "hex";
 
-/** Environment variables of client verbs, and those that they set for commands they run; `serve` passes over them. */
+/** The environment variables that client subcommands read, or set for their child processes. `serve` ignores them. */
 export const clientVariables: readonly string[] = [...clientOptions, ...clientSwitches]
   .map(({ variable }): string => variable)
   .concat("QUORATE_FENCE", "QUORATE_LOCK_NAME", "QUORATE_LOCK_KEY", "QUORATE_LEASE");
 
-/** Adds the options to a verb, or hidden to the program, so that they may stand before the verb too. */
+/**
+ * Adds the client options to a subcommand. With `hidden`, adds them to the root command without listing them in the
+ * help, so that they are also accepted before the subcommand.
+ */
 export function addClientOptions(command: Command, hidden = false): Command {
   const add = ({ flags, description, variable, fallback }: ClientOption, isSwitch: boolean): void => {
     const defaultText = fallback === undefined ? "" : `default: ${fallback}, `;
@@ -119,7 +122,8 @@ export function addClientOptions(command: Command, hidden = false): Command {
   };
   for (const option of clientOptions) add(option, false);
   for (const option of clientSwitches) add(option, true);
-  // It has no variable: QUORATE_DATA_DIR configures `serve`, often in the environment of client commands too.
+  // This option has no environment variable: QUORATE_DATA_DIR configures `serve`, and is often set for client commands
+  // too.
   const dataDir = new Option(
     "--data-dir <path>",
     "attach to a directory opened with shared: true, instead of --endpoints",
@@ -178,21 +182,24 @@ function fullName(command: Command): string {
   return command.parent?.parent ? `${fullName(command.parent)} ${command.name()}` : command.name();
 }
 
-/** How a cluster is reached, as it was asked for. */
+/** The connection settings from the command line and the environment. */
 export interface Connection {
   /** The shared data directory to attach to. If it is set, `endpoints` is empty. */
   readonly dataDir?: string;
   readonly endpoints: readonly Endpoint[];
-  /** Whether endpoints were named, rather than defaulted. */
+  /** True if the user specified the endpoints, false if they are the default. */
   readonly endpointsGiven: boolean;
   readonly dialTimeoutMs: number;
   readonly commandTimeoutMs: number;
-  /** Null: none is asked for, so that only `https://` is encrypted. */
+  /** Null if no TLS option is set. In that case only `https://` endpoints are encrypted. */
   readonly tls: TlsOptions | null;
   readonly user: UserCredentials | null;
 }
 
-/** @throws QuorateError USAGE naming the setting that cannot be used */
+/**
+ * Reads the connection settings.
+ * @throws QuorateError USAGE naming the invalid setting
+ */
 export function connectionOf(command: Command, terminal: Terminal): Connection {
   const dataDir = dataDirOf(command);
   if (dataDir !== null) {
@@ -232,7 +239,7 @@ function callSettingsOf(
   };
 }
 
-/** The same for the library. */
+/** Converts the connection settings into the client library's connect options. */
 export function storeOptions({ dialTimeoutMs, commandTimeoutMs, tls, user }: Connection): ConnectStoreOptions {
   return {
     dialTimeoutMs,
@@ -245,7 +252,7 @@ export function storeOptions({ dialTimeoutMs, commandTimeoutMs, tls, user }: Con
 
 export function formatOf(command: Command, terminal: Terminal): OutputFormat {
   const { text, source } = valueOf(command, terminal, "writeOut");
-  // "simple" is etcdctl's word for it.
+  // etcdctl calls the plain format "simple".
   if (text === "simple") return "plain";
   if (text === "plain" || text === "json" || text === "table") return text;
   throw usageError(`${source} ${JSON.stringify(text)} is not an output format: use table, json or plain`);
@@ -264,7 +271,10 @@ export function isSwitchEnabled(command: Command, terminal: Terminal, key: Clien
 
 interface SourcedText {
   readonly text: string;
-  /** What the user would change: `--endpoints`, `QUORATE_ENDPOINTS`, or "default". */
+  /**
+   * Where the value came from, for error messages: a flag (`--endpoints`), a variable (`QUORATE_ENDPOINTS`) or
+   * "default".
+   */
   readonly source: string;
 }
 
@@ -274,7 +284,10 @@ export function valueOf(command: Command, terminal: Terminal, key: ClientOptionK
   return given ?? { text: option?.fallback ?? "", source: "default" };
 }
 
-/** Null: neither on the command line nor in the environment; an empty variable counts as not set. */
+/**
+ * Returns an option's value from the command line or the environment, or null if neither sets it. An empty variable
+ * counts as unset.
+ */
 export function givenValue(command: Command, terminal: Terminal, key: ClientOptionKey): SourcedText | null {
   const option = clientOptions.find((candidate) => candidate.key === key);
   if (option === undefined) throw new Error(`no client option ${key}`);
@@ -341,7 +354,7 @@ export function userOf(command: Command, terminal: Terminal): UserCredentials | 
   if (name === "") throw usageError(`${user.source} has no username: use name:password`);
   if (colon !== -1 && password?.source === "--password")
     warn(terminal, `--password has no effect, because ${user.source} includes a password`);
-  // The password in the environment may be meant for another user than the one named here.
+  // An inline password takes precedence, because QUORATE_PASSWORD may belong to a different user.
   if (colon !== -1) return { name, password: user.text.slice(colon + 1) };
   if (password === null) {
     throw usageError(

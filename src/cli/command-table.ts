@@ -1,6 +1,6 @@
 /**
- * The verbs of the command, in the order of its help. A verb's file is loaded when the verb is called: what the others need
- * would take most of the time of a `get`.
+ * The table of subcommands, in the order that the help lists them. Each module is imported only when its subcommand is
+ * used, because importing all of them would dominate the run time of a `get`.
  */
 import type { Command } from "commander";
 import type { Terminal } from "./terminal.ts";
@@ -8,7 +8,7 @@ import type { Terminal } from "./terminal.ts";
 export interface Subcommand {
   readonly name: string;
   readonly summary: string;
-  /** The heading it stands under in the help. */
+  /** The heading under which the help lists the subcommand. */
   readonly group: string;
   readonly load: () => Promise<(program: Command, terminal: Terminal) => void>;
 }
@@ -127,7 +127,10 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
   ],
 };
 
-/** `txn` itself is the text form of etcdctl; beneath it stand the transactions over several participants. */
+/**
+ * Loads `txn`, which runs a transaction in etcdctl's text format, and its subcommands, which manage distributed
+ * transactions.
+ */
 async function loadTxnCommands(): Promise<(program: Command, terminal: Terminal) => void> {
   const [{ addTxn }, { addTransactions }] = await Promise.all([
     import("./commands/kv.ts"),

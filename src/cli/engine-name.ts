@@ -1,7 +1,7 @@
 import { InvalidArgumentError } from "commander";
 import { engineNames } from "../server/consensus/engine-names.ts";
 
-/** Reads an engine's name from the command line. */
+/** Validates the name of a consensus engine from the command line. */
 export function parseEngineName(text: string): string {
   if ((engineNames as readonly string[]).includes(text)) return text;
   throw new InvalidArgumentError(`Available engines: ${engineNames.join(", ")}.`);

@@ -3,7 +3,7 @@ import test from "node:test";
 import { GrpcStatus, QuorateError } from "../errors.ts";
 import { callError, exitCodeOf, oneLine, usageError } from "./failure.ts";
 
-test("any failure is one line that names what it is about", () => {
+test("oneLine formats any error as a single line, with the path or address of a system error", () => {
   const system = (fields: object): Error =>
     Object.assign(new Error("listen EADDRINUSE: address already in use"), fields);
   const cases: readonly (readonly [unknown, string | RegExp])[] = [
@@ -25,7 +25,7 @@ test("any failure is one line that names what it is about", () => {
   }
 });
 
-test("the exit code tells wrong use from a failed call", () => {
+test("usage and configuration errors exit with 2, and other errors with 1", () => {
   assert.equal(exitCodeOf(usageError("x")), 2);
   assert.equal(exitCodeOf(new QuorateError("CONFIG", GrpcStatus.invalidArgument, "x")), 2);
   assert.equal(exitCodeOf(callError("x")), 1);

@@ -1,11 +1,11 @@
 /**
- * How a command ends badly: the exit code and the one line it prints.
+ * Exit codes and one-line error messages of the CLI.
  *
- * 0 is success, 1 a call or a running member that failed, 2 a command line, environment or configuration that cannot
- * be used (nothing was started or sent).
+ * 0 means success, and 1 that a request or a running member failed. 2 means that the command line, environment or
+ * configuration is invalid, and that nothing was started or sent.
  *
- * Verbs that run another command while they hold something hand its exit code on, and keep theirs apart from the usual
- * ones: the numbers are those of sysexits.h and of shells.
+ * Subcommands that run a child command (such as `lock`) exit with the child's code. To be distinguishable from it,
+ * their own failures use the codes of sysexits.h and of shells.
  */
 import { constants } from "node:os";
 import { GrpcStatus, isError, QuorateError } from "../errors.ts";
@@ -19,27 +19,27 @@ export const ExitCode = {
   damaged: 65,
   /** The stored file does not exist. EX_NOINPUT. */
   absent: 66,
-  /** The cluster could not be reached, or refused; the command was not run. EX_UNAVAILABLE. */
+  /** The cluster was unreachable or rejected the request, so the child command was not run. EX_UNAVAILABLE. */
   unavailable: 69,
   /** The stored file does not have the expected revision. EX_CANTCREAT. */
   conflict: 73,
-  /** What was held was lost, and the command was ended. EX_IOERR. */
+  /** The lock, permit or leadership was lost, and the child command was terminated. EX_IOERR. */
   lost: 74,
-  /** It could not be had in time; the command was not run. EX_TEMPFAIL. */
+  /** The lock, permit or leadership was not acquired in time, so the child command was not run. EX_TEMPFAIL. */
   timedOut: 75,
-  /** The command is there, but cannot be run. */
+  /** The child command exists but cannot be executed. */
   cannotRun: 126,
-  /** There is no such command. */
+  /** The child command was not found. */
   notFound: 127,
 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
-/** What a shell makes of a signal: 130 for SIGINT. */
+/** Returns the exit code that a shell reports for a process killed by `signal`, such as 130 for SIGINT. */
 export function exitCodeOfSignal(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal];
 }
 
-/** Ends this process with a code of its own; the message, unless it is empty, is printed as it is. */
+/** Thrown to exit with a specific code. A non-empty message is printed unchanged to standard error. */
 export class ExitWith extends Error {
   override readonly name = "ExitWith";
   readonly code: number;
@@ -50,24 +50,24 @@ export class ExitWith extends Error {
   }
 }
 
-/** The user asked for something that cannot be done as written; `message` names the value and what to do. */
+/** Creates an error for invalid usage (exit code 2). `message` should name the invalid value and the remedy. */
 export function usageError(message: string): QuorateError {
   return new QuorateError("USAGE", GrpcStatus.invalidArgument, message);
 }
 
-/** A call to a cluster failed, or gave an answer that makes the command fail. */
+/** Creates an error for a request that failed, or whose response makes the command fail (exit code 1). */
 export function callError(message: string, status: GrpcStatus = GrpcStatus.unknown, cause?: unknown): QuorateError {
   return new QuorateError("CALL", status, message, { cause });
 }
 
-/** The exit code for what a command threw. */
+/** Returns the exit code for an error that a command threw. */
 export function exitCodeOf(error: unknown): number {
   return error instanceof QuorateError && (error.code === "USAGE" || error.code === "CONFIG")
     ? ExitCode.usage
     : ExitCode.failed;
 }
 
-/** What a system error means to a person, by its code. */
+/** Human-readable explanations of system error codes. */
 const systemReasons: Readonly<Record<string, string>> = {
   EADDRINUSE: "address already in use: stop the process that is using it, or choose another address",
   EADDRNOTAVAIL: "not an address of this machine",
@@ -89,7 +89,7 @@ const systemReasons: Readonly<Record<string, string>> = {
   EAI_AGAIN: "DNS lookup failed (no response from the name server)",
 };
 
-/** The part of a Node system error that says what it was about. */
+/** The fields of a Node.js system error that identify the failure and the affected path or address. */
 interface SystemErrorFields {
   readonly code?: unknown;
   readonly path?: unknown;
@@ -97,7 +97,7 @@ interface SystemErrorFields {
   readonly port?: unknown;
 }
 
-/** One line for people: no stack, line breaks or control characters. */
+/** Formats an error as a single line, without a stack trace or control characters. */
 export function oneLine(error: unknown): string {
   if (error instanceof AggregateError && error.message === "" && error.errors.length > 0)
     return oneLine(error.errors[0]);
@@ -113,7 +113,7 @@ export function oneLine(error: unknown): string {
   return flatten(`${error.message}: ${reason}`);
 }
 
-/** Messages may quote input of any size. The start names the problem and the end the remedy, so both are kept. */
+/** Long messages are truncated in the middle, because the start names the problem and the end gives the remedy. */
 const MAX_CHARS_AT_EACH_END = 2_000;
 
 function flatten(text: string): string {

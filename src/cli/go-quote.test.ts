@@ -3,7 +3,7 @@ import test from "node:test";
 import fc from "fast-check";
 import { splitWords, unquoteGo } from "./go-quote.ts";
 
-test("Go's escapes give bytes", () => {
+test("decodes Go escape sequences into bytes", () => {
   const cases: readonly (readonly [string, string])[] = [
     ['""', ""],
     ['"plain"', "plain"],
@@ -17,13 +17,13 @@ test("Go's escapes give bytes", () => {
   for (const [literal, bytes] of cases) assert.equal(unquoteGo(literal), bytes, literal);
 });
 
-test("an escape that Go does not have is refused", () => {
+test("rejects escape sequences that are invalid in Go", () => {
   for (const literal of ['"\\q"', '"\\x1"', '"\\\'"', '"\\ud800"', '"\\U00110000"']) {
     assert.throws(() => unquoteGo(literal), { code: "USAGE", message: /is not a valid escape/ }, literal);
   }
 });
 
-test("words and their quotes", () => {
+test("splits a line into bare and quoted words, and rejects an unterminated quote", () => {
   const cases: readonly (readonly [string, readonly string[]])[] = [
     ["put k v", ["put", "k", "v"]],
     ["  put   k\tv  ", ["put", "k", "v"]],
@@ -38,7 +38,7 @@ test("words and their quotes", () => {
   assert.throws(() => splitWords("put k 'open"), /unterminated quote/);
 });
 
-test("any words come back from JSON's quotes, which Go shares", () => {
+test("words quoted with JSON.stringify round-trip through splitWords", () => {
   const word = fc.string({ unit: fc.constantFrom(..."ab \t\n\"'\\".split("")) });
   fc.assert(
     fc.property(fc.array(word), (words) => {

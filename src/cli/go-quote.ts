@@ -1,4 +1,4 @@
-/** Go's string literals, as etcdctl reads them, and its way of cutting a line into words. */
+/** Parses Go string literals and splits lines into words, as etcdctl does. */
 import { byteStringOfText } from "../shared/wire/byte-string.ts";
 import type { ByteString } from "../shared/wire/kv.ts";
 import { usageError } from "./failure.ts";
@@ -18,9 +18,9 @@ const simpleEscapes: Readonly<Record<string, string>> = {
 const escape = /\\(?:x([0-9a-fA-F]{2})|([0-3][0-7]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|(.)|$)/gs;
 
 /**
- * The bytes a literal stands for: "…" with escapes, or `…` as it is. `\xNN` and `\NNN` are bytes, `\u` and `\U` are
- * characters in UTF-8.
- * @throws usageError naming the escape that does not exist
+ * Decodes a Go string literal into bytes: "…" with escapes, or a raw `…`. `\xNN` and `\NNN` produce single bytes; `\u`
+ * and `\U` produce UTF-8 characters.
+ * @throws usageError naming an invalid escape sequence
  */
 export function unquoteGo(literal: string): ByteString {
   const inner = literal.slice(1, -1);
@@ -54,9 +54,9 @@ function decodeEscape([whole, hex, octal, unicode4, unicode8, simple]: RegExpExe
 const MAX_WORDS = 100;
 
 /**
- * Words parted by white space. A word that begins with " is a Go string, one that begins with ' is raw; quotes inside a
- * word are part of it.
- * @throws usageError on a quote without its end
+ * Splits a line at whitespace. A word that begins with " is a Go string literal, and one that begins with ' is a raw
+ * string. Quotes inside a word are ordinary characters.
+ * @throws usageError on an unterminated quote or too many words
  */
 export function splitWords(line: string): ByteString[] {
   const words: ByteString[] = [];

@@ -13,7 +13,9 @@ import { type Terminal, warn } from "./terminal.ts";
 export const STDIN = "standard input";
 const MIB = 1024 * 1024;
 
-/** The most that the client sends. The server's own limit is configurable, so only the server can apply it. */
+/**
+ * The largest request that the client sends. The server's own limit is configurable, so only the server can enforce it.
+ */
 const REQUEST_LIMIT: SizeLimit = { maxBytes: 16 * MIB };
 /** The largest message that a queue stores. */
 const MESSAGE_LIMIT: SizeLimit = { maxBytes: 14 * MIB, remedy: "store the payload externally and send a reference" };
@@ -23,7 +25,7 @@ const MAX_LINES = 1_000_000;
 /** How long optional input may take to start. Node.js gives child processes a socket, and leaves it open by default. */
 const FIRST_BYTE_TIMEOUT_MS = { pipe: 3_000, socket: 1_000 };
 
-/** The bytes for one request, unchanged. */
+/** Reads standard input as raw bytes, up to the request size limit. */
 export async function readRequestBytes(terminal: Terminal): Promise<Buffer> {
   try {
     return await readStdin(terminal, REQUEST_LIMIT);
@@ -32,15 +34,15 @@ export async function readRequestBytes(terminal: Terminal): Promise<Buffer> {
   }
 }
 
-/** The bytes of one message, unchanged. */
+/** Reads standard input as the raw bytes of one message. */
 export function readMessage(terminal: Terminal): Promise<Buffer> {
   return readStdin(terminal, MESSAGE_LIMIT);
 }
 
-/** One message per line. Input in an 8-bit encoding other than UTF-8 is split at LF, and otherwise unchanged. */
+/** Reads one message per line. Input in an 8-bit encoding other than UTF-8 is split at LF, and otherwise unchanged. */
 export async function readMessageLines(terminal: Terminal): Promise<readonly (string | Buffer)[]> {
   const bytes = await bufferLines(terminal);
-  // A byte order mark or a NUL byte at the start means Unicode text, in which invalid bytes are damage.
+  // A byte order mark or a NUL byte at the start indicates Unicode text, in which invalid bytes mean corruption.
   const isUnicode = /^(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff|[^]?\0)/.test(bytes.toString("latin1", 0, 3));
   if (isUnicode || isUtf8(bytes)) return await decodeLines(bytes);
   const lines = bytes.toString("latin1").replace(/\n$/, "").split("\n");
@@ -50,7 +52,7 @@ export async function readMessageLines(terminal: Terminal): Promise<readonly (st
   return lines.map((line) => Buffer.from(line, "latin1"));
 }
 
-/** All lines are read first, so that bad input sends nothing. */
+/** Reads all lines before returning any, so that nothing is sent if the input is invalid. */
 export async function readTextLines(terminal: Terminal): Promise<readonly string[]> {
   return await decodeLines(await bufferLines(terminal));
 }
@@ -97,7 +99,8 @@ export async function readOptionalJson(terminal: Terminal): Promise<Json> {
   try {
     return text.trim() === "" ? null : parseJson(terminal, text, STDIN);
   } catch (error) {
-    // Such as the lines that git sends to a hook. Text that starts like JSON was meant as the input.
+    // Ignore inherited non-JSON input, such as the lines that git sends to a hook. Text that starts like JSON is
+    // treated as the input.
     if (terminal.stdinControl?.sharing() === "inherited" && !/^\s*[{["']|^\s*-?[\d.]+\s*$/.test(text)) {
       warnUnused(terminal, "is inherited and is not JSON");
       return null;

@@ -14,7 +14,7 @@ test("other spellings of a double, and equal keys in different objects, are acce
   assert.deepEqual(parseExactJson(text, "input", assert.fail), JSON.parse(text));
 });
 
-test("input that would change is rejected by name", () => {
+test("rejects input that parsing would alter, and names the offending value", () => {
   const cases: [string, RegExp][] = [
     ['{"id":9007199254740993}', /9007199254740993, which would become 9007199254740992/],
     ["9223372036854775808", /would become 9223372036854776000/],

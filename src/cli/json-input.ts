@@ -6,7 +6,7 @@ import type { Json } from "./format/json.ts";
 const MAX_DEPTH = 1_000;
 
 /**
- * @param warn is told of the first duplicate key or rounded fraction
+ * @param warn called for the first duplicate key or rounded fraction
  * @throws QuorateError `USAGE` for invalid JSON, or an integer or exponent that does not survive as a double
  */
 export function parseExactJson(text: string, name: string, warn: (message: string) => void): Json {
@@ -46,7 +46,8 @@ function checkTokens(text: string, name: string): string | null {
     } else if (!isExact(word)) {
       const value = Number(word);
       const message = `${name} has the number ${word}, which would become ${value}; write it as a string`;
-      // Digits that an integer loses make it another ID or amount. A long fraction, as bc prints, is only rounded.
+      // A rounded integer would be a different ID or amount, so it is an error. A long fraction, such as bc prints,
+      // only causes a warning.
       if (!word.includes(".") || value === 0 || Math.abs(value) > Number.MAX_SAFE_INTEGER) throw usageError(message);
       change ??= `${name} has the number ${word}, which is rounded to ${value}`;
     }
@@ -54,7 +55,7 @@ function checkTokens(text: string, name: string): string | null {
   return change;
 }
 
-/** False if the object has the key already. */
+/** Records a key of the current object. Returns false if it is a duplicate. */
 function addKey(keys: Set<unknown> | null | undefined, literal: string): boolean {
   const key: unknown = JSON.parse(literal);
   const isNew = keys?.has(key) !== true;

@@ -1,11 +1,13 @@
 /**
- * The `quorate` command: servers (`serve`, `dev`) and client verbs (`get`, `put`, `watch`, …).
+ * Entry point of the `quorate` command: server subcommands (`serve`, `dev`) and client subcommands (`get`, `put`,
+ * `watch`, …).
  *
- * For people and scripts: reads flags, environment and files, prints results, and turns every failure into one line and
- * an exit code. It promises that bad input is refused by name before anything is started or sent. It must not know how
- * a member works inside: it makes a configuration and hands it to `server/member/`, or talks to a cluster as any client does.
+ * The CLI reads flags, environment variables and files, prints results, and turns every failure into a one-line message
+ * and an exit code. It rejects invalid input, naming the value, before anything is started or sent. It must not depend
+ * on a member's internals: it either builds a configuration for `server/member/`, or connects to a cluster like any
+ * other client.
  *
- * Imported by `bin/quorate`; importing it runs the command line of this process.
+ * Imported by `bin/quorate`. Importing this module runs the process's command line.
  */
 
 let args: readonly string[] = process.argv.slice(2);
@@ -17,12 +19,12 @@ if (args[0]?.startsWith("-")) {
     subcommands.map(({ name }) => name),
   );
 }
-// Before all the rest is loaded: the process that takes over would load it again.
+// This may replace the process, so it runs before the other imports, which would otherwise be loaded twice.
 if (args.includes("serve")) await (await import("./serve/launch.ts")).prepareServerProcess();
 const { run } = await import("./program.ts");
 const { processTerminal } = await import("./terminal.ts");
 const { hasRunUserCode } = await import("./user-module.ts");
-// Not process.exit: output to a pipe may still be on its way.
+// Avoid process.exit(), because output to a pipe may still be buffered.
 process.exitCode = await run(args, processTerminal());
 // Connections or handlers that user code has left open must not keep the process alive.
 if (hasRunUserCode()) process.stdout.write("", () => process.stderr.write("", () => process.exit()));

@@ -1,8 +1,8 @@
-/** How words on the command line are read: numbers, ids and times. */
+/** Parsers for command-line arguments: numbers, IDs and durations. */
 import { InvalidArgumentError, Option } from "commander";
 import { formatDuration, parseDuration } from "../shared/arguments/duration.ts";
 
-/** For a revision, limit or other whole number. */
+/** Returns a parser for an integer from `min` to `max`, such as a revision or a limit. */
 export function wholeNumber(min: number, max: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
     const value = Number(text);
@@ -13,7 +13,7 @@ export function wholeNumber(min: number, max: number = Number.MAX_SAFE_INTEGER):
   };
 }
 
-/** For a lease or member id: hexadecimal, as all output shows it. */
+/** Parses a lease or member ID, which is hexadecimal as in the CLI's output. */
 export function parseHexId(text: string): bigint {
   if (!/^(?:0x)?[0-9a-f]{1,16}$/i.test(text)) {
     throw new InvalidArgumentError("It must be a hexadecimal ID of 1 to 16 digits.");
@@ -21,14 +21,14 @@ export function parseHexId(text: string): bigint {
   return BigInt(`0x${text.replace(/^0x/i, "")}`);
 }
 
-/** A lease id, which is signed on the wire. */
+/** Parses a hexadecimal lease ID into the signed 64-bit integer that the protocol uses. */
 export function parseLeaseId(text: string): bigint {
   return BigInt.asIntN(64, parseHexId(text));
 }
 
 const DAY_MS = 86_400_000;
 
-/** For a time: `10s`, `1m30s`, or whole seconds as etcdctl takes them; given to the verb in ms. */
+/** Returns a parser for a duration: `10s`, `1m30s`, or whole seconds as in etcdctl. The parser returns milliseconds. */
 export function duration(minMs: number, maxMs: number = DAY_MS): (text: string) => number {
   return (text) => {
     const ms = /^\d+$/.test(text) ? Number(text) * 1_000 : parseDuration(text);
@@ -40,7 +40,10 @@ export function duration(minMs: number, maxMs: number = DAY_MS): (text: string) 
   };
 }
 
-/** An option that is a time and has a default. @param fallback as it would be written on the command line */
+/**
+ * Creates a duration option with a default value.
+ * @param fallback the default, in command-line syntax
+ */
 export function durationOption(flags: string, description: string, fallback: string, minMs = 0): Option {
   const parse = duration(minMs);
   return new Option(flags, description).argParser(parse).default(parse(fallback), fallback);

@@ -30,7 +30,7 @@ function capturingTerminal(env: Readonly<Record<string, string>> = {}): Capturin
 
 const program = await createProgram(capturingTerminal());
 
-/** Every verb with its own action: `get`, `lease grant`, … */
+/** Returns the path of every leaf subcommand: `get`, `lease grant`, … */
 function subcommandPaths(command: Command = program, path: readonly string[] = []): (readonly string[])[] {
   if (command.commands.length === 0) return [path];
   return command.commands.flatMap((child) => subcommandPaths(child, [...path, child.name()]));
@@ -38,7 +38,7 @@ function subcommandPaths(command: Command = program, path: readonly string[] = [
 
 describe("help", () => {
   for (const subcommand of subcommandPaths()) {
-    test(`of ${subcommand.join(" ")} says what it does, and has an example that begins with it`, async () => {
+    test(`for ${subcommand.join(" ")} has a usage line and an example of that subcommand`, async () => {
       const terminal = capturingTerminal();
       assert.equal(await run([...subcommand, "--help"], terminal), 0);
       assert.match(terminal.stdout(), new RegExp(`^Usage: quorate ${subcommand.join(" ")} `));
@@ -47,13 +47,13 @@ describe("help", () => {
     });
   }
 
-  test("of the program names every verb", async () => {
+  test("for the root command lists every subcommand", async () => {
     const terminal = capturingTerminal();
     assert.equal(await run(["--help"], terminal), 0);
     for (const [first] of subcommandPaths()) assert.match(terminal.stdout(), new RegExp(`\n  ${first} `));
   });
 
-  test("of the program needs none of what the verbs do", async () => {
+  test("for the root command can list subcommands without loading them", async () => {
     const listed = await createProgram(capturingTerminal(), (subcommand) => subcommand === "get");
     const options = (subcommand: string) =>
       listed.commands.find((command) => command.name() === subcommand)?.options.length;
@@ -61,14 +61,14 @@ describe("help", () => {
     assert.equal(options("serve"), 0);
   });
 
-  test("is what one gets without a verb, as wrong use", async () => {
+  test("is printed with exit code 2 if no subcommand is given", async () => {
     const terminal = capturingTerminal();
     assert.equal(await run([], terminal), 2);
     assert.match(terminal.stderr(), /^Usage: quorate /);
   });
 });
 
-test("the environment gives what the command line does not, and is named when it is wrong", async () => {
+test("an invalid environment variable is named in the error, unless a flag overrides it", async () => {
   const cases: readonly (readonly [Readonly<Record<string, string>>, string])[] = [
     [
       { QUORATE_ENDPOINTS: "nowhere" },
@@ -93,10 +93,10 @@ test("the environment gives what the command line does not, and is named when it
   assert.match(overridden.stdout(), /^\{"version":"\d/);
 });
 
-describe("the reference page does not drift from the command", () => {
+describe("the CLI reference page", () => {
   const page = readFileSync(new URL("../../docs/reference/cli.md", import.meta.url), "utf8");
 
-  test("it has every verb", () => {
+  test("documents every subcommand", () => {
     for (const subcommand of subcommandPaths())
       assert.ok(page.includes(`\`${subcommand.join(" ")}`), `${subcommand.join(" ")} is missing`);
   });

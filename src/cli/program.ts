@@ -1,4 +1,4 @@
-/** The command tree: its verbs stand in `command-table.ts`, each in a file of its own. */
+/** Builds and runs the command tree. The subcommands are listed in `command-table.ts`. */
 import { Command, CommanderError } from "commander";
 import { redactUrl } from "../client/drivers/url.ts";
 import { QUORATE_VERSION } from "../server/member/version.ts";
@@ -8,7 +8,10 @@ import { subcommands } from "./command-table.ts";
 import { ExitCode, ExitWith, exitCodeOf, oneLine } from "./failure.ts";
 import type { Terminal } from "./terminal.ts";
 
-/** @param isWanted which verbs are there with all they have; the others can only be listed */
+/**
+ * Builds the root command.
+ * @param shouldLoad selects the subcommands to import; the others are placeholders that only appear in the help
+ */
 export async function createProgram(
   terminal: Terminal,
   shouldLoad: (subcommand: string) => boolean = () => true,
@@ -34,7 +37,7 @@ export async function createProgram(
     command.exitOverride().configureOutput({
       writeOut: (text) => terminal.out(text),
       writeErr: (text) => terminal.err(text),
-      // Printed in `run`, on one line.
+      // `run` prints the error instead, on one line.
       outputError: () => undefined,
     }),
   );
@@ -48,8 +51,9 @@ function forEachCommand(command: Command, apply: (command: Command) => void): vo
 }
 
 /**
- * Runs a command line (without program and script) to its end.
- * @returns the exit code; everything that went wrong was said on one line
+ * Runs a command line to completion, and prints any error as one line.
+ * @param args the arguments, without the executable and script paths
+ * @returns the exit code
  */
 export async function run(args: readonly string[], terminal: Terminal): Promise<number> {
   const program = await createProgram(terminal, (subcommand) => args.includes(subcommand));
@@ -75,7 +79,8 @@ function handleCommanderError(
   program: Command,
   terminal: Terminal,
 ): number {
-  // Help and version were asked for; help is also shown, as an error, for a verb that is incomplete.
+  // Exit code 0 means that help or the version was requested. Commander also prints help, as an error, if a subcommand
+  // is missing.
   if (error.exitCode === 0) return ExitCode.ok;
   if (error.code === "commander.help") return ExitCode.usage;
   const help = ["quorate", ...findSubcommandPath(args, program), "--help"].join(" ");
@@ -87,7 +92,7 @@ function handleCommanderError(
   return ExitCode.usage;
 }
 
-/** The verb a command line means, as far as it exists: `lease grant`. */
+/** Returns the longest path of known subcommands in the arguments, such as `lease grant`. */
 function findSubcommandPath(args: readonly string[], program: Command): string[] {
   const subcommand: string[] = [];
   let current: Command = program;

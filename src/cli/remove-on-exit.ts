@@ -1,11 +1,11 @@
 /** Removes temporary files when the process exits, or is ended by a signal that the command does not handle. */
 import { rmSync } from "node:fs";
 
-/** Not SIGHUP: a listener would undo `nohup`. */
+/** SIGHUP is omitted, because a listener for it would defeat `nohup`. */
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 const paths = new Set<string>();
 
-/** Applies until the result is disposed. */
+/** Removes `path` when the process exits, unless the returned object is disposed first. */
 export function removeOnExit(path: string): Disposable {
   if (paths.add(path).size === 1) {
     process.on("exit", removeAll);

@@ -28,8 +28,8 @@ beforeEach(() => {
 const pathOf = (name: string): string => join(folder, name);
 const accept = async (): Promise<void> => undefined;
 
-describe("a file is replaced", () => {
-  test("as a whole, once for each content, with the mode it had", async () => {
+describe("replacing a file", () => {
+  test("swaps in a new file only if the content differs, and preserves the mode", async () => {
     assert.equal(await updateFile(pathOf("a.conf"), "one", accept), true);
     assert.equal(statSync(pathOf("a.conf")).mode & 0o777, 0o666 & ~process.umask());
     chmodSync(pathOf("a.conf"), 0o640);
@@ -46,7 +46,7 @@ describe("a file is replaced", () => {
     assert.deepEqual(readdirSync(folder), ["a.conf"]);
   });
 
-  test("with the owner it had", { skip: process.getuid?.() !== 0 }, async () => {
+  test("preserves the owner", { skip: process.getuid?.() !== 0 }, async () => {
     const { chownSync } = await import("node:fs");
     writeFileSync(pathOf("a"), "one");
     chownSync(pathOf("a"), 12_345, 23_456);
@@ -56,7 +56,7 @@ describe("a file is replaced", () => {
     assert.deepEqual([uid, gid, mode & 0o7777], [12_345, 23_456, 0o4750]);
   });
 
-  test("not before the new one was verified beside it; if it is refused, nothing is left of it", async () => {
+  test("verifies the new file first; if that fails, keeps the old file and removes the new one", async () => {
     writeFileSync(pathOf("a.conf"), "old");
     const seen: string[] = [];
     const refuse = async (path: string): Promise<void> => {
@@ -69,7 +69,7 @@ describe("a file is replaced", () => {
     assert.deepEqual([readdirSync(folder), readFileSync(pathOf("a.conf"), "utf8")], [["a.conf"], "old"]);
   });
 
-  test("where a link points to", async () => {
+  test("follows a symbolic link", async () => {
     writeFileSync(pathOf("real"), "old");
     symlinkSync("real", pathOf("link"));
     assert.equal(await updateFile(pathOf("link"), "new", accept), true);
@@ -77,7 +77,7 @@ describe("a file is replaced", () => {
     assert.equal(readFileSync(pathOf("real"), "utf8"), "new");
   });
 
-  test("where a link points to, also when nothing is there yet", async () => {
+  test("follows a chain of dangling symbolic links, and rejects a loop", async () => {
     mkdirSync(pathOf("run"));
     symlinkSync("run/real", pathOf("link"));
     symlinkSync(pathOf("link"), pathOf("link to it"));
@@ -92,7 +92,7 @@ describe("a file is replaced", () => {
     assert.equal(lstatSync(pathOf("circle")).isSymbolicLink(), true);
   });
 
-  test("but no folder, and not in a folder that is not there", async () => {
+  test("rejects a directory, and a path whose directory does not exist", async () => {
     await assert.rejects(updateFile(folder, "x", accept), /is not a regular file: specify a file path/);
     await assert.rejects(updateFile(pathOf("no/such"), "x", accept), {
       code: "USAGE",
@@ -100,7 +100,7 @@ describe("a file is replaced", () => {
     });
   });
 
-  test("by several at once, each with a whole one of its own", async () => {
+  test("concurrently leaves one writer's complete content", async () => {
     const texts = ["a", "b", "c"].map((letter) => letter.repeat(100_000));
     const write = async (text: string): Promise<void> => {
       await replaceFile(pathOf("a"), {

@@ -5,32 +5,32 @@ import { basename, dirname, join, resolve } from "node:path";
 import { oneLine, usageError } from "./failure.ts";
 import { removeOnExit } from "./remove-on-exit.ts";
 
-/** As many as Linux follows. */
+/** The maximum number of symbolic links to follow, the same as Linux's. */
 const MAX_SYMLINKS = 40;
 
 export interface Replacement {
   /** Writes the new content. */
   readonly write: (file: FileHandle) => Promise<void>;
   /**
-   * Is given the path of the new file, in the same folder, before that takes the old one's place; if it throws the old file
-   * stays.
+   * Validates the new file before it replaces the old one. `temporary` is its path, in the same directory. If this
+   * throws, the old file is kept.
    */
   readonly verify?: (temporary: string) => Promise<void>;
-  /** Of a file that was not there; without what the process masks. */
+  /** The mode to use if the file does not exist yet. The umask applies. */
   readonly mode?: number;
 }
 
 /**
- * Gives a file another content: whoever opens it sees the old or the new one, whole, also after a crash. Mode and owner
- * stay; a link to it stays a link.
+ * Replaces a file's content atomically: readers see either the complete old content or the complete new content, even
+ * after a crash. The mode and owner are preserved, and a symbolic link is followed instead of replaced.
  *
- * @throws QuorateError USAGE if there is something else than a file, or no folder for it
+ * @throws QuorateError USAGE if the path is not a regular file, or its directory is missing or not writable
  */
 export async function replaceFile(path: string, { write, verify, mode = 0o666 }: Replacement): Promise<void> {
   const { target, existing } = await statTarget(path);
-  // The end of its name stays: programs that check a file may want to know by that what it is.
+  // Keep the original name as the suffix, because validators may detect the file type from its extension.
   const temporary = join(dirname(target), `.quorate-${randomUUID().slice(0, 8)}-${basename(target)}`);
-  // Of a file that others must not read, nothing may be read before its mode is right.
+  // The existing file may be private, so only the owner can read the new one until the mode has been copied.
   const file = await open(temporary, "wx", existing === null ? mode : 0o600).catch((error: unknown) => {
     throw usageError(`${path} cannot be written: ${oneLine(error)}`);
   });
@@ -52,7 +52,7 @@ export async function replaceFile(path: string, { write, verify, mode = 0o666 }:
   await syncDirectory(dirname(target));
 }
 
-/** Replaces a file unless it has this content already. @returns whether it was replaced */
+/** Replaces a file unless it already has this content. Returns true if the file was replaced. */
 export async function updateFile(
   path: string,
   content: string,
@@ -72,7 +72,10 @@ async function statTarget(path: string): Promise<{ readonly target: string; read
   return { target, existing };
 }
 
-/** Where a file is, or is going to be: a link may be there before it, as to a folder that is made anew at each start. */
+/**
+ * Resolves symbolic links to the path where the file is or will be created. A link may be dangling, for example if it
+ * points into a directory that is recreated at every boot.
+ */
 export async function resolveTarget(path: string, links = 0): Promise<string> {
   try {
     return await realpath(path);
@@ -86,13 +89,13 @@ export async function resolveTarget(path: string, links = 0): Promise<string> {
 async function copyOwnerAndMode(file: FileHandle, source: Stats): Promise<void> {
   const { uid, gid } = await file.stat();
   if (uid !== source.uid || gid !== source.gid) await file.chown(source.uid, source.gid);
-  // After the owner: a change of that takes bits away.
+  // chmod must follow chown, which clears the setuid and setgid bits.
   await file.chmod(source.mode & 0o7777);
 }
 
-/** So that a crash does not bring the old name back. */
+/** Fsyncs a directory, so that the rename survives a crash. */
 async function syncDirectory(path: string): Promise<void> {
-  // Windows opens no folders.
+  // Windows cannot open a directory.
   if (process.platform === "win32") return;
   const folder = await open(path, "r");
   try {

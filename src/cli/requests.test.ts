@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import test from "node:test";
 import { deleteRequest, getRequest, keyRange, putRequest } from "./requests.ts";
 
-test("ranges as the protocol writes them", () => {
+test("converts range options into the protocol's key and range end", () => {
   assert.deepEqual(keyRange("a", undefined, {}), { key: "a", rangeEnd: "" });
   assert.deepEqual(keyRange("a", "c", {}), { key: "a", rangeEnd: "c" });
   assert.deepEqual(keyRange("a", undefined, { fromKey: true }), { key: "a", rangeEnd: "\0" });
@@ -10,7 +10,7 @@ test("ranges as the protocol writes them", () => {
   assert.deepEqual(keyRange("", undefined, { fromKey: true }), { key: "\0", rangeEnd: "\0" });
 });
 
-test("options that contradict each other are refused", () => {
+test("rejects conflicting options", () => {
   const refusals: readonly (readonly [() => unknown, RegExp])[] = [
     [() => keyRange("a", "b", { prefix: true }), /^range_end and --prefix are mutually exclusive/],
     [
@@ -29,7 +29,7 @@ test("options that contradict each other are refused", () => {
   for (const [make, message] of refusals) assert.throws(make, { code: "USAGE", message });
 });
 
-test("sorting in key order is left to the server's own order", () => {
+test("requests no sorting for ascending key order", () => {
   assert.deepEqual(
     [getRequest("a", undefined, {}).sortOrder, getRequest("a", undefined, { order: "descend" }).sortOrder],
     [0, 2],

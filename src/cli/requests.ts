@@ -1,6 +1,6 @@
 /**
- * What `get`, `put` and `del` take, and the requests they become. Keys and values come as byte strings. The operations of a
- * transaction's text form take the same, so it is said once.
+ * The options of `get`, `put` and `del`, and their conversion into requests. Keys and values are byte strings. The
+ * subcommands share these definitions with the operations of a `txn` script.
  */
 import { type Command, Option } from "commander";
 import type { KeyRange } from "../client/kv/list-and-watch.ts";
@@ -81,7 +81,10 @@ export function addDeleteOptions(command: Command): Command {
   ).option("--prev-kv", "also print the deleted key-value pairs");
 }
 
-/** @throws usageError on more than one way to say where the range ends */
+/**
+ * Converts a key and its range options into a protocol key range.
+ * @throws usageError if more than one of `range_end`, `--prefix` and `--from-key` is given
+ */
 export function keyRange(key: ByteString, rangeEnd: ByteString | undefined, options: KeysOptions): KeyRange {
   const rangeOptions = [
     rangeEnd !== undefined ? "range_end" : "",
@@ -90,7 +93,7 @@ export function keyRange(key: ByteString, rangeEnd: ByteString | undefined, opti
   ];
   const used = rangeOptions.filter((option) => option !== "");
   if (used.length > 1) throw usageError(`${used.join(" and ")} are mutually exclusive: use only one`);
-  // The first possible key is "\0": the protocol has no empty key.
+  // The protocol does not allow an empty key, so the lowest key is "\0".
   if (options.fromKey === true) return { key: key === "" ? NO_END : key, rangeEnd: NO_END };
   if (options.prefix === true) return prefixRange(key);
   return { key, rangeEnd: rangeEnd ?? "" };
@@ -113,7 +116,7 @@ function parseChoice<T>(flag: string, text: string, values: Readonly<Record<stri
   return value;
 }
 
-/** @throws usageError on options that contradict each other */
+/** @throws usageError on conflicting options */
 export function getRequest(key: ByteString, rangeEnd: ByteString | undefined, options: GetOptions): RangeRequest {
   const { keysOnly = false, countOnly = false, printValueOnly = false } = options;
   if (keysOnly && countOnly) throw usageError("--keys-only and --count-only are mutually exclusive: use only one");
@@ -129,7 +132,7 @@ export function getRequest(key: ByteString, rangeEnd: ByteString | undefined, op
     ...keyRange(key, rangeEnd, options),
     limit: options.limit ?? 0,
     revision: options.rev ?? 0,
-    // By key ascending is the order without sorting, which servers answer faster.
+    // Ascending by key is the natural order, and servers respond faster if no sort is requested.
     sortOrder: sortTarget === SortTarget.key && order === SortOrder.ascend ? SortOrder.none : order,
     sortTarget,
     serializable: options.consistency === "s",
@@ -143,8 +146,8 @@ export function getRequest(key: ByteString, rangeEnd: ByteString | undefined, op
 }
 
 /**
- * `value`: null if none was given.
- * @throws usageError on options that contradict each other, and if a value is needed
+ * @param value null if no value was given
+ * @throws usageError on conflicting options, or if a required value is missing
  */
 export function putRequest(key: ByteString, value: ByteString | null, options: PutOptions): PutRequest {
   const { lease = 0n, prevKv = false, ignoreValue = false, ignoreLease = false } = options;
@@ -162,7 +165,7 @@ export function deleteRequest(
   return { ...keyRange(key, rangeEnd, options), prevKv: options.prevKv === true };
 }
 
-/** How the result of a `get` is shown. */
+/** Returns the formatting options for the result of a `get`. */
 export function getDisplay(options: GetOptions, hex: boolean): PlainOptions {
   return {
     hex,

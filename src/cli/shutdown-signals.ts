@@ -1,8 +1,8 @@
 /**
- * The signals that ask a program to end. The first asks for a clean stop; another, later, ends the process at once.
+ * Handles shutdown signals. The first signal starts a graceful shutdown; a later one exits the process immediately.
  *
- * One Ctrl-C may arrive twice: from the terminal, which tells every process in the foreground, and from a parent that
- * passes it on. So a signal right behind the first one says nothing new.
+ * One Ctrl-C may arrive twice: from the terminal, which signals the whole foreground process group, and from a parent
+ * that forwards it. A signal that closely follows the first is therefore ignored.
  */
 import { exitCodeOfSignal } from "./failure.ts";
 
@@ -16,7 +16,7 @@ export class ShutdownSignals {
     for (const signal of signals) process.on(signal, () => this.#onSignal(signal));
   }
 
-  /** Sets what the first signal does, in place of what was set before. */
+  /** Sets the handler for the first signal, replacing any previous handler. */
   onFirst(handler: (signal: NodeJS.Signals) => void): void {
     this.#handler = handler;
   }

@@ -1,5 +1,5 @@
 /**
- * Tells `producer | quorate task submit t` from `producer | while read id; do quorate task submit t; done`.
+ * Distinguishes `producer | quorate task submit t` from `producer | while read id; do quorate task submit t; done`.
  *
  * A pipe cannot be inspected without consuming it, so this looks at the ancestors that have the same standard input.
  * Sharing alone proves nothing: `npx`, `timeout` and shell functions pass on input that is meant for the command.
@@ -25,12 +25,18 @@ export function stdinSharing(): StdinSharing {
   return sharing;
 }
 
-/** False for a subshell that was forked to run a function at the end of a pipeline. */
+/**
+ * Whether the process has read any bytes. False for a subshell that was forked to run a function at the end of a
+ * pipeline.
+ */
 function hasRead(pid: number): boolean {
   return !/^rchar: 0$/m.test(contents(pid, `task/${pid}/io`));
 }
 
-/** Whether the shell's script has a `while read` loop. Without a script, it is interactive or reads one from the pipe. */
+/**
+ * Whether the shell may read standard input: its script has a `while read` loop, or it has no script file because it is
+ * interactive or reads its script from the pipe.
+ */
 function mayReadStdin(pid: number): boolean {
   const words = contents(pid, "cmdline").split("\0").slice(1, -1);
   if (words.some((word) => /^-[a-z]*c[a-z]*$/.test(word))) return words.some((word) => READ_LOOP.test(word));
@@ -61,7 +67,7 @@ function contents(pid: number, name: string): string {
   return orNull(() => readFileSync(`/proc/${pid}/${name}`, "utf8")) ?? "";
 }
 
-/** A process may have ended, or belong to another user. */
+/** Returns null if `read` throws, as it does for a process that has exited or belongs to another user. */
 function orNull<T>(read: () => T): T | null {
   try {
     return read();

@@ -6,12 +6,12 @@ import { type StdinSharing, stdinSharing } from "./stdin-sharing.ts";
 
 export type StdinSource =
   | { readonly kind: "terminal" | "pipe" | "socket" | "device" }
-  /** `offset`: bytes that another process has already read; 0 where the system does not tell. */
+  /** `offset` is the number of bytes that another process has already read, or 0 if the system does not report it. */
   | { readonly kind: "file"; readonly size: number; readonly offset: number };
 
 export interface StdinControl {
   source(): StdinSource;
-  /** Which other process has the same standard input. */
+  /** Reports whether an ancestor process shares this standard input, and whether a shell is reading it. */
   sharing(): StdinSharing;
   /** Waits for data or end of input. If neither arrives in time, closes standard input and returns false. */
   becomesReadable(timeoutMs: number): Promise<boolean>;

@@ -6,15 +6,15 @@ import { escapeControls } from "../shared/node/control-characters.ts";
 import { hexEscaped } from "./format/plain.ts";
 import { processStdin, type StdinControl } from "./stdin.ts";
 
-/** Where a command reads from and writes to; tests put their own in place of the process's. */
+/** A command's environment and standard streams. Tests substitute their own implementation. */
 export interface Terminal {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly stdin: AsyncIterable<Uint8Array | string>;
-  /** Absent: `stdin` is a plain stream that ends. */
+  /** If absent, `stdin` is treated as an ordinary finite stream. */
   readonly stdinControl?: StdinControl;
   /** Writes results: unchanged to a pipe or file, with control characters escaped to a terminal. */
   out(text: string | Uint8Array, colour?: "green" | "cyan" | "yellow"): void;
-  /** Resolves when standard output can take more. */
+  /** Resolves when standard output can accept more data. */
   drained?(): Promise<void>;
   /** Writes notes and errors, always with control characters escaped. */
   err(text: string): void;
@@ -27,8 +27,9 @@ export interface Terminal {
 }
 
 /**
- * The process's own streams. A reader of standard output that went away (`quorate get … | head`) ends the process
- * quietly. Without a reader of standard error the command continues, and its exit code tells the result.
+ * Returns a `Terminal` on the process's own streams. If the reader of standard output closes the pipe (`quorate get … |
+ * head`), the process exits silently. If the reader of standard error does, the command continues and reports its
+ * result through the exit code.
  */
 export function processTerminal(): Terminal {
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {
@@ -38,13 +39,14 @@ export function processTerminal(): Terminal {
   process.stderr.on("error", (error: NodeJS.ErrnoException) => {
     if (error.code !== "EPIPE") throw error;
   });
-  // For a file, `process.stdout` ignores a short write, which is how a disk that fills up reports the last one.
+  // When writing to a file, `process.stdout` ignores short writes, so output that fills the disk would be truncated
+  // silently.
   const isFile = fstatSync(process.stdout.fd).isFile();
   const isTTY = process.stdout.isTTY === true && process.env["NO_COLOR"] === undefined;
   const isErrTTY = process.stderr.isTTY === true && process.env["TERM"] !== "dumb";
   return {
     env: process.env,
-    // Not touched before it is read: a command that this one runs may have it for itself.
+    // Accessed lazily, because a child command may need exclusive use of standard input.
     get stdin() {
       return process.stdin;
     },
@@ -67,7 +69,7 @@ export function processTerminal(): Terminal {
   };
 }
 
-/** Reports input that the command does not use as given. The command continues. */
+/** Prints a warning about input that the command ignores or alters. The command continues. */
 export function warn(terminal: Terminal, message: string): void {
   terminal.err(`quorate: warning: ${escapeControls(message)}\n`);
 }

@@ -3,7 +3,7 @@ import { describe, test } from "node:test";
 import { CompareResult, CompareTarget, SortOrder, SortTarget } from "../shared/wire/kv.ts";
 import { operationParser, parseCompare, parseTxn } from "./txn-text.ts";
 
-test("compares, then what is done if they hold, then if not", () => {
+test("parses the comparison, success and failure sections", () => {
   const { request, successDisplay } = parseTxn(
     [
       'mod("key1") > "0"',
@@ -34,7 +34,7 @@ test("compares, then what is done if they hold, then if not", () => {
   assert.equal(successDisplay[1]?.valuesOnly, true);
 });
 
-test("parts may be missing or empty, and lines may end as on Windows", () => {
+test("accepts missing or empty sections, and CRLF line endings", () => {
   const empty = { compare: [], success: [], failure: [] };
   assert.deepEqual(parseTxn("").request, empty);
   assert.deepEqual(parseTxn("\n\n\n\n").request, empty);
@@ -42,7 +42,7 @@ test("parts may be missing or empty, and lines may end as on Windows", () => {
   assert.deepEqual([onlyFailure.compare.length, onlyFailure.success.length, onlyFailure.failure.length], [1, 0, 1]);
 });
 
-test("each target and comparison", () => {
+test("parses every comparison target and operator", () => {
   const cases: readonly (readonly [string, object])[] = [
     ['ver("k") = "3"', { target: CompareTarget.version, result: CompareResult.equal, version: 3 }],
     ['version("k") != "3"', { target: CompareTarget.version, result: CompareResult.notEqual, version: 3 }],
@@ -60,7 +60,7 @@ test("each target and comparison", () => {
   }
 });
 
-test("operations take the options of their verbs", () => {
+test("operations accept the options of the get, put and del subcommands", () => {
   const parseOperation = operationParser(false);
   const get = parseOperation("get k --prefix --limit 2 --sort-by=MODIFY --order DESCEND --rev 7").op;
   assert.ok(get.type === "range");
@@ -76,7 +76,7 @@ test("operations take the options of their verbs", () => {
   assert.deepEqual(del, { type: "deleteRange", request: { key: "a", rangeEnd: "c", prevKv: true } });
 });
 
-describe("what cannot be read is refused with its line", () => {
+describe("rejects invalid input and reports its line number", () => {
   const cases: readonly (readonly [string, RegExp])[] = [
     ["mod(key) > 0", /^line 1: "mod\(key\) > 0" is not a comparison: write target\("key"\) op "value"/],
     ['size("k") = "1"', /^line 1: "size" is not a comparison target/],

@@ -1,16 +1,16 @@
 /**
- * A transaction as text, in the form etcdctl reads:
+ * Parses a transaction in etcdctl's text format:
  *
- *     mod("key1") > "0"                 compares, one a line
+ *     mod("key1") > "0"                 comparisons, one per line
  *                                       an empty line
- *     put key1 "overwrote key1"         operations if all compares hold
+ *     put key1 "overwrote key1"         operations to run if all comparisons are true
  *                                       an empty line
- *     get key1 --prefix                 operations if not
+ *     get key1 --prefix                 operations to run otherwise
  *
- * A compare is `target("key") op "value"`: targets ver(sion), c(reate), m(od), val(ue), lease; ops = != < >. In it
- * strings are double-quoted with Go's escapes, or raw between back quotes. An operation is a command line of `get`,
- * `put` or `del` with their options; words may be quoted with "…" (Go's escapes) or '…' (nothing is special). The last
- * parts may be missing.
+ * A comparison is `target("key") op "value"`. The targets are ver(sion), c(reate), m(od), val(ue) and lease, and the
+ * operators are =, !=, < and >. Its strings are double-quoted with Go's escapes, or raw between backquotes. An
+ * operation is a `get`, `put` or `del` command line with options, whose words may be quoted with "…" (Go's escapes) or
+ * '…' (no escapes). Trailing sections may be omitted.
  */
 import { Command, CommanderError } from "commander";
 import { isError } from "../errors.ts";
@@ -34,7 +34,7 @@ import {
 
 export interface ParsedTxn {
   readonly request: TxnRequest;
-  /** How the results of each branch's operations are to be shown. */
+  /** The formatting options for the result of each operation, per branch. */
   readonly successDisplay: readonly PlainOptions[];
   readonly failureDisplay: readonly PlainOptions[];
 }
@@ -44,10 +44,10 @@ interface ParsedOperation {
   readonly display: PlainOptions;
 }
 
-/** Room for three parts at the highest `--max-txn-ops`, 10,000. */
+/** Enough for three sections at the highest `--max-txn-ops`, 10,000. */
 const MAX_LINES = 32_000;
 
-/** @throws usageError naming the line that cannot be read */
+/** @throws usageError naming the invalid line */
 export function parseTxn(text: string, hex = false): ParsedTxn {
   const lines = text.split(/\r?\n/, MAX_LINES + 1);
   if (lines.length > MAX_LINES)
@@ -115,7 +115,7 @@ const targets: Readonly<Record<string, CompareTarget>> = {
 const quoted = '("[^"\\\\]*(?:\\\\.[^"\\\\]*)*"|`[^`]*`)';
 const compareLine = new RegExp(`^(\\w+)\\s*\\(\\s*${quoted}\\s*\\)\\s*(\\S{1,16}?)\\s*${quoted}$`, "s");
 
-/** @throws usageError if the line is no compare */
+/** @throws usageError if the line is not a valid comparison */
 export function parseCompare(line: string): Compare {
   const [, targetWord = "", keyText = "", resultWord = "", valueText = ""] = compareLine.exec(line) ?? [];
   if (targetWord === "") {

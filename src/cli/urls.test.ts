@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import test from "node:test";
 import { hostPort, isWildcard, parseUrls } from "./urls.ts";
 
-test("URLs keep one form", () => {
+test("normalizes URLs, and splits them into host and port", () => {
   assert.deepEqual(parseUrls("--x", "http://A.example:80/, http://[2001:DB8::1]:2379"), [
     "http://a.example:80",
     "http://[2001:db8::1]:2379",
@@ -13,13 +13,13 @@ test("URLs keep one form", () => {
   assert.deepEqual(hostPort("https://a:1"), { host: "a", port: 1 });
 });
 
-test("addresses that mean every address", () => {
+test("recognizes wildcard addresses", () => {
   for (const url of ["http://0.0.0.0:1", "http://[::]:1", "http://[0:0:0:0:0:0:0:0]:1"])
     assert.equal(isWildcard(url), true, url);
   for (const url of ["http://10.0.0.0:1", "http://[::1]:1", "http://h:1"]) assert.equal(isWildcard(url), false, url);
 });
 
-test("what is no URL of a member is refused by its value", () => {
+test("rejects an invalid or duplicate URL, and names it in the error", () => {
   const refusals: readonly (readonly [string, RegExp])[] = [
     ["", /--x "" is not a URL/],
     ["http://a", /"http:\/\/a" is not a URL/],

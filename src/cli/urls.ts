@@ -1,13 +1,17 @@
-/** Lists of URLs on a command line, in the one form the cluster knows them by: `http://host:port`, `https://` or a Unix socket. */
+/**
+ * Parses URL lists from the command line into the cluster's canonical form: `http://host:port`, `https://host:port` or
+ * a Unix socket URL.
+ */
 import { isIP } from "node:net";
 import type { Address } from "../environment.ts";
 import { socketPathOf } from "../shared/wire/urls.ts";
 import { usageError } from "./failure.ts";
 
 /**
- * Reads `http://host:port[,…]`, `https://` as well. Host names are put in lower case; nothing else is changed, so that the same list gives
- * the same member ids everywhere. `source` is what the user has to change.
- * @throws usageError naming the URL that cannot be used
+ * Parses a comma-separated list of URLs. Schemes and host names are lowercased but not resolved, so that the same list
+ * produces the same member IDs on every machine.
+ * @param source the flag or variable to name in errors
+ * @throws usageError naming the invalid URL
  */
 export function parseUrls(source: string, list: string): string[] {
   const urls = list.split(",").map((text) => parseUrl(source, text.trim()));
@@ -34,8 +38,8 @@ function parseUrl(source: string, text: string): string {
 }
 
 /**
- * URLs to listen on: the host must be an address of this machine, or localhost. Port 0 lets the system choose.
- * @throws usageError naming the URL that cannot be used
+ * Parses URLs to listen on. The host must be an IP address or localhost. With port 0, the system chooses a port.
+ * @throws usageError naming the invalid URL
  */
 export function parseListenUrls(source: string, list: string): string[] {
   const urls = parseUrls(source, list);
@@ -55,7 +59,7 @@ export function isWildcard(url: string): boolean {
   return host === "0.0.0.0" || (isIP(host) === 6 && /^[0:]+$/.test(host));
 }
 
-/** The parts of a URL in the form `parseUrls` gives. */
+/** Splits a URL returned by `parseUrls` into host and port. */
 export function hostPort(url: string): Address {
   const match = /^https?:\/\/(?:\[(.+)\]|([^:]+)):(\d+)$/.exec(url);
   return { host: match?.[1] ?? match?.[2] ?? "", port: Number(match?.[3] ?? Number.NaN) };

@@ -13,7 +13,7 @@ import { Sessions, sessionCookie, tokenOf } from "./sessions.ts";
 type AnyRoute = Route<"query" | "action", object, unknown>;
 
 const TIMEOUT_MS = { query: 10_000, action: 60_000 };
-/** Each login opens a connection and makes a member hash a password. */
+/** Limits concurrent logins, because each opens a connection and makes a member hash a password. */
 const MAX_PENDING_LOGINS = 8;
 const LOGIN: Spec<Input<"login">> = {
   name: required(is.nonEmptyText),
@@ -25,7 +25,7 @@ export const ROUTES: ReadonlyMap<string, AnyRoute> = new Map(
 );
 
 export class Api {
-  /** For requests without a session. */
+  /** The identity used for requests without a session. */
   readonly #default: Identity;
   readonly #readOnly: boolean;
   readonly #sessions = new Sessions<Identity>();
@@ -131,7 +131,10 @@ export class Api {
   }
 }
 
-/** Strict, because an ignored field could widen a bulk action, and would let a request write to the server's log. */
+/**
+ * Validates a request body. Unknown fields are rejected, because ignoring one could widen a bulk action, and its
+ * warning would let a request write to the server's log.
+ */
 function validateBody<In extends object>(name: string, body: unknown, spec: Spec<In>): In {
   return checkOptions(name, body as In, { ...spec, [STRICT]: true });
 }

@@ -32,8 +32,8 @@ export class Identity {
   }
 
   /**
-   * After the first success, the check is repeated in the background, so that an outage does not hide the cluster page.
-   * The cluster still authorizes every read and write.
+   * Returns whether the cluster accepts the credentials. After the first success, the check is repeated in the
+   * background, so that an outage does not hide the cluster page. The cluster still authorizes every read and write.
    */
   async isAccepted(): Promise<boolean> {
     if (this.#acceptedAt === undefined) return await this.check();

@@ -12,7 +12,7 @@ export function hostOf({ headers }: IncomingMessage): string {
   return String(headers.host ?? headers[":authority"] ?? "");
 }
 
-/** Rebinding needs a DNS name, so IP addresses are always accepted. */
+/** Rejects a Host header that is not allowed. DNS rebinding needs a DNS name, so IP addresses are always accepted. */
 export function checkHost(request: IncomingMessage, allowed: readonly string[]): void {
   const host = hostOf(request);
   const name = parseHost(host)?.hostname ?? "";
@@ -21,7 +21,10 @@ export function checkHost(request: IncomingMessage, allowed: readonly string[]):
   throw notAllowed(`Host ${JSON.stringify(host)}`);
 }
 
-/** Browsers send Origin with every POST. `allowed` covers reverse proxies that rewrite Host. */
+/**
+ * Rejects cross-origin requests. Browsers send Origin with every POST. `allowed` covers reverse proxies that rewrite
+ * Host.
+ */
 export function checkOrigin(request: IncomingMessage, allowed: readonly string[]): void {
   const { origin, "sec-fetch-site": site = "same-origin" } = request.headers;
   if (site !== "same-origin") {

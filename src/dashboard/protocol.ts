@@ -6,7 +6,7 @@ export interface SessionInfo {
   readonly readOnly: boolean;
   /** The user who logged in through the dashboard. */
   readonly user: string | null;
-  /** The cluster requires authentication and nobody is logged in. */
+  /** True if the cluster requires authentication and no user is logged in. */
   readonly loginRequired: boolean;
 }
 

@@ -4,7 +4,7 @@ import type { TlsOptions } from "../../client/connection/grpc/options.ts";
 import type { UserCredentials } from "../../client/connection/remote/options.ts";
 import type { BackendOptions } from "../../client/drivers/connect.ts";
 
-/** The client member that a subcommand needs, and that subcommand. */
+/** Maps each client feature to the subcommand that needs it. */
 export const FEATURES = {
   lock: "lock",
   readWriteLock: "lock --read/--write",
@@ -25,7 +25,7 @@ export interface BackendSettings extends BackendOptions {
 
 export interface BackendEntry {
   readonly title: string;
-  /** The form of its URL, for help. */
+  /** The URL syntax, as shown in the help. */
   readonly syntax: string;
   readonly features: readonly Feature[];
   /** The client options that do not apply, each with its remedy. */

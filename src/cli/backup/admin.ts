@@ -1,4 +1,4 @@
-/** What backup and restore use for the calls that a `Store` does not have. */
+/** The client that backup and restore use for administrative calls that `Store` does not provide. */
 import { type GrpcStatus, QuorateError } from "../../errors.ts";
 import type { ClusterClient } from "../client/client.ts";
 

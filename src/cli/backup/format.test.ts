@@ -26,11 +26,11 @@ async function read(lines: readonly string[]): Promise<SavedKey[]> {
   return found;
 }
 
-test("what was written is read, any bytes", async () => {
+test("keys round-trip through a backup, including binary values", async () => {
   assert.deepEqual(await read(written()), saved);
 });
 
-test("nothing but a whole backup comes to its end", async () => {
+test("rejects a backup that is truncated, damaged or in an unknown format", async () => {
   const lines = written();
   for (let length = 0; length < lines.length; length++) {
     await assert.rejects(read(lines.slice(0, length)), { code: "USAGE", message: /is (empty|truncated)/ });
@@ -44,7 +44,7 @@ test("nothing but a whole backup comes to its end", async () => {
   });
 });
 
-test("format 1 is read, also with blank lines", async () => {
+test("reads format 1, and ignores blank lines", async () => {
   const lines = ['{"quorate":"backup","format":1,"revision":3}', '{"key":"YQ==","value":"MQ=="}'];
   const sha256 = createHash("sha256")
     .update(`${lines.join("\n")}\n`)

@@ -1,4 +1,7 @@
-/** The file of `quorate backup`: JSON lines that end with a checksum. docs/internals/backup.md describes each line. */
+/**
+ * The file format of `quorate backup`: JSON lines that end with a checksum. docs/internals/backup.md describes each
+ * line.
+ */
 import { createHash } from "node:crypto";
 import type { Access } from "../../server/state-machine/auth/change.ts";
 import type { ByteString, LeaseId } from "../../shared/wire/kv.ts";
@@ -6,7 +9,10 @@ import { usageError } from "../failure.ts";
 
 const FORMAT = 2;
 
-/** Format 1 has only keys and values; they are read with version 1, create revision 0 and no lease. */
+/**
+ * A key in a backup. Format 1 stores only keys and values, which are read with version 1, create revision 0 and no
+ * lease.
+ */
 export interface SavedKey {
   readonly key: ByteString;
   readonly value: ByteString;
@@ -39,7 +45,7 @@ export interface ClusterState {
 
 /** How a backup was taken. */
 export interface Provenance {
-  /** The wall clock of the command, in ms. Missing before 0.2.0. */
+  /** The wall-clock time of the backup, in ms since the Unix epoch. Missing in files written before 0.2.0. */
   readonly savedAt?: number;
   /** Set if some of the cluster's data could not be read. */
   readonly incomplete?: true;
@@ -48,16 +54,16 @@ export interface Provenance {
 /** Everything in a backup except its keys. */
 export interface BackupMetadata extends ClusterState, Provenance {
   readonly revision: number;
-  /** Remaining seconds. A lease that expired during the backup is missing. */
+  /** The remaining TTL of each lease, in seconds. A lease that expired during the backup is omitted. */
   readonly leases: ReadonlyMap<LeaseId, number>;
 }
 
-/** "1 key", "2 keys". */
+/** Formats a count with its noun: "1 key", "2 keys". */
 export function formatCount(count: number, noun = "key"): string {
   return count === 1 ? `1 ${noun}` : `${count} ${noun}s`;
 }
 
-/** Makes the lines of a backup, one after the other. */
+/** Encodes the lines of a backup in order, and computes their checksum. */
 export class BackupWriter {
   readonly #hash = createHash("sha256");
   #keys = 0;
@@ -107,8 +113,8 @@ export async function verifyBackup(lines: AsyncIterable<string>, name: string): 
 
 /**
  * Yields the keys of a backup. The checksum comes last, so call `verifyBackup` before using them.
- * @param name of the file, for error messages
- * @throws QuorateError USAGE if it is no backup, damaged, or cut off
+ * @param name the file name, for error messages
+ * @throws QuorateError USAGE if the file is not a backup, or is damaged or truncated
  */
 export async function* readBackup(
   lines: AsyncIterable<string>,
@@ -193,7 +199,7 @@ function keyOf({ key, value, version = 1, createRevision = 0, lease = "0" }: Fie
   return { key: decode(key), value: decode(value), version, createRevision, lease: BigInt(lease) };
 }
 
-/** False if the line is not a lease, user or role. */
+/** Adds a lease, user or role line to `tables`. Returns false for any other line. */
 function addToTables(tables: Tables, { lease, ttl, user, passwordHash, roles, role, permissions }: Fields): boolean {
   if (isLeaseId(lease) && isCount(ttl)) {
     tables.leases.set(BigInt(lease), ttl);

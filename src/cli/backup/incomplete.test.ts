@@ -1,4 +1,4 @@
-/** `backup` and `snapshot save` of directories that lack data. */
+/** Tests `backup` and `snapshot save` on data directories with missing data. */
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { appendFile } from "node:fs/promises";
@@ -39,7 +39,7 @@ function copy(): { dataDir: string; segment: string; file: string } {
 for (const command of [["backup"], ["snapshot", "save"]]) {
   const name = command.join(" ");
 
-  test(`${name} of a damaged directory fails, keeps earlier files, and saves what is readable`, async () => {
+  test(`${name} of a damaged directory fails, keeps earlier files, and saves the readable data`, async () => {
     const { dataDir, segment, file } = copy();
     const save = (to: string): ReturnType<typeof quorate> => quorate(...command, "--data-dir", dataDir, to);
     assert.deepEqual(await save(file), { code: 0, stderr: "" });

@@ -1,17 +1,21 @@
-/** A backup or snapshot that lacks data is saved, but replaces no file, and its command fails. */
+/**
+ * Handles a backup or snapshot with missing data: it is saved without replacing an existing file, and the command
+ * fails.
+ */
 import { existsSync } from "node:fs";
 import { callError } from "../failure.ts";
 
 export interface Shortfall {
-  /** What is missing, and why. */
+  /** Describes the missing data and the cause. */
   readonly problem: string;
-  /** A sentence without its full stop. */
+  /** What the user should do, as a sentence without the final period. */
   readonly remedy: string;
 }
 
 /**
- * Calls `save` with `path`. With a shortfall, it uses `path.partial` if `path` exists, and throws afterwards.
- * @throws QuorateError CALL naming the shortfall and the file that was written
+ * Calls `save` with `path`. If data is missing, saves to `path.partial` instead when `path` exists, and throws after
+ * saving.
+ * @throws QuorateError CALL naming the missing data and the file that was written
  */
 export async function saveUnlessIncomplete<Saved extends { readonly keys: number }>(
   path: string,

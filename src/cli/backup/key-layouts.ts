@@ -12,17 +12,22 @@ import {
 import type { ByteString, LeaseId } from "../../shared/wire/kv.ts";
 import type { SavedKey } from "./format.ts";
 
-/** A latch counts its count-downs, and a queue the attempts at a message, in the version of a key. */
+/**
+ * Whether the key's version is used as a counter: of a latch's count-downs, or of a queue message's delivery attempts.
+ */
 export function countsByVersion({ key, value, lease }: SavedKey): boolean {
   return lease === 0n && (/^latch\/.+\/\/count$/s.test(key) || (value === "" && /^(queue|task)\/.+\/\/a\//s.test(key)));
 }
 
-/** The wait queue of a holder or waiter, whose key is named after its lease and ordered by create revision; else null. */
+/**
+ * Returns the wait queue of a holder's or waiter's key, or null for any other key. Such keys are named after their
+ * lease and ordered by create revision.
+ */
 export function waitQueueOf({ key, lease }: SavedKey): ByteString | null {
   if (lease === 0n) return null;
   const at = key.lastIndexOf(BigInt.asUintN(64, lease).toString(16));
   if (at < 0 || !/^[0-9a-f]+(\.\d+)?$/.test(key.slice(at))) return null;
-  // Both sides of a read-write lock share one queue.
+  // Readers and writers of a read-write lock share one queue.
   return key.slice(0, at).split("//")[0] ?? "";
 }
 

@@ -13,7 +13,10 @@ export interface OfflineState {
   readonly shortfall: Shortfall | null;
 }
 
-/** Returns null if the command has to ask a running member: there is no `--data-dir`, or it is shared and has a host. */
+/**
+ * Returns null if the command must use a running member: `--data-dir` is not set, or the directory is shared and has a
+ * host.
+ */
 export async function readOffline(terminal: Terminal, command: Command): Promise<OfflineState | null> {
   const directory = dataDirOf(command);
   if (directory === null) return null;

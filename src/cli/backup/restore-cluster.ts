@@ -58,7 +58,7 @@ export async function restoreCluster(
   return { keys, users: backup.users.length, roles: backup.roles.length };
 }
 
-/** 0: the revision stays as it is. */
+/** Returns the revision to raise the target cluster to, or 0 to leave it unchanged. */
 async function chooseRevision(
   target: Target,
   backup: BackupMetadata,
@@ -71,11 +71,13 @@ async function chooseRevision(
 
 async function automaticRevision(target: Target, backup: BackupMetadata, merge: boolean): Promise<number> {
   const { revision: current } = await Kv.on(target.store).if().commit();
-  // The cluster that the backup came from has issued all tokens itself, so a merge need not interrupt its watches.
+  // The backup's source cluster issued all the fencing tokens itself, so a merge into it needs no bump, which would
+  // interrupt watches.
   if (merge && current >= backup.revision && (await isSourceOf(target, backup))) return 0;
   const now = Date.now();
   const revision = defaultRevision(backup, now);
-  // The target proves an earlier restore to 16 digits. Other clusters may have had a later one.
+  // A revision this high shows that an earlier restore used 16 digits. Another cluster may have been restored that way
+  // since.
   if (current >= LONG_REVISION) return Math.max(revision, microseconds(now));
   if (backup.savedAt === undefined && revision < LONG_REVISION)
     target.warn(olderRestoreWarning(`repeat this restore with --merge --revision ${microseconds(now)}`));
@@ -87,7 +89,10 @@ async function isSourceOf({ client }: Target, backup: BackupMetadata): Promise<b
   return state?.bootstrapId.toString(16) === backup.bootstrapId;
 }
 
-/** A member that has not run yet may still have an older cluster's directory, which has no bootstrap ID if it is old enough. */
+/**
+ * Throws unless all members have started and the cluster has no keys. A member that has not started may still have an
+ * older cluster's directory, possibly one that predates bootstrap IDs.
+ */
 async function requireNewCluster({ client, store }: Target): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const { members } = await client.call(memberList, { linearizable: true });

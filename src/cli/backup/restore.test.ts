@@ -13,7 +13,7 @@ async function* saved(...names: string[]): AsyncGenerator<SavedKey> {
   for (const name of names) yield { key: name, value: "old", version: 1, createRevision: 2, lease: 0n };
 }
 
-test("a value that was written while a backup is restored stays, unless it is to be written over", async () => {
+test("a value written during a restore is preserved, unless overwriting is enabled", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const kv = Kv.on(store);

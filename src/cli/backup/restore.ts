@@ -16,20 +16,25 @@ import {
   waitQueueOf,
 } from "./key-layouts.ts";
 
-/** Below what members take by default: 128 operations, 1.5 MiB. */
+/** Transaction limits, below the members' defaults of 128 operations and 1.5 MiB. */
 const MAX_TXN_KEYS = 100;
 const MAX_TXN_BYTES = 1 << 20;
 
 export interface RestoreOptions {
-  /** Overwrites existing keys. Otherwise the first one ends the restore: a running client has newer values. */
+  /**
+   * Whether to overwrite existing keys. If false, an existing key aborts the restore, because a running client has
+   * written a newer value.
+   */
   readonly overwrite: boolean;
-  /** Remaining seconds, by saved lease ID. */
+  /** The remaining TTL in seconds, by saved lease ID. */
   readonly leases: ReadonlyMap<LeaseId, number>;
 }
 
 export interface RestoreResult {
   readonly keys: number;
-  /** Leased keys that expired, exist already, or register a service instance. */
+  /**
+   * The number of leased keys that were skipped because they expired, already exist, or register a service instance.
+   */
   readonly skipped: number;
   readonly hasBlockIds: boolean;
 }
@@ -69,8 +74,8 @@ class KeyWriter {
   readonly #store: Store;
   readonly #options: RestoreOptions;
   /**
-   * New lease IDs by saved ID; null: expired. With the old ID, a surviving client would keep renewing the lease, and with
-   * it the locks that it released after the backup.
+   * Maps saved lease IDs to new ones, or to null if the lease expired. If the old ID were reused, a surviving client
+   * would keep renewing the lease, and with it any locks that it released after the backup.
    */
   readonly #leases = new Map<LeaseId, LeaseId | null>([[0n, 0n]]);
 
@@ -144,7 +149,10 @@ class KeyWriter {
     this.keys++;
   }
 
-  /** The etcd API sets a version only by repeated puts. They keep the current value, in case a client has changed it. */
+  /**
+   * Restores the keys' versions. The etcd API can raise a version only by repeated puts, which keep the current value
+   * in case a client has changed it.
+   */
   async #raiseVersions(counters: readonly SavedKey[]): Promise<void> {
     const touch = ({ key }: SavedKey): RequestOp => ({
       type: "put",
@@ -176,7 +184,10 @@ class KeyWriter {
   }
 }
 
-/** Round n has the nth waiter of every wait queue, so that the new create revisions keep each queue's order. */
+/**
+ * Groups waiters into rounds. Round n has the nth waiter of every wait queue, so that the new create revisions preserve
+ * each queue's order.
+ */
 function rounds(waiters: readonly SavedKey[]): SavedKey[][] {
   const all: SavedKey[][] = [];
   const lengths = new Map<string | null, number>();
@@ -190,14 +201,14 @@ function rounds(waiters: readonly SavedKey[]): SavedKey[][] {
   return all;
 }
 
-/** As many keys as fit into one transaction. */
+/** Groups keys into batches that each fit into one transaction. */
 async function* batches(
   keys: AsyncIterable<SavedKey> | Iterable<SavedKey>,
 ): AsyncGenerator<SavedKey[], void, undefined> {
   let batch: SavedKey[] = [];
   let size = 0;
   for await (const savedKey of keys) {
-    // The key is in a comparison too.
+    // The key counts twice, because it also appears in a comparison.
     const length = 2 * savedKey.key.length + savedKey.value.length;
     if (batch.length === MAX_TXN_KEYS || (batch.length > 0 && size + length > MAX_TXN_BYTES)) {
       yield batch;

@@ -8,30 +8,35 @@ import { rangeRequest } from "../../shared/wire/range-request.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import { type Admin, hasStatus } from "./admin.ts";
 
-/** A clock before this date has not been set. */
+/** An earlier time means that the system clock has not been set. */
 const EARLIEST_MS = Date.UTC(2025, 0);
-/** From here on, clients that print numbers with 14 digits, such as Lua's cjson, round revisions. */
+/**
+ * Clients that print numbers with 14 significant digits, such as Lua's cjson, round revisions at or above this value.
+ */
 export const LONG_REVISION = 1e14;
-/** Changing these two could make tokens go backwards. `clockRevision` stays below `LONG_REVISION` until 2055. */
+/**
+ * Changing `ORIGIN_MS` or `REVISIONS_PER_MS` could make fencing tokens go backwards. `clockRevision` stays below
+ * `LONG_REVISION` until 2055.
+ */
 const ORIGIN_MS = Date.UTC(2024, 0);
 const REVISIONS_PER_MS = 100;
-/** For the writes that followed the file, where the clock leaves no margin. */
+/** The largest margin added for writes made after the backup, if the cluster's revision was ahead of the clock. */
 const MAX_MARGIN = 1e9;
 const ATTEMPTS = 3;
 const RETRY_MS = 500;
 
-/** What a backup or snapshot tells about the revisions of its cluster. */
+/** The revision recorded in a backup or snapshot, and when the file was saved. */
 export interface SavedRevision {
   readonly revision: number;
-  /** In ms. */
+  /** Milliseconds since the Unix epoch. */
   readonly savedAt?: number | undefined;
 }
 
 /**
- * A revision above those of all earlier clusters. It follows the clock, because with a fixed increment a second restore
- * of the same file would repeat the tokens of the first. For one file it only grows with `nowMs`. See
- * docs/internals/backup.md.
- * @param flag sets the revision by hand; null if the command has none
+ * Returns a revision above those of all earlier clusters. It is derived from the clock, because with a fixed increment
+ * a second restore of the same file would repeat the fencing tokens of the first. For a given file, it increases with
+ * `nowMs`. See docs/internals/backup.md.
+ * @param flag the flag that sets the revision manually, for the error message; null if the command has none
  * @throws QuorateError USAGE if the clock is evidently wrong
  */
 export function defaultRevision(saved: SavedRevision, nowMs: number, flag: string | null = "--revision"): number {
@@ -43,12 +48,15 @@ export function defaultRevision(saved: SavedRevision, nowMs: number, flag: strin
   );
 }
 
-/** The revision to which Quorate 0.1 restores. */
+/** Returns the time in microseconds, which Quorate 0.1 uses as the revision of a restored cluster. */
 export function microseconds(nowMs: number): number {
   return nowMs * 1_000;
 }
 
-/** For a short revision from a file that Quorate 0.1 wrote, and may therefore have restored. */
+/**
+ * Returns the warning for restoring a Quorate 0.1 file to a revision below `LONG_REVISION`: that version may already
+ * have restored it to a higher one.
+ */
 export function olderRestoreWarning(remedy: string): string {
   return `the file was saved by Quorate 0.1. If that version has restored this cluster since, it issued 16-digit fencing tokens, and the new ones are lower: in that case ${remedy}`;
 }
@@ -57,14 +65,17 @@ function clockRevision(nowMs: number): number {
   return (nowMs - ORIGIN_MS) * REVISIONS_PER_MS;
 }
 
-/** Above 0 only for a cluster that was ahead of the clock, as after a manual bump. */
+/**
+ * Returns the amount to add to the clock-based revision. It is 0 unless the cluster was ahead of the clock, as after a
+ * manual bump.
+ */
 function offsetOf({ revision, savedAt = EARLIEST_MS }: SavedRevision): number {
   const lead = Math.max(0, revision + 1 - clockRevision(Math.max(savedAt, EARLIEST_MS)));
   return lead + Math.min(lead, MAX_MARGIN);
 }
 
 /**
- * Warns if the target cannot raise its revision at all.
+ * Raises the target's revision, or warns if the target does not support that.
  * @param required whether a missing permission or an unreachable member is an error instead of a warning
  */
 export async function raiseRevision({ client, warn }: Admin, revision: number, required: boolean): Promise<void> {

@@ -21,7 +21,7 @@ export interface Source {
   readonly revision: number;
   readonly state: ClusterState;
   keys(): AsyncIterable<SavedKey> | Iterable<SavedKey>;
-  /** Remaining seconds; null if the lease is gone. */
+  /** Returns the lease's remaining TTL in seconds, or null if the lease no longer exists. */
   ttlOf(lease: LeaseId): Promise<number | null>;
 }
 
@@ -72,7 +72,7 @@ export async function save(path: string, source: Source, incomplete = false): Pr
   const writer = new BackupWriter();
   let leased = 0;
   await replaceFile(path, {
-    // The file has all values and password hashes.
+    // The file contains all values and password hashes, so only its owner may read it.
     mode: 0o600,
     async write(file) {
       const leases = new Set<LeaseId>();

@@ -23,7 +23,7 @@ export interface SnapshotFile extends SnapshotHeader {
   readonly sha256: Buffer;
 }
 
-/** Checks the type, size and digest of a file in constant memory. `name` stands for it in errors. */
+/** Checks the type, size and digest of a file in constant memory. `name` identifies the file in errors. */
 export async function verifySnapshot(
   path: string,
   { skipHashCheck = false, name = path }: { readonly skipHashCheck?: boolean; readonly name?: string } = {},
@@ -71,12 +71,12 @@ export async function loadSnapshot({ path, imageBytes }: SnapshotFile): Promise<
     return loader.finish();
   } catch (error) {
     if (!(error instanceof QuorateError) || error.code !== "SNAPSHOT_DAMAGED") throw error;
-    // The loader's remedy is meant for a member's own snapshots.
+    // Drop the remedy from the loader's message, because it applies only to a member's own snapshots.
     throw damaged(`${path}: ${error.message.split(";")[0]}`);
   }
 }
 
-/** Whether a file is for `snapshot restore`. */
+/** Whether the file is a snapshot, which needs `snapshot restore`. */
 export async function isSnapshot(path: string): Promise<boolean> {
   return (await buffer(bytesOf(path, 0, SECTOR_BYTES))).toString().startsWith('{"quorate":"snapshot"');
 }

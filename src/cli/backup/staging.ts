@@ -1,4 +1,7 @@
-/** Creates a data directory from a command, so that an interrupted command leaves none that a member would open. */
+/**
+ * Creates a data directory in stages, so that an interrupted command never leaves a partial one that a member would
+ * open.
+ */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Disk } from "../../environment.ts";
@@ -16,7 +19,7 @@ import { oneLine, usageError } from "../failure.ts";
 
 export interface Target {
   readonly directory: string;
-  /** The flag that named it, for errors. */
+  /** The flag that specified the directory, for error messages. */
   readonly flag: string;
 }
 
@@ -33,7 +36,7 @@ export async function requireEmpty(disk: Disk, { directory, flag }: Target): Pro
 }
 
 /**
- * Stages the files inside the directory, because a mount point cannot be renamed. Until the identity has moved, a member
+ * Stages the files inside the directory, because a mount point cannot be renamed. Until the identity file is in place, a member
  * refuses to start there.
  */
 export async function populate<T>(disk: Disk, target: Target, write: (staging: string) => Promise<T>): Promise<T> {

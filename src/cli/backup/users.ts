@@ -89,7 +89,7 @@ async function restoreRoles({ client }: Admin, roles: readonly SavedRole[]): Pro
   }
 }
 
-/** False if the user got a random password in place of the saved one. */
+/** Adds a user. Returns false if the user got a random password instead of the saved one. */
 async function addUser({ client }: Admin, { user: name, passwordHash }: SavedUser): Promise<boolean> {
   if (
     passwordHash !== null &&
@@ -106,7 +106,10 @@ async function addUser({ client }: Admin, { user: name, passwordHash }: SavedUse
   return noPassword;
 }
 
-/** Only if root has the saved password: with a random one from this or an earlier run, the operator would be locked out. */
+/**
+ * Enables authentication only if root has the saved password. With a random password from this or an earlier run, the
+ * operator would be locked out.
+ */
 async function enableAuth({ client, warn }: Admin, rootHash: string | null): Promise<void> {
   if ((await nullOn(client.call(auth.authStatus, {}), GrpcStatus.unimplemented))?.enabled === true) return;
   const target = await nullOn(client.call(exportState, {}), GrpcStatus.unimplemented);

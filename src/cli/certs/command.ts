@@ -68,7 +68,7 @@ async function createCertificates(command: Command, terminal: Terminal): Promise
   }));
   if (storedCa === null) pairs.unshift({ path: caPath, ...issuer });
   else warnIgnored(terminal, command, ["--ca-days"], `because ${caPath}.crt exists`);
-  // Output to a closed pipe ends the process, so it comes after the last file.
+  // Printing to a closed pipe exits the process, so write all files before printing anything.
   for (const pair of pairs) await writePair(pair.path, pair);
   for (const pair of pairs) {
     terminal.out(`wrote ${escapeControls(pair.path)}.crt and .key, valid until ${expiryDate(pair.cert)}\n`);
@@ -87,7 +87,7 @@ function expiryDate(cert: string): string {
   return new X509Certificate(cert).validToDate.toISOString().slice(0, 10);
 }
 
-/** The flags for the first member and the first user. */
+/** Returns example flags that use the certificates of the first member and the first user. */
 function usage(out: string, subjects: readonly Subject[]): string {
   const path = (file: string): string => {
     const text = escapeControls(join(out, file));

@@ -3,7 +3,10 @@ import { isIP } from "node:net";
 import { domainToASCII } from "node:url";
 import { usageError } from "../failure.ts";
 
-/** All members share it, so that `--peer-cert-allowed-cn` can tell them from the users of the same CA. */
+/**
+ * The common name of all member certificates, so that `--peer-cert-allowed-cn` can distinguish them from user
+ * certificates of the same CA.
+ */
 export const MEMBER_COMMON_NAME = "quorate-member";
 const LOOPBACK = ["localhost", "127.0.0.1", "::1"];
 /** RFC 5280's limit for a common name. */

@@ -31,7 +31,10 @@ const echo = method("Echo", true);
 
 type Handler = (text: string) => string | { readonly code: status; readonly details: string } | null;
 
-/** A server that answers as `answer` says (null: never) and keeps what it was asked. */
+/**
+ * Starts a server that records its requests and responds with the result of `handler`. If that is null, it never
+ * responds.
+ */
 async function serve(handler: Handler): Promise<{ endpoint: Endpoint; requests: string[]; stop: () => void }> {
   const requests: string[] = [];
   const unary = (call: ServerUnaryCall<string, string>, done: sendUnaryData<string>): void => {
@@ -76,7 +79,7 @@ async function serve(handler: Handler): Promise<{ endpoint: Endpoint; requests: 
   return { endpoint, requests, stop };
 }
 
-/** An endpoint where nobody listens. */
+/** Returns an endpoint that refuses connections. */
 async function deadEndpoint(): Promise<Endpoint> {
   const { endpoint, stop } = await serve(() => null);
   stop();
@@ -91,8 +94,8 @@ function clientOf(endpoints: readonly Endpoint[], commandTimeoutMs = 5000): Clus
 
 const unavailable = { code: status.UNAVAILABLE, details: "etcdserver: no leader" };
 
-describe("several endpoints", () => {
-  test("one that cannot be reached is passed over, for writes too", async () => {
+describe("with several endpoints", () => {
+  test("an unreachable endpoint is skipped, for both reads and writes", async () => {
     const { endpoint, requests } = await serve((text) => `did ${text}`);
     const client = clientOf([await deadEndpoint(), endpoint]);
     assert.equal(await client.call(write, "w"), "did w");
@@ -100,7 +103,7 @@ describe("several endpoints", () => {
     assert.deepEqual(requests, ["w", "r"]);
   });
 
-  test("a read that found no leader is tried at the next", async () => {
+  test("a read that fails with no leader is retried at the next endpoint", async () => {
     const leaderless = await serve(() => unavailable);
     const good = await serve(() => "value");
     assert.equal(await clientOf([leaderless.endpoint, good.endpoint]).call(read, "r"), "value");
@@ -115,7 +118,7 @@ describe("several endpoints", () => {
     assert.deepEqual([leaderless.requests, good.requests], [["w"], []]);
   });
 
-  test("if none can be reached each is named with its reason", async () => {
+  test("if all endpoints are unreachable, the error lists each with its cause", async () => {
     const [one, two] = [await deadEndpoint(), await deadEndpoint()];
     await assert.rejects(clientOf([one, two]).call(read, "r"), {
       status: GrpcStatus.unavailable,
@@ -126,7 +129,7 @@ describe("several endpoints", () => {
   });
 });
 
-test("an error of the server comes with its status and text", async () => {
+test("a server error keeps its status and message", async () => {
   const { endpoint } = await serve(() => ({
     code: status.OUT_OF_RANGE,
     details: "etcdserver: mvcc: required revision has been compacted",
@@ -137,14 +140,14 @@ test("an error of the server comes with its status and text", async () => {
   });
 });
 
-test("a server that never answers is given up on, by name", async () => {
+test("a call to an unresponsive server times out with an error that names the endpoint", async () => {
   const { endpoint } = await serve(() => null);
   const message = `no response from ${endpoint.text} within 50ms: check for a leader with quorate endpoint status, or increase --command-timeout`;
   await assert.rejects(clientOf([endpoint], 50).call(read, "r"), { status: GrpcStatus.deadlineExceeded, message });
   await assert.rejects(clientOf([endpoint], 50).exchange(echo, "r"), { status: GrpcStatus.deadlineExceeded, message });
 });
 
-test("an exchange gets its reply, and goes to the next endpoint when a member cannot answer", async () => {
+test("exchange() fails over from a member without a leader, and returns the next member's response", async () => {
   const leaderless = await serve(() => unavailable);
   const good = await serve((text) => `renewed ${text}`);
   const client = clientOf([leaderless.endpoint, good.endpoint]);

@@ -1,10 +1,10 @@
 /**
- * Single calls as a person makes them, over the library's channels: several endpoints in the order given, no retries that
- * could repeat a write.
+ * A gRPC client for one-off CLI requests, built on the library's channels. It tries the endpoints in the given order,
+ * and never retries a write that may have been applied.
  *
- * An endpoint is used only once its connection stands, so a member that is down costs nothing but the attempt, for
- * writes too. After that a call that broke is repeated at the next endpoint only if it is a read. Verbs that ask each
- * member for itself, or want a reply with all that is in it, cannot use a store.
+ * A request is sent only after the connection is established, so an unreachable member is safely skipped, even for
+ * writes. Once sent, a failed request is retried at the next endpoint only if it is safe to repeat, like a read.
+ * Subcommands use this client instead of a `Store` when they query individual members or need the complete response.
  */
 
 import { CallFailure, type Channel, type StreamEvents } from "../../client/connection/channel.ts";
@@ -23,17 +23,17 @@ import { callError } from "../failure.ts";
 import type { Endpoint } from "./endpoints.ts";
 import { responsesOf } from "./responses.ts";
 
-/** At least one endpoint; tried in this order. */
+/** `endpoints` must not be empty. They are tried in order. */
 export type ClientOptions = Pick<Connection, "endpoints" | "dialTimeoutMs" | "commandTimeoutMs" | "tls" | "user">;
 
-/** How many changes of a shared data directory's host one call follows. */
+/** The maximum number of retries of one call when a shared data directory's host changes. */
 const MAX_TAKEOVERS = 10;
 
 export class ClusterClient {
   readonly #options: ClientOptions;
   readonly #credentials: Credentials;
   readonly #channels = new Map<string, Channel>();
-  /** Index of the endpoint that worked last. */
+  /** The index of the endpoint that most recently served a request. */
   #preferred = 0;
 
   constructor(options: ClientOptions, credentials: Credentials = new Credentials(options.user)) {
@@ -45,12 +45,14 @@ export class ClusterClient {
     return this.#options.endpoints;
   }
 
-  /** A client with the same limits, for the same user, with other endpoints. Close it separately. */
+  /**
+   * Returns a client for other endpoints, with the same timeouts and credentials. The caller must close it separately.
+   */
   withEndpoints(endpoints: readonly Endpoint[]): ClusterClient {
     return new ClusterClient({ ...this.#options, endpoints }, this.#credentials);
   }
 
-  /** Connects to the first endpoint that can be reached, so that the next call costs only itself. */
+  /** Connects to the first reachable endpoint, so that the next call's latency excludes connection setup. */
   async connect(): Promise<void> {
     await this.#withFailover(
       async () => undefined,
@@ -58,7 +60,10 @@ export class ClusterClient {
     );
   }
 
-  /** @throws QuorateError with the server's status and text, or with what went wrong at each endpoint */
+  /**
+   * Makes a unary call.
+   * @throws QuorateError with the server's status and message, or with each endpoint's connection error
+   */
   call<Request, Response>(method: Method<Request, Response>, request: Request): Promise<Response> {
     return this.#withFailover(
       (channel, token) => this.#callOnce(channel, token, method, request),
@@ -66,7 +71,7 @@ export class ClusterClient {
     );
   }
 
-  /** One request and its reply over a stream of its own, which is how leases are renewed. */
+  /** Sends one request on a new stream and returns the first response. Used for lease renewals. */
   exchange<Request, Response>(method: Method<Request, Response>, request: Request): Promise<Response> {
     return this.#withFailover(
       (channel, token) => this.#exchangeOnce(channel, token, method, request),
@@ -92,7 +97,7 @@ export class ClusterClient {
     this.#channels.clear();
   }
 
-  /** Makes a call at one endpoint after the other, until it is answered or may not be repeated. */
+  /** Tries the call at each endpoint in turn, until it succeeds or fails in a way that must not be retried. */
   async #withFailover<T>(
     send: (channel: Channel, token: string) => Promise<T>,
     isRepeatable: () => boolean,
@@ -130,14 +135,16 @@ export class ClusterClient {
     try {
       return await send(channel, token);
     } catch (error) {
-      // Nothing was done: the token has ended, or there was none.
+      // The token was missing or has expired. The request had no effect, so it is safe to retry after logging in.
       if (!(error instanceof CallFailure) || classifyFailure(error).remedy !== "token") throw error;
       this.#credentials.onTokenRejected(token, error);
       return await send(channel, await logIn());
     }
   }
 
-  /** A member says in its own words what it refuses; that it says nothing is said here. */
+  /**
+   * Rewrites a client-side timeout to name the endpoint and a remedy. Errors from the server keep their own message.
+   */
   #explainTimeout(error: QuorateError, endpoint: Endpoint): QuorateError {
     if (error.code === "OUTCOME_UNKNOWN" && error.cause instanceof CallFailure)
       return storeErrors.outcomeUnknown("the write", this.#explainTimeout(error.cause, endpoint));
@@ -199,7 +206,7 @@ export class ClusterClient {
     }
   }
 
-  /** A connection that stands, or why there is none. */
+  /** Returns an established connection to the endpoint, or the connection error. */
   async #dial(endpoint: Endpoint): Promise<Channel | CallFailure> {
     const { authority } = endpoint;
     const cached = this.#channels.get(authority);
@@ -218,7 +225,7 @@ export class ClusterClient {
   }
 }
 
-/** The login has its own timeout. */
+/** A deadline that never expires, because the login has its own timeout. */
 const UNLIMITED = { race: <T>(promise: Promise<T>): Promise<T> => promise };
 
 function unreachableError(failures: readonly string[]): QuorateError {

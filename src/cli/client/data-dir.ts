@@ -18,7 +18,10 @@ interface Settings {
   readonly user: UserCredentials | null;
 }
 
-/** Attaches to the host, or hosts until the store is closed. Never creates a data directory. */
+/**
+ * Attaches to the directory's host process, or becomes the host until the store is closed. Never creates a data
+ * directory.
+ */
 export async function attach(dataDir: string, settings: Settings, signal?: AbortSignal): Promise<SharedStore> {
   const { dialTimeoutMs, commandTimeoutMs: timeoutMs, user } = settings;
   const flag = `--data-dir ${JSON.stringify(dataDir)}`;
@@ -29,7 +32,7 @@ export async function attach(dataDir: string, settings: Settings, signal?: Abort
     throw usageError(`${flag} is not shared: start the application with shared: true, or use --endpoints for a server`);
   }
   try {
-    // A host that accepts connections but is paused would otherwise be waited for like one that is starting.
+    // Without this check, a paused host that still accepts connections would be waited for as if it were starting.
     await dialHost(dataDir, timeoutMs, signal).then(
       (channel) => channel.close(),
       (error: unknown) => {
@@ -42,7 +45,7 @@ export async function attach(dataDir: string, settings: Settings, signal?: Abort
   }
 }
 
-/** The endpoint for single calls to the store's host, whichever process that is. */
+/** Returns an endpoint for `ClusterClient` that connects to whichever process currently hosts the store. */
 export function hostEndpoint({ dataDir }: SharedStore, timeoutMs: number): Endpoint {
   const text = `shared:${dataDir}`;
   return { text, authority: text, host: "", port: 0, scheme: null, dial: () => awaitHost(dataDir, timeoutMs) };

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import test from "node:test";
 import { parseEndpoints } from "./endpoints.ts";
 
-test("endpoints with and without a scheme, names, and IPv6", () => {
+test("parses endpoints with and without a scheme, host names and IPv6 addresses", () => {
   assert.deepEqual(
     parseEndpoints("127.0.0.1:2379, http://[::1]:1/,https://db.example:65535").map(({ host, port, authority }) => [
       host,
@@ -17,7 +17,7 @@ test("endpoints with and without a scheme, names, and IPv6", () => {
   );
 });
 
-test("an endpoint that cannot be used is refused by source and value", () => {
+test("rejects an invalid endpoint, and names its source and value", () => {
   const refusals: readonly (readonly [string, RegExp])[] = [
     ["", /--endpoints "" contains no endpoints/],
     [" , ", /contains no endpoints/],

@@ -9,8 +9,9 @@ export interface Endpoint extends NetworkEndpoint {
 }
 
 /**
- * Reads a comma-separated list such as `127.0.0.1:2379,http://[::1]:2379`. `source` is what the user has to change.
- * @throws usageError naming the endpoint that cannot be used
+ * Parses a comma-separated list such as `127.0.0.1:2379,http://[::1]:2379`.
+ * @param source the flag or variable to name in errors
+ * @throws usageError naming the invalid endpoint
  */
 export function parseEndpoints(list: string, source = "--endpoints"): Endpoint[] {
   // No valid list has these characters. Check before splitting, because a password may contain a comma.

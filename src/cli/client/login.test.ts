@@ -6,7 +6,7 @@ import { ClusterClient } from "./client.ts";
 import type { Endpoint } from "./endpoints.ts";
 
 for (const commandTimeoutMs of [1_000, 30_000]) {
-  test(`the login has the command timeout of ${commandTimeoutMs} ms`, async () => {
+  test(`the login uses the command timeout of ${commandTimeoutMs} ms`, async () => {
     const calls: [string, number][] = [];
     const channel = {
       call: ({ path }: { path: string }, _: unknown, { timeoutMs }: ChannelCall) => {

@@ -49,7 +49,7 @@ function print(context: ClientContext, { header, alarms }: AlarmResponse): void 
   const name = ({ alarm }: AlarmMember): string =>
     Object.entries(AlarmType).find(([, number]) => number === alarm)?.[0] ?? String(alarm);
   context.print({
-    // As etcdctl has it: here alone, ids are decimal.
+    // Matches etcdctl, which prints member IDs in decimal only here.
     plain: () => alarms.map((entry) => `memberID:${entry.memberID} alarm:${name(entry)} \n`).join(""),
     table: () =>
       table(

@@ -24,7 +24,7 @@ import { wholeNumber } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
 import { setHelp } from "./help.ts";
 
-/** A line has one key and value in base64. */
+/** The longest backup line to accept. Each line holds one key and its value in base64. */
 const MAX_LINE_BYTES = 64 * 1024 ** 2;
 
 export function addBackup(program: Command, terminal: Terminal): void {

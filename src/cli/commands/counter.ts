@@ -49,13 +49,16 @@ export function addCounter(program: Command, terminal: Terminal): void {
   for (const command of [counter, get, add, set]) command.addHelpText("after", backendsHelp("counter"));
 }
 
-/** Whole numbers of any size. */
+/** Parses an integer of up to 1,000 digits. */
 function parseBigInt(text: string): bigint {
   if (!/^[+-]?\d{1,1000}$/.test(text)) throw new InvalidArgumentError("It must be a whole number.");
   return BigInt(text.replace(/^\+/, ""));
 }
 
-/** @param more what the JSON says beside the answer, which is then called `previous` */
+/**
+ * Runs an operation on a counter and prints its result.
+ * @param update the new value, for `set`. The operation's result is then labelled as the previous value.
+ */
 function runCounterOperation(
   terminal: Terminal,
   command: Command,

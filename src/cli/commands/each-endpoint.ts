@@ -1,15 +1,15 @@
-/** Asking endpoints one by one, each for itself. */
+/** Sends a request to each endpoint separately, without failover. */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { type Endpoint, parseEndpoints } from "../client/endpoints.ts";
 import type { ClientContext } from "../client-options.ts";
 import { callError, oneLine } from "../failure.ts";
 
 export interface ClusterOption {
-  /** Ask all members of the cluster instead of the endpoints given. */
+  /** Query all members of the cluster instead of the given endpoints. */
   readonly cluster?: boolean;
 }
 
-/** The endpoints given, or with `--cluster` the client URLs of all members. */
+/** Returns the given endpoints or, with `--cluster`, the client URLs of all members. */
 export async function resolveEndpoints(
   { client }: ClientContext,
   options: ClusterOption,
@@ -25,7 +25,7 @@ export async function resolveEndpoints(
 export interface EndpointResult<Response> {
   readonly endpoint: Endpoint;
   readonly tookMs: number;
-  /** The answer, or why there is none. */
+  /** The response, or the error if the request failed. */
   readonly response: Response | QuorateError;
 }
 
@@ -58,7 +58,10 @@ export interface EndpointResponse<Response> {
   readonly response: Response;
 }
 
-/** Those that answered; the others are said on the error stream, and make the command fail in the end. */
+/**
+ * Returns the successful responses and the number of failures, and prints each failure to standard error. The caller
+ * passes that number to `failIfAny` after printing its output.
+ */
 export function collectResponses<Response>(
   results: readonly EndpointResult<Response>[],
   { terminal }: ClientContext,

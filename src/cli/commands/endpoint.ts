@@ -98,7 +98,7 @@ function statusJson(status: StatusResponse): JsonObject {
   };
 }
 
-/** Two digits, decimal units: `20 kB`, `1.5 GB`. */
+/** Formats a size in decimal units, with one decimal place below 10: `20 kB`, `1.5 GB`. */
 export function formatSize(bytes: number): string {
   const units = ["B", "kB", "MB", "GB", "TB"];
   let value = bytes;

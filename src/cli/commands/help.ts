@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 
-/** What `--help` says: what the verb does, its options, and commands that work as they stand. */
+/** Sets a subcommand's description, and appends runnable example commands to its `--help`. */
 export function setHelp(command: Command, description: string, commands: readonly string[]): Command {
   return command
     .description(description)

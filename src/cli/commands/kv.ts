@@ -79,7 +79,7 @@ export function addPut(program: Command, terminal: Terminal): void {
   });
 }
 
-/** All of standard input as it is, a last line break included. */
+/** Reads all of standard input as the value, including any trailing line break. */
 async function valueFromInput(terminal: Terminal): Promise<{ readonly value: ByteString }> {
   const bytes = await readRequestBytes(terminal);
   if (bytes.length === 0) {

@@ -11,7 +11,7 @@ import { parseLeaseId } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
 import { setHelp } from "./help.ts";
 
-/** 16 hexadecimal digits, as etcdctl prints a lease. */
+/** Formats a lease ID as 16 hexadecimal digits, as etcdctl does. */
 function formatLeaseId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, "0");
 }
@@ -56,7 +56,7 @@ function addGrant(lease: Command, terminal: Terminal): void {
   });
 }
 
-/** etcdctl prints a lease's header fields beside its own. */
+/** etcdctl's JSON for leases has the header fields at the top level, not under `header`. */
 function flatHeader(header: Parameters<typeof headerJson>[0]): JsonObject {
   return headerJson(header) ?? {};
 }

@@ -20,7 +20,7 @@ function memberJson(member: Member): JsonObject {
   });
 }
 
-/** A member that was added but never ran has no name yet. */
+/** A member that was added but has never started has no name yet. */
 function memberRow(member: Member): string[] {
   return [
     hexId(member.ID),
@@ -124,12 +124,15 @@ function shellQuoted(value: string): string {
   return /["$`\\!]/.test(value) ? `'${value.replaceAll("'", "'\\''")}'` : `"${value}"`;
 }
 
-/** What to know, now at the latest, when a member that was alone has got a second one. */
+/**
+ * Returns the warning for adding a second voter to a single-member cluster, which has no quorum until the new member
+ * starts.
+ */
 function secondVoterWarning(name: string, peerUrls: readonly string[]): string {
   return `the cluster has no quorum until ${name} starts at ${peerUrls.join(",")}, because two members need both votes; if it cannot start, stop the first member, run quorate backup --data-dir, and restore into a new cluster; adding with --learner avoids this outage`;
 }
 
-/** The environment that `quorate serve` of the new member needs. */
+/** Returns the environment variables that the new member needs for `quorate serve`. */
 function startVariables(
   name: string,
   peerUrls: readonly string[],

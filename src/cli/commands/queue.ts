@@ -232,7 +232,7 @@ function addReceive(queue: Command, terminal: Terminal): void {
           const messages = await consumer.receive({ max: Math.min(remaining, RECEIVE_BATCH), ...call });
           for (const message of messages) {
             print(messageOutput(message));
-            // Where nobody reads any more this process ends now, and the message comes again.
+            // Yield so that a closed output pipe exits the process before the ack. The message is then redelivered.
             await nextIteration();
             await message.ack();
           }

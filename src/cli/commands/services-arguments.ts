@@ -1,13 +1,13 @@
-/** How words on the command line are read that say something of instances. */
+/** Argument parsers for the `services` subcommands. */
 import { InvalidArgumentError } from "commander";
 
-/** For an option that may be given several times. */
+/** Collects the values of a repeatable option. */
 export function collectValues(text: string, previous: readonly string[] = []): readonly string[] {
   if (text === "") throw new InvalidArgumentError("It must not be empty.");
   return [...previous, text];
 }
 
-/** `name=value`, several times. */
+/** Collects the `name=value` pairs of a repeatable option. */
 export function collectPairs(
   text: string,
   previous: Readonly<Record<string, string>> = {},
@@ -17,7 +17,7 @@ export function collectPairs(
   return { ...previous, [text.slice(0, separator)]: text.slice(separator + 1) };
 }
 
-/** `host:port` or `[host]:port`. */
+/** Parses `host:port` or `[host]:port`. */
 export function parseAddress(text: string): { readonly host: string; readonly port: number } {
   const [, bracketedHost, bareHost, port = ""] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
   const host = bracketedHost ?? bareHost;

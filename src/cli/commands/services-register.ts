@@ -1,7 +1,7 @@
 /**
- * `services register`: an instance that can be found for as long as a command runs.
+ * `services register`: keeps a service instance registered while a child command runs.
  *
- *     command starts ─▶ registered ─▶ SIGTERM ─▶ draining ─(--linger)─▶ SIGTERM to the command ─▶ ended ─▶ released
+ *     command starts ─▶ registered ─▶ SIGTERM ─▶ draining ─(--linger)─▶ SIGTERM to the command ─▶ exited ─▶ released
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
@@ -42,9 +42,12 @@ interface RegisterOptions {
   readonly ttl: number;
 }
 
-/** From SIGTERM to SIGKILL for what a command has left in its group, ms. */
+/**
+ * The time between SIGTERM and SIGKILL for processes that remain in the command's process group. Also the timeout for
+ * draining.
+ */
 const GRACE_MS = 5_000;
-/** Sessions end this much later at most than their time to live says, ms. */
+/** How much longer than its TTL to wait for a previous instance's session to expire. */
 const TTL_SLACK_MS = 5_000;
 const TAKEN_RETRY_MS = 250;
 
@@ -103,7 +106,10 @@ export function addServicesRegister(services: Command, terminal: Terminal): void
   });
 }
 
-/** @returns the exit code */
+/**
+ * Starts the child command, if any, and keeps the instance registered until it exits or a signal arrives. Returns the
+ * exit code.
+ */
 async function run(
   context: LibraryContext,
   name: string,
@@ -118,7 +124,7 @@ async function run(
   const ended = group?.ended ?? new Promise<number>(() => undefined);
   try {
     const registering = new AbortController();
-    // What has ended already is not to be found any more.
+    // Cancel the registration if the command exits first.
     void ended.then(() => registering.abort());
     const signal = AbortSignal.any([registering.signal, interrupt.signal]);
     const registration = await registerWithRetry(context, name, options, signal).catch((error: unknown) => {
@@ -148,8 +154,8 @@ async function run(
 }
 
 /**
- * Whoever had its id may have died just now, as when a supervisor starts it again: that one is seen until its session has ended,
- * and is waited for.
+ * Registers the instance, retrying while its ID is taken. The previous owner may have just died, as when a supervisor
+ * restarts it, and stays registered until its session expires.
  */
 async function registerWithRetry(
   { terminal, q }: LibraryContext,
@@ -169,7 +175,10 @@ async function registerWithRetry(
   }
 }
 
-/** Until the command has ended, or, without one, until a signal comes; then it drains before. */
+/**
+ * Waits for the command to exit, and returns its exit code. On a signal, drains the instance for `lingerMs` and then
+ * forwards the signal. Without a command, returns 0 after draining.
+ */
 async function waitForExit(
   registration: Registration,
   group: ProcessGroup | null,
@@ -182,7 +191,7 @@ async function waitForExit(
   const ended = group?.ended ?? new Promise<number>(() => undefined);
   const code = await Promise.race([ended, interrupted]);
   if (typeof code === "number") return code;
-  // A store that cannot be reached must not keep the command from ending.
+  // An unreachable cluster must not prevent the command from being stopped.
   await registration.drain("stopping", { timeoutMs: GRACE_MS }).catch(() => undefined);
   const { promise: lingered, resolve: endLinger } = Promise.withResolvers<void>();
   const timer = setTimeout(endLinger, lingerMs);
@@ -237,7 +246,7 @@ function checksOf({
 }
 
 function collectAddresses(text: string, previous: readonly string[] = []): readonly string[] {
-  // Read for the error that it gives.
+  // Called only to validate the address.
   parseAddress(text);
   return [...previous, text];
 }

@@ -151,7 +151,7 @@ const COLUMNS = ["SERVICE", "ID", "ADDRESS", "STATE", "WEIGHT", "ZONE", "TAGS", 
 
 export function instancesOutput(instances: readonly Instance[]): Output {
   return {
-    // The lease says nothing to a person who reads lines.
+    // Plain output omits the lease ID, which is of little use to a human reader.
     plain: () => instances.map((instance) => byteStringOfText(`${rowOf(instance).slice(0, -1).join("\t")}\n`)).join(""),
     table: () => table(COLUMNS, instances.map(rowOf)),
     json: () => ({ instances: instances.map(jsonOf) }),

@@ -129,7 +129,7 @@ function addSubmit(task: Command, terminal: Terminal): void {
   });
 }
 
-/** Waits for a task, and tells how far it is meanwhile. */
+/** Waits for a task's result and prints it, showing its progress on standard error in the meantime. */
 async function printResult(
   { terminal, print }: LibraryContext,
   handle: TaskHandle<unknown>,
@@ -161,7 +161,7 @@ async function printResult(
   });
 }
 
-/** Verbs about one task. */
+/** Adds a subcommand that takes a task type and ID. */
 function addSingleTaskCommand(task: Command, subcommand: string, summary: string): Command {
   return task.command(subcommand).summary(summary).argument("<type>", "task type").argument("<id>", "task ID");
 }

@@ -47,7 +47,7 @@ export function addTemplate(program: Command, terminal: Terminal): void {
     if (process.platform === "win32" && (options.check ?? options.exec) !== undefined) {
       throw usageError("--check and --exec are not supported on Windows, which has no POSIX process groups");
     }
-    // Loaded with the first use: no other verb needs the language.
+    // Imported on first use, because no other subcommand needs the template engine.
     const { compileOutputs, parsePairs } = await import("../template/arguments.ts");
     const { Renderer } = await import("../template/renderer.ts");
     const outputs = compileOutputs(parsePairs(args));

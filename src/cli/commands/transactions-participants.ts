@@ -51,7 +51,7 @@ export async function withParticipants<T>(
   };
   using ctx = new OperationContext(nodeClock, {});
   const directory = new Directory(context, ctx);
-  // Otherwise an empty list would read as "nothing is in doubt".
+  // Warn about unreachable participants. Otherwise an empty list would wrongly suggest that no transaction is in doubt.
   const probes = directory.names.map((name) =>
     directory.inDoubt(name).catch((error: unknown) => warn(terminal, `${name} is unreachable: ${oneLine(error)}`)),
   );
@@ -59,7 +59,10 @@ export async function withParticipants<T>(
   return await ctx.raceKeepingAlive(run(new ThreePhaseOperations(directory)));
 }
 
-/** A function that fails is skipped: `connect()` rejects while a store is down, and the others may be a majority. */
+/**
+ * Loads the participants that `file` exports. A factory function that fails is skipped, because `connect()` rejects
+ * while its store is down, and the other participants may still form a majority.
+ */
 async function loadParticipants(file: string, terminal: Terminal): Promise<Map<string, Participant<object>>> {
   const entries = await defaultExportOf(file, EXPECTED);
   if (!Array.isArray(entries) || entries.length === 0) throw usageError(`${file} must export ${EXPECTED}`);

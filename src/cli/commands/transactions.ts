@@ -1,4 +1,7 @@
-/** `txn list|show|resolve`: transactions over several participants. `txn` itself, in `kv.ts`, is etcdctl's verb. */
+/**
+ * `txn list|show|resolve`: inspects and resolves distributed transactions. `txn` itself is etcdctl's subcommand,
+ * defined in `kv.ts`.
+ */
 
 import type { Command } from "commander";
 import type { TransactionView } from "../../client/transactions/coordinator/operations.ts";
@@ -21,7 +24,7 @@ interface ResolveFlags {
   readonly without?: readonly string[];
 }
 
-/** Adds to the verb `txn` that is there. */
+/** Adds `list`, `show` and `resolve` to the existing `txn` subcommand. */
 export function addTransactions(program: Command, terminal: Terminal): void {
   const txn = program.commands.find((command) => command.name() === "txn");
   if (txn === undefined) return;
@@ -97,7 +100,9 @@ function addSourceOptions(command: Command): Command {
   );
 }
 
-/** Prints what `query` finds in the cluster, or in the participants of `--participants`. */
+/**
+ * Runs `query` against the cluster, or against the participants if `--participants` is given, and prints the result.
+ */
 async function queryAndPrint(
   terminal: Terminal,
   command: Command,

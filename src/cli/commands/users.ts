@@ -1,4 +1,6 @@
-/** `auth enable|disable|status`, `user …` and `role …`: who may do what. Output is etcdctl's. */
+/**
+ * `auth enable|disable|status`, `user …` and `role …`: authentication and access control. The output matches etcdctl's.
+ */
 import { type Command, Option } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { prefixEnd } from "../../client/kv/requests.ts";
@@ -18,7 +20,7 @@ import { setHelp } from "./help.ts";
 
 type AuthMethods = typeof authMethods;
 
-/** What a verb of one call has to say. */
+/** The result of a subcommand, in each output format. */
 interface CommandResult {
   readonly header?: ResponseHeader | undefined;
   readonly plain: string;
@@ -26,7 +28,7 @@ interface CommandResult {
   readonly json?: JsonObject;
 }
 
-/** Adds a verb whose arguments are plain words. */
+/** Adds a subcommand to `group`. `run` receives the positional arguments as unparsed strings. */
 function addSubcommand(
   group: Command,
   terminal: Terminal,
@@ -166,7 +168,10 @@ export function addUser(program: Command, terminal: Terminal): void {
   );
 }
 
-/** Commander would treat it as the negation of the caller's `--password`, and keep only the later of the two. */
+/**
+ * Builds `--no-password` as an independent flag. By default, Commander would treat it as the negation of the client's
+ * `--password` option, and keep only the later of the two.
+ */
 function noPasswordOption(): Option {
   const option = new Option("--no-password", "create a user that cannot log in with a password");
   option.negate = false;
@@ -276,7 +281,10 @@ function nameListResult(field: string, list: readonly string[]): Pick<CommandRes
   };
 }
 
-/** `ann:secret`, or the password on standard input, where other users of the machine cannot see it. */
+/**
+ * Parses `name:password`. Without a colon, reads the password from standard input, where other users of the machine
+ * cannot see it.
+ */
 async function readCredentials(
   userArg: string,
   terminal: Terminal,
@@ -297,7 +305,10 @@ function rangeOf([key = "", end]: readonly string[], options: Readonly<Record<st
   return { key: bytesOf(range.key === "" ? "\0" : range.key), rangeEnd: bytesOf(range.rangeEnd) };
 }
 
-/** The same range as earlier releases stored it. Servers treat it as a separate grant. */
+/**
+ * Returns the range with an empty start key, which is how earlier releases stored it. Servers treat that form as a
+ * separate grant.
+ */
 function withEmptyKey({ rangeEnd }: PermissionRange): PermissionRange {
   return { key: new Uint8Array(0), rangeEnd };
 }

@@ -1,4 +1,4 @@
-/** `version`. */
+/** The `version` subcommand. */
 import type { Command } from "commander";
 import { QUORATE_VERSION } from "../../server/member/version.ts";
 import type { StatusResponse } from "../../shared/wire/gen/etcdserverpb/maintenance_pb.ts";

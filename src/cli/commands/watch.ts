@@ -1,4 +1,4 @@
-/** `watch`. */
+/** The `watch` subcommand. */
 import type { Command } from "commander";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";

@@ -1,4 +1,4 @@
-/** How words on the command line are read that say something of messages, tasks and schedules. */
+/** Argument parsers and output helpers shared by the `queue`, `task` and `schedule` subcommands. */
 import { InvalidArgumentError } from "commander";
 import { escapeControls } from "../../shared/node/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
@@ -7,12 +7,12 @@ import { duration } from "../parse-arguments.ts";
 
 const YEAR_MS = 365 * 86_400_000;
 
-/** For a time that messages and tasks wait: up to a year. */
+/** Returns a parser for the delays and timeouts of messages and tasks, which may be up to a year. */
 export function longDuration(minMs: number): (text: string) => number {
   return duration(minMs, YEAR_MS);
 }
 
-/** `type=id` of a task; may be given several times. */
+/** Parses the `type=id` value of a repeatable option, and appends it to the previous values. */
 export function collectTaskRef(
   text: string,
   previous: readonly { readonly type: string; readonly id: string }[] = [],
@@ -23,22 +23,22 @@ export function collectTaskRef(
   return [...previous, { type: text.slice(0, separator), id: text.slice(separator + 1) }];
 }
 
-/** Texts of others, as they may be shown. */
+/** Escapes untrusted text so that it is safe to print on a terminal. */
 export function escapeText(text: string): string {
   return printable(byteStringOfText(text));
 }
 
-/** A value of others on one line. */
+/** Formats an untrusted value as one line of JSON, with control characters escaped. */
 export function jsonText(value: unknown): string {
   return escapeControls(String(JSON.stringify(value ?? null)));
 }
 
-/** Columns, as plain output has them. */
+/** Formats rows as tab-separated plain output. */
 export function tabSeparated(rows: readonly (readonly string[])[]): string {
   return plainRows(rows, "\t");
 }
 
-/** All of them. */
+/** Collects an async iterable into an array. */
 export async function toArray<T>(items: AsyncIterable<T>): Promise<readonly T[]> {
   const all: T[] = [];
   for await (const item of items) all.push(item);

@@ -1,7 +1,8 @@
 /**
- * `worker`: runs the handlers of a file until SIGTERM or Ctrl-C, and then lets those at work end.
+ * `worker`: runs the task handlers that a file exports, until SIGTERM or Ctrl-C.
  *
- *     load ─▶ start a worker for each type ─▶ (SIGTERM) take no more ─▶ all have ended, or --drain-timeout: to others ─▶ 0
+ * It starts one worker per task type. On a signal, the workers stop claiming tasks and wait for the running ones. Tasks
+ * that are still running after `--drain-timeout` are returned to the queue. The exit code is 0 in both cases.
  */
 
 import type { Command } from "commander";
@@ -31,7 +32,7 @@ interface WorkerFlags {
   readonly schedules?: boolean;
 }
 
-/** On a screen; elsewhere only the sums at the end are told. */
+/** Interval between updates of the task counts on a terminal. Without a terminal, only the final totals are printed. */
 const REFRESH_INTERVAL_MS = 200;
 
 export function addWorker(program: Command, terminal: Terminal): void {
@@ -125,7 +126,7 @@ function startAll(
     ) as TaskWorkerOptions;
     return { type, workerOptions, definition: q.tasks.define(type, handler, options) };
   });
-  // All or none: a type that cannot be defined is told before any task is taken.
+  // Workers start only after every type is defined, so that an invalid definition fails before any task is claimed.
   return new Map(definitions.map(({ type, definition, workerOptions }) => [type, definition.start(workerOptions)]));
 }
 
@@ -151,7 +152,7 @@ async function drainAll(
       terminal.err(
         `${type}: ${worker.running.length} task(s) did not finish within ${formatDuration(timeoutMs)}: returning them to the queue\n`,
       );
-      // Aborted by now: they are given back, which needs the store for a moment more.
+      // The tasks have been aborted. Keep the connection open briefly, so that the worker can return them to the queue.
       await Promise.race([worker.ended, new Promise((done) => setTimeout(done, REQUEUE_TIMEOUT_MS))]);
     }
   });

@@ -1,10 +1,10 @@
-/** What `quorate dev` prints first. */
+/** The startup banner of `quorate dev`. */
 import { QUORATE_VERSION } from "../../server/member/version.ts";
 import { clientUrl, type DevSettings, type MemberPlan } from "./layout.ts";
 
 const DEFAULT_PORT = 2379;
 
-/** `command`: how the user runs quorate from where they are. */
+/** @param command the command that runs quorate from the user's working directory, for use in the examples */
 export function banner(plans: readonly MemberPlan[], settings: DevSettings, command: string): string {
   const count = plans.length === 1 ? "1 member" : `${plans.length} members`;
   const endpoints = plans.map((plan) => `127.0.0.1:${plan.clientPort}`).join(",");

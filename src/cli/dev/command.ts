@@ -1,4 +1,4 @@
-/** The `dev` verb: a whole cluster on this machine, for trying things out. */
+/** The `dev` subcommand: runs a local cluster for development. */
 import { relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Command } from "commander";
@@ -75,7 +75,7 @@ async function validatePhase2Quorum({ engine, members, phase2Quorum }: DevSettin
 
 async function runDev(settings: DevOptions, terminal: Terminal): Promise<void> {
   const plans = planMembers(settings);
-  // Ports first: a second `quorate dev` must not touch the data of the one that runs.
+  // Check the ports first, so that a second `quorate dev` fails before it touches the data of a running one.
   await checkPorts(plans);
   prepareDataDir(settings);
   const { launchMember } = await import("./process.ts");
@@ -127,7 +127,10 @@ async function startDashboard(
   }
 }
 
-/** From a checkout the path to `bin/quorate` works; an installed package is found by npx. */
+/**
+ * Returns the command to show in examples: the path to `bin/quorate` in a checkout, or `npx quorate` for an installed
+ * package.
+ */
 function displayCommand(script: string): string {
   if (script.includes("node_modules")) return "npx quorate";
   const path = relative(process.cwd(), script);

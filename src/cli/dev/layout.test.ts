@@ -13,7 +13,7 @@ after(() => rmSync(folder, { recursive: true, force: true }));
 
 const settings: DevSettings = { members: 3, basePort: 2379, dataDir: join(folder, "data"), engine: "raft" };
 
-test("members are 100 ports apart, peers one above", () => {
+test("client ports are 100 apart, and each peer port is the client port + 1", () => {
   assert.deepEqual(
     planMembers(settings).map(({ name, clientPort, peerPort }) => [name, clientPort, peerPort]),
     [
@@ -29,7 +29,7 @@ test("members are 100 ports apart, peers one above", () => {
   });
 });
 
-test("each member's command line is one that serve takes, and all agree on the cluster", () => {
+test("serve accepts each member's arguments, and all members get the same initial cluster", () => {
   const plans = planMembers(settings);
   const configs = plans.map((plan) => {
     const words = serveArgs(plan, plans, settings).filter((word) => word.includes("="));
@@ -44,7 +44,7 @@ test("each member's command line is one that serve takes, and all agree on the c
   assert.equal(configs[0]?.initialCluster.length, 3);
 });
 
-test("a data directory keeps the settings its members were made with", () => {
+test("a data directory can be reused only with the settings it was created with", () => {
   prepareDataDir(settings);
   prepareDataDir(settings);
   const refusals: readonly (readonly [Partial<DevSettings>, RegExp])[] = [
@@ -65,7 +65,7 @@ test("a data directory keeps the settings its members were made with", () => {
   );
 });
 
-test("a directory of someone else, a file, and a damaged mark are refused", () => {
+test("rejects a data directory that has unrelated files, is a file, or has a corrupt marker", () => {
   const file = join(folder, "file");
   writeFileSync(file, "x");
   assert.throws(() => prepareDataDir({ ...settings, dataDir: folder }), {
@@ -89,7 +89,7 @@ test("a directory of someone else, a file, and a damaged mark are refused", () =
   assert.throws(() => prepareDataDir(settings), { code: "USAGE", message: /another version of quorate/ });
 });
 
-test("a port in use is named with whose it would be", async () => {
+test("the error for a port in use names the member that needs it", async () => {
   const holder = createServer();
   await new Promise<void>((resolve) => holder.listen(0, "127.0.0.1", resolve));
   const address = holder.address();

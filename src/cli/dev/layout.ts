@@ -1,4 +1,4 @@
-/** What `quorate dev` will run and where: ports, folders, and whether they can be used. */
+/** Assigns ports and directories to the members of `quorate dev`, and checks that they are usable. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, join, resolve } from "node:path";
@@ -6,11 +6,11 @@ import { oneLine, usageError } from "../failure.ts";
 
 export interface DevSettings {
   readonly members: number;
-  /** The first member's client port; the next members' are 100 higher each. Peer ports are one above. */
+  /** The first member's client port. Each further member adds 100. A member's peer port is its client port + 1. */
   readonly basePort: number;
   readonly dataDir: string;
   readonly engine: string;
-  /** As of `quorate serve`; missing: a majority. */
+  /** The `--phase2-quorum` of `quorate serve`. Defaults to a majority. */
   readonly phase2Quorum?: number | undefined;
 }
 
@@ -25,11 +25,11 @@ export interface MemberPlan {
 export const MAX_MEMBERS = 9;
 const PORT_STEP = 100;
 const HOST = "127.0.0.1";
-/** Says that a folder belongs to `quorate dev`, and with which settings its members were made. */
+/** Marks a directory as created by `quorate dev`, and records the settings with which its members were created. */
 const MARKER_FILE = "dev.json";
 const MARKER_FORMAT = 1;
 
-/** @throws usageError if the ports do not fit */
+/** @throws usageError if the highest port would exceed 65535 */
 export function planMembers(settings: DevSettings): MemberPlan[] {
   const { members, basePort, dataDir } = settings;
   const highest = basePort + (members - 1) * PORT_STEP + 1;
@@ -59,7 +59,7 @@ function peerUrl(plan: MemberPlan): string {
   return `http://${HOST}:${plan.peerPort}`;
 }
 
-/** The command line of one member's `quorate serve`. */
+/** Returns the arguments that run `quorate serve` for one member. */
 export function serveArgs(
   plan: MemberPlan,
   all: readonly MemberPlan[],
@@ -82,9 +82,9 @@ export function serveArgs(
 }
 
 /**
- * Makes the data folder, or checks that the one there was made with the same settings: its members know each other by
- * ports and number.
- * @throws usageError naming what does not fit
+ * Creates the data directory, or checks that the existing one was created with the same settings. The stored membership
+ * depends on the ports and the number of members.
+ * @throws usageError if the directory is unusable or a setting differs
  */
 export function prepareDataDir(settings: DevSettings): void {
   const { dataDir, members, basePort, engine, phase2Quorum } = settings;
@@ -104,7 +104,7 @@ export function prepareDataDir(settings: DevSettings): void {
     );
   }
   try {
-    // Written each time: it also proves that the folder is writable.
+    // The marker is rewritten on every start, which also checks that the directory is writable.
     const marker = { format: MARKER_FORMAT, members, basePort, engine, phase2Quorum };
     writeFileSync(`${markerPath}.new`, `${JSON.stringify(marker)}\n`);
     renameSync(`${markerPath}.new`, markerPath);
@@ -113,7 +113,10 @@ export function prepareDataDir(settings: DevSettings): void {
   }
 }
 
-/** With its parents. Node's own way never ends where the system denies a folder by saying that its parent is missing (/proc). */
+/**
+ * Creates a directory and its parents. Node's recursive `mkdir` loops forever where the OS refuses to create a
+ * directory with ENOENT, as in /proc.
+ */
 function makeDirectory(path: string): void {
   if (existsSync(path)) {
     if (statSync(path).isDirectory()) return;
@@ -162,7 +165,7 @@ function checkSettingsMatch({ dataDir, members, basePort, engine, phase2Quorum }
   }
 }
 
-/** @throws usageError naming the first port that is taken */
+/** @throws usageError for the first port that is in use or cannot be bound */
 export async function checkPorts(plans: readonly MemberPlan[]): Promise<void> {
   for (const { name, clientPort, peerPort } of plans) {
     await checkPort(clientPort, `client port of ${name}`);

@@ -1,4 +1,4 @@
-/** A member of `quorate dev` as a child process, with its output in a log file. */
+/** Runs a member of `quorate dev` as a child process, and redirects its output to a log file. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readSync, renameSync, statSync } from "node:fs";
 import { fitDataLimits } from "../../server/member/memory-budget.ts";
@@ -11,12 +11,12 @@ export interface LaunchSettings {
   readonly plans: readonly MemberPlan[];
   readonly engine: string;
   readonly phase2Quorum?: number | undefined;
-  /** The script that runs the command line: `bin/quorate`. */
+  /** Path of the CLI's entry script, `bin/quorate`. */
   readonly script: string;
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-/** A log larger than this is put aside when its member starts; one older log is kept. */
+/** A log larger than this is rotated when its member starts. One old log is kept. */
 const LOG_LIMIT_BYTES = 16 * 1024 * 1024;
 
 export function launchMember(plan: MemberPlan, settings: LaunchSettings, events: MemberEvents): MemberHandle {
@@ -33,7 +33,8 @@ export function launchMember(plan: MemberPlan, settings: LaunchSettings, events:
     `--history-budget-bytes=${historyBudgetBytes}`,
   ];
   const child = spawn(process.execPath, args, {
-    // A process group of its own: Ctrl-C at the terminal reaches only us, and we stop the members in good order.
+    // Use a separate process group, so that Ctrl-C reaches only the supervisor, which then stops the members
+    // gracefully.
     detached: true,
     stdio: ["ignore", log, log, "ipc"],
     env: { ...MALLOC_DEFAULTS, ...memberEnvironment(settings.env) },
@@ -57,7 +58,10 @@ export function launchMember(plan: MemberPlan, settings: LaunchSettings, events:
   };
 }
 
-/** By message, because a signal could not say that the others stop, too; by signal if the channel is gone. */
+/**
+ * Requests a graceful shutdown over IPC, because a signal cannot tell the member that its peers are stopping too. Falls
+ * back to SIGTERM if the channel is closed.
+ */
 function requestStop(child: ChildProcess): void {
   if (!child.connected) return void child.kill("SIGTERM");
   child.send(stopAll, (error) => {
@@ -65,7 +69,10 @@ function requestStop(child: ChildProcess): void {
   });
 }
 
-/** Settings of `serve` in our own environment are not meant for all members alike. */
+/**
+ * Removes the `QUORATE_*` and `ETCD_*` variables, which would otherwise apply the same `serve` settings to every
+ * member.
+ */
 function memberEnvironment(env: Readonly<Record<string, string | undefined>>): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(env).filter(([name]) => !/^(?:QUORATE|ETCD)_/.test(name)));
 }
@@ -74,11 +81,13 @@ function rotateLargeLog(path: string): void {
   try {
     if (statSync(path).size > LOG_LIMIT_BYTES) renameSync(path, `${path}.old`);
   } catch {
-    // There is none yet; opening it says whether it can be written.
+    // The log may not exist yet. If it is not writable, opening it reports the error.
   }
 }
 
-/** What the member said last on a line for people, from where its output began. */
+/**
+ * Returns the text of the last `quorate: …` error line after byte offset `from` in the log, or null if there is none.
+ */
 function lastErrorMessage(path: string, from: number): string | null {
   const tail = Buffer.alloc(64 * 1024);
   try {

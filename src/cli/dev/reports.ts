@@ -1,13 +1,13 @@
-/** What a member that was started by `quorate dev` tells it, over the channel Node keeps between the two. */
+/** A message that a member sends to its parent process, `quorate dev`, over Node's IPC channel. */
 export type MemberReport =
-  /** It answers clients. `memberId` in hexadecimal. */
+  /** The member is serving clients. `memberId` is in hexadecimal. */
   | { readonly type: "started"; readonly memberId: string }
-  /** Whom it knows as leader ("0": nobody), in which term. */
+  /** The leader that the member knows of ("0" if none), and the member's current term. */
   | { readonly type: "leadership"; readonly leader: string; readonly epoch: number };
 
 export type ReportToParent = (report: MemberReport) => void;
 
-/** The report in a message from another process, or null if it is none. */
+/** Validates an IPC message. Returns null if it is not a `MemberReport`. */
 export function asReport(message: unknown): MemberReport | null {
   if (typeof message !== "object" || message === null || !("type" in message)) return null;
   if (message.type === "started" && "memberId" in message && typeof message.memberId === "string") {
@@ -18,7 +18,10 @@ export function asReport(message: unknown): MemberReport | null {
   return { type: "leadership", leader: message.leader, epoch: message.epoch };
 }
 
-/** What `quorate dev` tells its members when it ends: to stop, without handing leadership to one that stops as well. */
+/**
+ * Sent by `quorate dev` to every member on shutdown. The member stops without a leadership transfer, because its peers
+ * are stopping too.
+ */
 export const stopAll = { type: "stopAll" } as const;
 
 export function isStopAll(message: unknown): boolean {

@@ -12,7 +12,7 @@ interface Launched {
 const killed: MemberExit = { code: null, signal: "SIGKILL", reason: null };
 const clean: MemberExit = { code: 0, signal: null, reason: null };
 
-/** A supervisor with members that do what the test says, on a clock that it moves. */
+/** A supervisor with fake member processes and a manual clock. */
 class Fixture {
   readonly output: string[] = [];
   readonly launched: Launched[] = [];
@@ -41,7 +41,7 @@ class Fixture {
     this.supervisor.start();
   }
 
-  /** The newest process of a member. */
+  /** Returns the member's most recently launched process. */
   member(name: string): Launched {
     const found = this.launched.findLast((launched) => launched.name === name);
     assert.ok(found !== undefined, `${name} was never launched`);
@@ -64,7 +64,7 @@ class Fixture {
     for (const { run } of due) run();
   }
 
-  /** What was said since the last call. */
+  /** Returns the lines printed since the last call. */
   takeOutput(): string[] {
     return this.output.splice(0);
   }
@@ -78,7 +78,7 @@ function readyFixture(): Fixture {
   return fixture;
 }
 
-test("ready once, when all are up and one leads", () => {
+test("prints the ready line once, when all members are up and there is a leader", () => {
   const fixture = new Fixture(3);
   fixture.reportStarted("m1", "m2");
   fixture.reportLeader("m1", "m2", 2);
@@ -90,19 +90,19 @@ test("ready once, when all are up and one leads", () => {
   assert.deepEqual(fixture.takeOutput(), []);
 });
 
-test("a move of leadership is said once, however many members tell it", () => {
+test("prints a leader change once, even if several members report it", () => {
   const fixture = readyFixture();
   for (const reporter of ["m1", "m3"]) fixture.reportLeader(reporter, "0", 3);
   for (const reporter of ["m1", "m2", "m3"]) fixture.reportLeader(reporter, "m3", 3);
   assert.deepEqual(fixture.takeOutput(), ["news: m3 is the new leader (term 3)"]);
-  // From a member that has not heard of it.
+  // A stale report from an earlier term.
   fixture.reportLeader("m1", "m2", 2);
-  // Elected again.
+  // The same leader is re-elected.
   fixture.reportLeader("m3", "m3", 4);
   assert.deepEqual(fixture.takeOutput(), []);
 });
 
-test("a member that dies is started again, each time later, and soon again once it has run well", () => {
+test("restarts a crashed member with exponential backoff, which resets after 30 s of uptime", () => {
   const fixture = readyFixture();
   fixture.advance(60_000);
   const pauses: number[] = [];
@@ -125,21 +125,21 @@ test("a member that dies is started again, each time later, and soon again once 
   assert.deepEqual(fixture.takeOutput(), ["trouble: m1 exited with code 1: the disk failed; restarting in 0.5 s"]);
 });
 
-test("a member that cannot be started as configured ends it all, with the member's own words", async () => {
+test("a configuration error on the first start is reported with the member's message and is not retried", async () => {
   const fixture = new Fixture(3);
   fixture.member("m2").events.ended({ code: 2, signal: null, reason: "m2's folder belongs to another cluster" });
   assert.equal(await fixture.supervisor.configError, "m2: m2's folder belongs to another cluster");
   assert.equal(fixture.launched.length, 3);
 });
 
-test("a member that ran before and is refused later is tried again", () => {
+test("a member that has started before is restarted after a configuration error", () => {
   const fixture = readyFixture();
   fixture.member("m2").events.ended({ code: 2, signal: null, reason: "port in use" });
   fixture.advance(500);
   assert.equal(fixture.launched.length, 4);
 });
 
-test("stopping asks all, waits for all, and starts none again", async () => {
+test("stop() asks every running member to stop, waits for them, and cancels pending restarts", async () => {
   const fixture = readyFixture();
   fixture.member("m3").events.ended(killed);
   fixture.takeOutput();
@@ -158,7 +158,7 @@ test("stopping asks all, waits for all, and starts none again", async () => {
   assert.deepEqual(fixture.takeOutput(), []);
 });
 
-test("a member that does not stop is ended", async () => {
+test("a member that does not stop within the timeout is killed", async () => {
   const fixture = readyFixture();
   const done = fixture.supervisor.stop();
   fixture.member("m1").events.ended(clean);

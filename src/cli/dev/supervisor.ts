@@ -1,11 +1,11 @@
 /**
- * Keeps the members of `quorate dev` running and says what happens to them: when the cluster is ready, when a member
- * ends and is started again, when another leads.
+ * Keeps the members of `quorate dev` running. Prints a line when the cluster is ready, when a member exits or restarts,
+ * and when the leader changes.
  */
 import type { MemberPlan } from "./layout.ts";
 import type { MemberReport } from "./reports.ts";
 
-/** How a member's process ended. `reason` is its own last word, if it had one. */
+/** How a member's process exited. `reason` is its last error message, or null if there was none. */
 export interface MemberExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
@@ -14,36 +14,36 @@ export interface MemberExit {
 
 export interface MemberEvents {
   report(report: MemberReport): void;
-  /** Exactly once, the last event. */
+  /** Called exactly once, after all other events. */
   ended(end: MemberExit): void;
 }
 
 /** A member's process. */
 export interface MemberHandle {
-  /** Asks it to end in good order; all others are asked, too. */
+  /** Requests a graceful shutdown. Used only when the whole cluster is stopping. */
   stop(): void;
-  /** Ends it at once. */
+  /** Kills the process immediately. */
   kill(): void;
 }
 
 export interface SupervisorOptions {
   readonly plans: readonly MemberPlan[];
   launch(plan: MemberPlan, events: MemberEvents): MemberHandle;
-  /** One line for the user. */
+  /** Prints one line for the user. */
   print(kind: "ready" | "news" | "trouble", line: string): void;
-  /** Milliseconds on a clock that never jumps. */
+  /** Returns the time of a monotonic clock, in milliseconds. */
   now(): number;
-  /** Calls back once; returns the way to cancel. */
+  /** Calls `run` once after the delay. Returns a function that cancels the timer. */
   after(delayMs: number, run: () => void): () => void;
 }
 
 const INITIAL_BACKOFF_MS = 500;
 const MAX_BACKOFF_MS = 10_000;
-/** A member that ran this long is started again without delay having grown. */
+/** The restart backoff is reset if the member ran for at least this long. */
 const BACKOFF_RESET_MS = 30_000;
-/** Longer than a member allows itself to stop. */
+/** Longer than a member's own shutdown timeout. */
 const STOP_TIMEOUT_MS = 20_000;
-/** The exit code of a member that could not be started as configured. */
+/** The exit code of a member that could not start because of its configuration. */
 const CONFIG_ERROR_EXIT_CODE = 2;
 
 type MemberState =
@@ -54,7 +54,7 @@ type MemberState =
 interface SupervisedMember {
   readonly plan: MemberPlan;
   state: MemberState;
-  /** Hexadecimal, from its first report. */
+  /** The member ID in hexadecimal, or null until the member reports that it has started. */
   id: string | null;
   hasStarted: boolean;
   backoffMs: number;
@@ -83,7 +83,9 @@ export class Supervisor {
     }));
   }
 
-  /** Resolves with the reason if a member cannot be started as configured; starting it again would not help. */
+  /**
+   * Resolves with the error message if a member's configuration prevents its first start. That member is not restarted.
+   */
   get configError(): Promise<string> {
     return this.#configError.promise;
   }
@@ -92,7 +94,7 @@ export class Supervisor {
     for (const member of this.#members) this.#launch(member);
   }
 
-  /** Asks all members to stop, and ends those that do not in time. Resolves when none runs. */
+  /** Asks all members to stop, and kills those that exceed the timeout. Resolves when all have exited. */
   async stop(): Promise<void> {
     this.#stopping = true;
     for (const { state } of this.#members) {
@@ -129,7 +131,7 @@ export class Supervisor {
         member.hasStarted = true;
         break;
       case "leadership":
-        // A member that was away may tell of an older leader.
+        // A member that was down or disconnected may report the leader of an earlier term.
         if (report.leader === "0" || report.epoch < this.#epoch) return;
         if (report.leader === this.#leader && report.epoch === this.#epoch) break;
         this.#updateLeader(report.leader, report.epoch);

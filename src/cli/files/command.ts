@@ -48,7 +48,7 @@ function subcommand(files: Command, name: string, summary: string, { needsStorag
   return files.command(name).summary(summary).argument("<name>", "file set name").addOption(storage);
 }
 
-/** The flags that were given, for library options of the same name. */
+/** Returns those of the named flags that were given, to pass as library options with the same names. */
 function pickFlags(command: Command, ...names: readonly string[]): object {
   return Object.fromEntries(Object.entries(command.opts()).filter(([name]) => names.includes(name)));
 }

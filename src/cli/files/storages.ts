@@ -5,9 +5,9 @@ import { usageError } from "../failure.ts";
 
 const S3_PARAMETERS = ["endpoint", "region"];
 
-/** Validates the text without accessing the storage. */
+/** Parses a `--storage` value. Does not access the storage. */
 export function storageOf(text: string): FileStorage {
-  // One slash is enough, so that a mistyped URL does not become a local directory.
+  // A scheme followed by a single slash counts as a URL, so that a mistyped URL is not treated as a local directory.
   const [, scheme, rest = ""] = /^\s*([a-z][a-z0-9+.-]+):(\/.*)/is.exec(text) ?? [];
   if (scheme === undefined) return directory(text);
   if (!rest.startsWith("//")) throw invalid(text, `write ${scheme}:// for a URL, or start a path with ./`);

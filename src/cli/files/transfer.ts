@@ -32,7 +32,8 @@ export async function upload(
 
 function stdinSource(terminal: Terminal, argument: "-" | undefined): Source {
   const kind = terminal.stdinControl?.source().kind;
-  // Otherwise a forgotten argument would wait for typing, or replace the file with /dev/null.
+  // Without this check, a forgotten argument would make the command wait for keyboard input, or overwrite the file with
+  // the contents of /dev/null.
   if (argument === undefined && (kind === "terminal" || kind === "device")) {
     throw usageError("no source is given: add a local file after the path, or - for standard input");
   }

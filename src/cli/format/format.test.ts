@@ -15,8 +15,8 @@ const header = {
 const foo: KeyValue = { key: "foo", createRevision: 2, modRevision: 5, version: 3, value: "bar\xff", lease: 0n };
 const leased: KeyValue = { key: "x", createRevision: 4, modRevision: 4, version: 1, value: "", lease: -1n };
 
-describe("json has etcdctl's fields", () => {
-  test("a range, with 64-bit ids as bare digits", () => {
+describe("JSON output has etcdctl's fields", () => {
+  test("a range prints 64-bit IDs as unquoted numbers", () => {
     const result = { kvs: [foo, leased], more: false, count: 2, keysOnly: false };
     assert.equal(
       stringify(rangeJson(headerJson(header), result)),
@@ -26,12 +26,12 @@ describe("json has etcdctl's fields", () => {
     );
   });
 
-  test("a put with what was before", () => {
+  test("a put includes prev_kv only if there is a previous value", () => {
     assert.equal(stringify(putJson({ revision: 6 }, { prevKv: null })), '{"header":{"revision":6}}');
     assert.match(stringify(putJson({}, { prevKv: foo })), /^\{"header":\{\},"prev_kv":\{"key":"Zm9v",/);
   });
 
-  test("a transaction with one inside", () => {
+  test("a nested transaction", () => {
     const inner: TxnResult = { succeeded: false, responses: [{ type: "put", revision: 7, result: { prevKv: null } }] };
     const outer: TxnResult = {
       succeeded: true,
@@ -63,7 +63,7 @@ describe("json has etcdctl's fields", () => {
     );
   });
 
-  test("text is escaped as JSON has it", () => {
+  test("stringify escapes strings and omits undefined fields", () => {
     assert.equal(
       stringify({ a: 'x"\n', b: null, c: undefined, d: [1, 2n, true] }),
       '{"a":"x\\"\\n","b":null,"d":[1,2,true]}',
@@ -71,7 +71,7 @@ describe("json has etcdctl's fields", () => {
   });
 });
 
-describe("plain writes the bytes as they are", () => {
+describe("plain output writes raw bytes", () => {
   test("keys and values", () => {
     const result = { kvs: [foo, leased], more: false, count: 9, keysOnly: false };
     assert.equal(rangePlain(result, plainDefaults), "foo\nbar\xff\nx\n\n");
@@ -99,16 +99,16 @@ describe("plain writes the bytes as they are", () => {
   });
 });
 
-describe("tables are for a screen", () => {
-  test("what would move the cursor or is no text is escaped", () => {
+describe("table output", () => {
+  test("escapes control characters and invalid UTF-8", () => {
     assert.equal(printable("caf\xc3\xa9"), "café");
     assert.equal(printable("a\x1b[31m\n"), "a\\x1b[31m\\x0a");
     assert.equal(printable("\xff\x00"), "\\xff\\x00");
-    // A right-to-left override, which makes text read as something else.
+    // A right-to-left override, which can disguise text by reordering it.
     assert.equal(printable("\xe2\x80\xae"), "\\xe2\\x80\\xae");
   });
 
-  test("a row for each key", () => {
+  test("has one row per key", () => {
     const text = rangeTable(
       { kvs: [{ ...leased, value: "v" }], more: false, count: 1, keysOnly: false },
       plainDefaults,
@@ -117,5 +117,5 @@ describe("tables are for a screen", () => {
     assert.match(text, /│ x +│ v +│ 4 +│ 4 +│ 1 +│ ffffffffffffffff │/);
   });
 
-  test("no colours, so that it can be piped", () => assert.ok(!table(["A"], [["b"]]).includes("\x1b")));
+  test("has no colour codes, so that it can be piped", () => assert.ok(!table(["A"], [["b"]]).includes("\x1b")));
 });

@@ -1,4 +1,4 @@
-/** Who holds something and who waits for it. */
+/** A holder or waiter of a lock, semaphore or election. */
 
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import type { Output } from "../client-options.ts";
@@ -9,11 +9,14 @@ export interface HolderOrWaiter {
   readonly fence: bigint;
   readonly lease: bigint;
   readonly label: string;
-  /** What else there is to say of it, by name: `side`, `permits`. */
+  /** Additional columns by name, such as `side` or `permits`. */
   readonly more?: Readonly<Record<string, string | number>>;
 }
 
-/** In the order of their coming; `plain`: state, fence, lease, what there is more, label. */
+/**
+ * Formats holders and waiters in the order given. The plain columns are state, fencing token, lease, any additional
+ * columns, and label.
+ */
 export function holdersOutput(name: string, entries: readonly HolderOrWaiter[]): Output {
   const more = Object.keys(entries[0]?.more ?? {});
   const rows = entries.map((entry) => [

@@ -1,6 +1,6 @@
 /**
- * `-w json` in etcdctl's shapes: its field names, keys and values in base64, empty fields left out, 64-bit numbers as
- * bare digits (a JavaScript reader loses precision there, as with etcdctl).
+ * `-w json` in etcdctl's format: the same field names, base64 keys and values, no empty fields, and 64-bit integers as
+ * unquoted numbers. As with etcdctl, `JSON.parse` loses precision on those.
  */
 import type { WatchBatch } from "../../client/connection/store.ts";
 import type { ResponseHeader as WireHeader } from "../../shared/wire/gen/etcdserverpb/header_pb.ts";
@@ -21,7 +21,7 @@ export interface JsonObject {
   readonly [field: string]: Json;
 }
 
-/** JSON text on one line; bigints as bare digits. */
+/** Serializes a value as one line of JSON. Bigints are written as unquoted numbers. */
 export function stringify(value: Json): string {
   if (value === null || value === undefined) return "null";
   if (typeof value === "bigint") return value.toString();
@@ -35,7 +35,7 @@ function isList(value: readonly Json[] | JsonObject): value is readonly Json[] {
   return Array.isArray(value);
 }
 
-/** Leaves out what is empty in Go's eyes: 0, "", false, null, an empty list. */
+/** Omits empty fields, like Go's `omitempty`: 0, "", false, null, undefined and empty arrays. */
 export function withoutEmpty(object: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(object).filter(([, value]) => !isEmpty(value)));
 }
@@ -50,7 +50,9 @@ export function base64(bytes: ByteString): string {
   return Buffer.from(bytes, "latin1").toString("base64");
 }
 
-/** A header of either codec; undefined (left out) if there is none. */
+/**
+ * Converts a response header from either codec. Returns undefined if there is no header, so that the field is omitted.
+ */
 export function headerJson(header: ResponseHeader | WireHeader | undefined): JsonObject | undefined {
   if (header === undefined) return undefined;
   const { clusterId, memberId, revision, raftTerm } = header;
@@ -98,7 +100,7 @@ function responseOpJson(op: ResponseOp): JsonObject {
   }
 }
 
-/** A store tells of each revision, not of the member that told it: the header has no more than that. */
+/** The header contains only the revision, because a `WatchBatch` does not identify the member that sent it. */
 export function watchJson({ revision, events }: WatchBatch): JsonObject {
   return {
     Header: { revision },

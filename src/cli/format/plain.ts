@@ -1,6 +1,6 @@
 /**
- * `-w plain`: what etcdctl calls "simple". Keys and values are written as the bytes they are, one on each line, so that
- * they can be piped.
+ * `-w plain`, which etcdctl calls "simple". Keys and values are written as raw bytes, one per line, so that they can be
+ * piped.
  */
 import type {
   ByteString,
@@ -22,7 +22,10 @@ export interface PlainOptions {
 
 export const plainDefaults: PlainOptions = { hex: false, valuesOnly: false, keysOnly: false, countOnly: false };
 
-/** Output is a byte string, because keys and values are any bytes. Every result ends in a line break, or is empty. */
+/**
+ * Plain output is a byte string, because keys and values can contain arbitrary bytes. It is either empty or ends in a
+ * line break.
+ */
 export type Plain = ByteString;
 
 export function hexEscaped(bytes: ByteString): string {
@@ -49,7 +52,7 @@ export function deletePlain(result: DeleteRangeResult, options: PlainOptions): P
   return `${result.deleted}\n${result.prevKvs.map((kv) => keyValuePlain(kv, options)).join("")}`;
 }
 
-/** `each`: how the operations that were carried out asked to be shown, in order. */
+/** @param opOptions the output options of each executed operation, in order */
 export function txnPlain(result: TxnResult, opOptions: readonly PlainOptions[]): Plain {
   const parts = result.responses.map((op, index) => {
     const options = opOptions[index] ?? plainDefaults;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { Terminal } from "../terminal.ts";
 import { ProgressLine, progressText } from "./progress-line.ts";
 
-test("a part, or counts, is a bar; anything else is shown as it is", () => {
+test("renders a fraction or counts as a bar, and any other value as text", () => {
   assert.equal(progressText(0.5), "██████████░░░░░░░░░░  50 %");
   assert.equal(progressText({ done: 3, total: 4, text: "b.png" }), "███████████████░░░░░  75 %  3 of 4  b.png");
   assert.equal(progressText({ done: 9, total: 4 }), "████████████████████ 100 %  4 of 4");
@@ -34,12 +34,12 @@ function shown(isErrTTY: boolean, ...texts: readonly string[]): string {
   return written;
 }
 
-test("on a screen one line is written over, elsewhere there is a line for each news", () => {
+test("updates one line in place on a terminal, and otherwise prints a line per update", () => {
   assert.equal(shown(false, "a", "a", "b"), "a\nb\n");
   assert.equal(shown(true, "a", "a", "b"), "\r\u001b[2Ka\r\u001b[2Kb\r\u001b[2K");
   assert.equal(shown(true), "");
 });
 
-test("what others write cannot move the cursor", () => {
+test("escapes control characters in progress text", () => {
   assert.equal(shown(false, "\u001b[31mred\r"), "\\x1b[31mred\\x0d\n");
 });

@@ -1,5 +1,5 @@
 /**
- * How far something got, for people: on a screen one line that is written over, elsewhere a line for each news.
+ * Progress output. On a terminal, one line is updated in place. Otherwise, each update is printed on a new line.
  *
  *     resize 17  ████████████░░░░░░░░ 60 %  3 of 5 pages
  */
@@ -18,12 +18,12 @@ export class ProgressLine implements Disposable {
     this.#terminal = terminal;
   }
 
-  /** Whether it is written over, so that it may change as often as one likes. */
+  /** True if the line is updated in place, so that frequent updates do not flood the output. */
   get isLive(): boolean {
     return this.#terminal.isErrTTY === true;
   }
 
-  /** In place of what was shown before. */
+  /** Replaces the current progress text. Does nothing if the text is unchanged. */
   show(text: string): void {
     const line = printable(byteStringOfText(text));
     if (line === this.#current) return;
@@ -32,14 +32,17 @@ export class ProgressLine implements Disposable {
     this.#terminal.err(this.isLive ? line : `${line}\n`);
   }
 
-  /** What comes next begins on an empty line. */
+  /** Clears the progress line, so that later output starts on an empty line. */
   [Symbol.dispose](): void {
     if (this.isLive && this.#current !== "") this.#terminal.clearErrLine?.();
     this.#current = "";
   }
 }
 
-/** What a handler says of its progress: a bar for a part of 1, or for `{ done, total }`; else as it is. */
+/**
+ * Formats the progress value of a task handler. A fraction from 0 to 1, or `{ done, total }`, becomes a bar. A string
+ * is returned unchanged, and any other value as JSON.
+ */
 export function progressText(value: unknown): string {
   const counts = parseCounts(value);
   const fraction = counts === null ? value : counts.done / counts.total;
@@ -55,7 +58,7 @@ export function progressText(value: unknown): string {
 interface Counts {
   readonly done: number;
   readonly total: number;
-  /** What it is doing now. */
+  /** A description of the current step, or null if there is none. */
   readonly text: string | null;
 }
 

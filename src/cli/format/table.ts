@@ -1,4 +1,7 @@
-/** `-w table`: for people. Keys and values are shown as text; what cannot be shown is escaped, never sent to the screen. */
+/**
+ * `-w table`: human-readable output. Keys and values are shown as text, and unprintable bytes are escaped so that they
+ * never reach the terminal.
+ */
 import Table from "cli-table3";
 import { escapeControls } from "../../shared/node/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
@@ -27,7 +30,7 @@ export function plainRows(rows: readonly (readonly string[])[], separator: strin
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** UTF-8 text with control characters as `\xNN`; bytes that are no UTF-8 are escaped as a whole. */
+/** Decodes UTF-8 and escapes control characters as `\xNN`. If the input is not valid UTF-8, every byte is escaped. */
 export function printable(bytes: ByteString): string {
   let text: string;
   try {

@@ -48,7 +48,7 @@ export async function repair(directories: readonly string[], options: RepairOpti
   return rebuilt.isComplete;
 }
 
-/** Drops repeated directories, which would lock each other out, and keeps the output out of all of them. */
+/** Removes duplicate directories, whose locks would conflict, and checks that the output is not inside any input. */
 function distinctInputs(directories: readonly string[], output: string): string[] {
   const byRealPath = new Map<string, string>();
   for (const directory of directories) {
@@ -60,7 +60,7 @@ function distinctInputs(directories: readonly string[], output: string): string[
   return [...byRealPath.values()];
 }
 
-/** Also for a path whose last parts do not exist yet. */
+/** Resolves symbolic links, even if the last components of the path do not exist yet. */
 function realPathOf(path: string): string {
   const absolute = resolve(path);
   const parent = dirname(absolute);

@@ -7,7 +7,7 @@ import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { formatCount } from "../backup/format.ts";
 import { hexId, printable } from "../format/table.ts";
 
-/** What is damaged in the inputs, and what no input has. */
+/** Returns the report lines that describe damage in the inputs, and data that is missing from all of them. */
 export function findingLines(salvaged: Salvaged, rebuilt: Rebuilt, skipMissing: boolean): string[] {
   const { missing, laterEntries, intactRevision, unconfirmed, unread, next } = rebuilt;
   const lines = salvaged.damage.map(({ path, description }) => `damaged: ${path}: ${description}`);

@@ -1,24 +1,25 @@
 import { type ChildProcess, spawn } from "node:child_process";
 
 /**
- * Ends a process group when this process does not say in time that it lives.
+ * A watchdog that kills a process group unless this process re-arms it in time.
  *
- * A process that is killed or stopped can end nobody. So a shell sleeps until the moment up to which the lock is held for
- * certain, and kills the group then; each time that moment moves, another takes its place. It lives outside of the group
- * and of this process' group, so that what is sent to them does not reach it.
+ * If this process is killed or stopped, it cannot terminate the command itself. A separate shell therefore sleeps until
+ * the deadline up to which the lock is guaranteed to be held, and then kills the group. Each time the deadline moves, a
+ * new shell replaces the old one. The shell has its own process group, so it does not receive signals sent to the
+ * command's group or to this process's group.
  */
 export class DeadManSwitch implements Disposable {
   readonly #group: number;
   readonly #onError: (error: Error) => void;
   #sleeper: ChildProcess | null = null;
 
-  /** @param failed told when there is no shell to watch over the group */
+  /** @param onError called if the watchdog shell cannot be started */
   constructor(group: number, onError: (error: Error) => void) {
     this.#group = group;
     this.#onError = onError;
   }
 
-  /** The group has this long to live from now on, ms. */
+  /** Schedules the group to be killed in `remainingMs`, replacing the previous deadline. */
   arm(remainingMs: number): void {
     const previous = this.#sleeper;
     const seconds = (Math.max(0, remainingMs) / 1000).toFixed(3);
@@ -30,7 +31,7 @@ export class DeadManSwitch implements Disposable {
     sleeper.unref();
     sleeper.once("error", this.#onError);
     this.#sleeper = sleeper;
-    // Not before there is another one.
+    // Kill the previous watchdog only after starting the new one, so that the group is always covered.
     if (previous !== null) killWatchdog(previous);
   }
 
@@ -45,6 +46,6 @@ function killWatchdog({ pid }: ChildProcess): void {
   try {
     process.kill(-pid, "SIGKILL");
   } catch {
-    // It has done its work.
+    // The watchdog has already exited.
   }
 }

@@ -17,18 +17,18 @@ async function setUp(graceMs: number) {
   return { world, store, process, session, deadline, remainingTimes, near };
 }
 
-test("it moves with each renewal, and is told of soon after", async () => {
+test("reports the new deadline soon after each renewal", async () => {
   const { world, remainingTimes, near } = await setUp(3_000);
   await world.advance(60_000);
-  // Three renewals in each time to live.
+  // The lease is renewed three times per TTL.
   assert.ok(remainingTimes.length >= 17 && remainingTimes.length <= 20, `notified ${remainingTimes.length} times`);
-  // Found out within a tenth of the time to live.
+  // Each renewal is detected within a tenth of the TTL.
   for (const remainingMs of remainingTimes)
     assert.ok(remainingMs > 8_500 && remainingMs <= 10_000, `${remainingMs} ms are left`);
   assert.deepEqual(near, []);
 });
 
-test("it is near, once and in time, when renewals do not get through", async () => {
+test("calls onExpiring once, a grace period before the deadline, if renewals fail", async () => {
   const { world, store, session, near } = await setUp(3_000);
   store.faults.refuse(60_000);
   const { heldUntil } = session;
@@ -39,7 +39,7 @@ test("it is near, once and in time, when renewals do not get through", async () 
   );
 });
 
-test("who was paused beyond it is told as soon as it goes on", async () => {
+test("a process that was paused past the deadline is notified as soon as it resumes", async () => {
   const { world, process, near } = await setUp(1_000);
   process.pause();
   await world.advance(30_000);
@@ -52,7 +52,7 @@ test("who was paused beyond it is told as soon as it goes on", async () => {
   );
 });
 
-test("nothing is told after its end", async () => {
+test("does not call onExpiring after it is disposed", async () => {
   const { world, store, deadline, near } = await setUp(1_000);
   deadline[Symbol.dispose]();
   store.faults.refuse(60_000);

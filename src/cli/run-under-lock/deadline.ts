@@ -1,17 +1,23 @@
 import type { Scheduled } from "../../environment.ts";
 import type { Ownership } from "./ownership.ts";
 
-/** Looks at a session this often in one time to live: it is renewed three times in that. */
+/** How many times per TTL the lease is polled. The lease is renewed three times per TTL. */
 const POLLS_PER_TTL = 10;
 
 export interface DeadlineEvents {
-  /** What hangs on the session is held for this long from now on, ms, whatever happens. Told at once, and when it has changed. */
+  /**
+   * Called at the start and whenever the deadline changes. The lease is guaranteed to be valid for another
+   * `remainingMs`.
+   */
   onChange(remainingMs: number): void;
-  /** No renewal has come, and what is left is the time that an orderly end takes. Once. */
+  /** Called once, when the lease has not been renewed and at most the grace period remains. */
   onExpiring(): void;
 }
 
-/** The moment up to which a session lives for certain: a renewal moves it, and an orderly end has to begin before. */
+/**
+ * Tracks the time until which a lease is guaranteed to be valid. Each renewal extends it, and a graceful shutdown must
+ * start before it.
+ */
 export class Deadline implements Disposable {
   readonly #ownership: Pick<Ownership, "lease" | "clock">;
   readonly #graceMs: number;
@@ -19,7 +25,7 @@ export class Deadline implements Disposable {
   #until = Number.NEGATIVE_INFINITY;
   #timer: Scheduled | null = null;
 
-  /** @param graceMs how long before the moment to tell that it is near */
+  /** @param graceMs how long before the deadline `onExpiring` is called */
   constructor(ownership: Pick<Ownership, "lease" | "clock">, graceMs: number, events: DeadlineEvents) {
     this.#ownership = ownership;
     this.#graceMs = graceMs;

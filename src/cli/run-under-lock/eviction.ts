@@ -2,10 +2,10 @@ import type { Hold } from "../../client/coordination/hold.ts";
 import { listAndWatch } from "../../client/kv/list-and-watch.ts";
 
 /**
- * Resolves when somebody has deleted the key of what is held, which a hold does not notice by itself: an administrator
- * who ends it, `lease revoke` included.
+ * Resolves when the hold's key is deleted externally, for example by an administrator or by `lease revoke`. A `Hold`
+ * does not watch its own key.
  *
- * @param signal gives it up: then it never resolves
+ * @param signal stops the watch; the promise then never resolves
  */
 export async function waitForEviction(hold: Hold, signal: AbortSignal): Promise<void> {
   const { key, session } = hold;

@@ -1,19 +1,21 @@
 import type { HeldLock } from "../../client/coordination/interfaces.ts";
 import type { ProcessGroup } from "./process-group.ts";
 
-/** What others send to this process, and mean for the command that it runs. */
+/** The signals that this process forwards to the command. */
 const FORWARDED: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 
-/** Hands signals on to a process group for as long as it is in force; begun before the group, so that none is missed. */
+/**
+ * Forwards signals to a process group until disposed. Create it before starting the group, so that no signal is missed.
+ */
 export class ForwardedSignals implements Disposable {
-  /** Null: not started yet. */
+  /** Null until the command has been started. */
   group: ProcessGroup | null = null;
   readonly #handlers: readonly (readonly [NodeJS.Signals, () => void])[];
 
   constructor(hold: HeldLock) {
     this.#handlers = [
       ...FORWARDED.map((signal) => [signal, () => this.group?.signal(signal)] as const),
-      // Ctrl-Z: stopped alone, this process could not end a command that has lost what it was run for.
+      // Ctrl-Z suspends the command too, because a suspended quorate could not terminate it if the lock were lost.
       ["SIGTSTP", () => suspendWithGroup(this.group, hold)] as const,
     ];
     for (const [signal, handler] of this.#handlers) process.on(signal, handler);
@@ -24,7 +26,10 @@ export class ForwardedSignals implements Disposable {
   }
 }
 
-/** Stops the group and this process; both go on when this one is told to, unless what they hold was lost meanwhile. */
+/**
+ * Suspends the group and this process. When this process is resumed, it resumes the group, or kills it if the lock was
+ * lost in the meantime.
+ */
 function suspendWithGroup(group: ProcessGroup | null, hold: HeldLock): void {
   group?.signal("SIGSTOP");
   process.kill(process.pid, "SIGSTOP");

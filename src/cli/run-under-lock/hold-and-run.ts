@@ -1,4 +1,7 @@
-/** What `lock`, `semaphore` and `elect` have in common: get something, hold it for a command or until Ctrl-C, release it. */
+/**
+ * The logic shared by `lock`, `semaphore` and `elect`: acquire a resource, hold it while a command runs or until
+ * Ctrl-C, and release it.
+ */
 import type { Command } from "commander";
 import type { CallOptions } from "../../client/connection/store.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
@@ -15,22 +18,22 @@ import { type Ownership, ownershipOf } from "./ownership.ts";
 import { runWhileHeld } from "./run-while-held.ts";
 
 export interface HoldTarget<Q, H extends HeldLock> {
-  /** As it stands on the command line. */
+  /** The name given on the command line. */
   readonly name: string;
   readonly connect: Connector<Q>;
   acquire(q: Q, call: CallOptions): Promise<H>;
-  /** Null: not free now. */
+  /** Resolves to null if the resource is not available immediately. */
   tryAcquire?(q: Q, call: CallOptions): Promise<H | null>;
-  /** Aborted when it shall be given up soon. */
+  /** Returns a signal that is aborted when the holder is asked to release the resource. */
   releaseRequested?(hold: H): AbortSignal;
 }
 
-/** How long a release waits for a store that does not answer, ms. */
+/** How long a release waits for an unresponsive store. */
 const RELEASE_TIMEOUT_MS = 5_000;
 
 /**
- * @param words the command to run and its arguments; none: hold it until Ctrl-C
- * @throws ExitWith always: the exit code of the command, or of what went wrong
+ * @param argv the command to run and its arguments; if empty, the resource is held until Ctrl-C
+ * @throws ExitWith with the command's exit code, or the exit code for the failure; this function never returns
  */
 export async function holdAndRun<Q, H extends HeldLock>(
   terminal: Terminal,
@@ -93,7 +96,10 @@ async function acquire<Q, H extends HeldLock>(
   return hold;
 }
 
-/** A call within it may have been out of time, too: only the whole counts. */
+/**
+ * Returns true if `--timeout` has elapsed. A TIMEOUT error alone is not enough, because a single request can time out
+ * earlier.
+ */
 function isAcquireTimeout(error: unknown, { timeout }: HoldOptions, startedAt: number): boolean {
   return hasCode(error, "TIMEOUT") && timeout !== undefined && performance.now() - startedAt >= timeout;
 }
@@ -103,7 +109,10 @@ function acquireTimeoutError(name: string, { timeout = 0 }: HoldOptions): ExitWi
   return new ExitWith(ExitCode.timedOut, `quorate: ${JSON.stringify(name)} ${why}`);
 }
 
-/** Prints what is held, and waits for Ctrl-C. @throws ExitWith if it is lost before */
+/**
+ * Prints the fencing token and waits for Ctrl-C.
+ * @throws ExitWith if ownership is lost first
+ */
 async function holdUntilInterrupted(
   interrupt: Interrupt,
   ownership: Ownership,
@@ -121,7 +130,7 @@ async function holdUntilInterrupted(
   interrupt.signal.addEventListener("abort", () => resolve(null), { once: true });
   hold.signal.addEventListener("abort", () => resolve(oneLine(hold.signal.reason)), { once: true });
   onEviction?.(finished.signal, resolve);
-  // Neither signals nor leases hold a process.
+  // Neither signal handlers nor lease renewals keep the process alive.
   const lossReason = await stayAlive(promise);
   finished.abort();
   if (lossReason !== null) throw new ExitWith(ExitCode.lost, `quorate: ${lossReason}`);

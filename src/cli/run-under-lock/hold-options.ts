@@ -6,13 +6,13 @@ import { setHelp } from "../commands/help.ts";
 import { usageError } from "../failure.ts";
 import { duration, durationOption } from "../parse-arguments.ts";
 
-/** What the options of a verb that holds something say. */
+/** The parsed options shared by `lock`, `semaphore` and `elect`. */
 export interface HoldOptions {
-  /** How long others wait when this process dies, ms. */
+  /** The lease TTL in milliseconds: how long other clients wait if this process dies. */
   readonly ttl: number;
-  /** How long to wait for it, ms; 0: only if it is free now. Undefined: as long as it takes. */
+  /** The acquisition timeout in milliseconds. 0 tries once without waiting, and undefined waits indefinitely. */
   readonly timeout?: number;
-  /** From SIGTERM to SIGKILL when it is lost, ms. Undefined: a third of the time to live. */
+  /** Milliseconds between SIGTERM and SIGKILL when ownership is about to be lost. Defaults to a third of the TTL. */
   readonly grace?: number;
   readonly label: string;
 }
@@ -21,11 +21,11 @@ export interface HoldHelp {
   readonly feature: Feature;
   readonly description: string;
   readonly examples: readonly string[];
-  /** Of `--timeout`; default: what holds of all that can be tried. */
+  /** Help text for `--timeout`. The default text suits subcommands that support `--timeout 0`. */
   readonly timeoutHelp?: string;
 }
 
-/** The options of verbs that hold something, maybe while they run a command, and what their help says about that. */
+/** Adds the options and help text shared by `lock`, `semaphore` and `elect`. */
 export function addHoldOptions(
   command: Command,
   { feature, description, examples, timeoutHelp = DEFAULT_TIMEOUT_HELP }: HoldHelp,
@@ -70,12 +70,14 @@ The exit code is that of the command (128+N if signal N killed it), or:
   128+N  interrupted by signal N while waiting`;
 
 /**
- * A part of the time to live, in which killed processes go: signals take their time on a busy machine. Between SIGKILL and
- * the moment up to which it is held for certain.
+ * The safety margin between SIGKILL and the lease deadline, as a fraction of the TTL. On a busy machine, killed
+ * processes take some time to exit.
  */
 export const KILL_MARGIN_FRACTION = 0.05;
 
-/** @throws QuorateError USAGE if the grace leaves no time to renew in */
+/**
+ * @throws QuorateError USAGE if `--grace` exceeds half of the TTL, which would leave too little time to renew the lease
+ */
 export function graceOf({ ttl, grace }: HoldOptions): number {
   if (grace === undefined) return ttl / 3;
   if (grace <= ttl / 2) return grace;

@@ -1,7 +1,7 @@
-/** What asks a program to end. */
+/** The signals that request termination. */
 const SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 
-/** The first signal that asks this process to end, as something that can be waited for. */
+/** Exposes the first termination signal that this process receives as an `AbortSignal`. */
 export class Interrupt implements Disposable {
   readonly #controller = new AbortController();
   #first: NodeJS.Signals | null = null;
@@ -14,7 +14,7 @@ export class Interrupt implements Disposable {
     for (const signal of SIGNALS) process.on(signal, this.#onSignal);
   }
 
-  /** Null: none has come. */
+  /** The first signal received, or null if there has been none. */
   get first(): NodeJS.Signals | null {
     return this.#first;
   }

@@ -1,4 +1,4 @@
-/** What the CLI needs to know about a hold beyond `HeldLock`, for a cluster and for the other backends. */
+/** Details of a hold that the CLI needs and `HeldLock` does not expose, for both a cluster and the other backends. */
 import type { Hold } from "../../client/coordination/hold.ts";
 import type { HeldLock } from "../../client/coordination/interfaces.ts";
 import type { BackendHold } from "../../client/drivers/hold.ts";
@@ -9,7 +9,7 @@ import { waitForEviction } from "./eviction.ts";
 
 export interface Ownership {
   readonly hold: HeldLock;
-  /** As given on the command line. */
+  /** The name given on the command line. */
   readonly name: string;
   /** The key and lease ID on a cluster. On other backends, the name and 0. */
   readonly key: string;
@@ -21,7 +21,7 @@ export interface Ownership {
 }
 
 export function ownershipOf(name: string, held: HeldLock): Ownership {
-  // Not `instanceof`, which would load both implementations.
+  // Avoids `instanceof`, which would load both implementations.
   const hold = held as Hold | BackendHold;
   if (!("session" in hold)) return { hold, name, key: name, leaseId: 0n, lease: hold.lease, clock: nodeClock };
   const { session } = hold;
@@ -35,7 +35,7 @@ export function ownershipOf(name: string, held: HeldLock): Ownership {
     onEviction: (signal, report) => {
       waitForEviction(hold, signal).then(
         () => report(`the key of ${hold.what} was deleted by another client`),
-        // If the store is closed or denies the watch, the lease alone decides.
+        // If the store is closed or denies the watch, only the lease is used to detect a loss of ownership.
         () => undefined,
       );
     },

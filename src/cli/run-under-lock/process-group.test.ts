@@ -13,24 +13,24 @@ async function shell(script: string): Promise<ProcessGroup> {
   return group;
 }
 
-test("a group ends with its leader's exit code, and is gone with the last of it", async () => {
+test("reports the leader's exit code, but the group has exited only when its last process has", async () => {
   const group = await shell("(trap '' HUP; exec sleep 1000) & exit 3");
   assert.equal(await group.ended, 3);
   assert.equal(group.hasExited, false);
   assert.equal(await group.waitForExit(50), false);
   group.signal("SIGKILL");
   assert.equal(await group.waitForExit(TIMEOUT_MS), true);
-  // To nobody.
+  // Signalling a group that has exited does nothing.
   group.signal("SIGTERM");
 });
 
-test("a leader that was killed counts as in a shell", async () => {
+test("the exit code of a killed leader is 128 + the signal number", async () => {
   const group = await shell("kill -KILL $$");
   assert.equal(await group.ended, 137);
   assert.equal(exitCodeOfSignal("SIGINT"), 130);
 });
 
-test("what cannot be started is told apart from what is not there", async () => {
+test("a missing command fails with 127, and one that cannot be executed with 126", async () => {
   await assert.rejects(new ProcessGroup(["no-such-command"], env).started, (error) => {
     assert.ok(error instanceof ExitWith);
     assert.deepEqual([error.code, error.message], [127, "quorate: no-such-command: command not found"]);
@@ -38,11 +38,11 @@ test("what cannot be started is told apart from what is not there", async () => 
   });
   const unstarted = new ProcessGroup(["/"], env);
   await assert.rejects(unstarted.started, { code: 126 });
-  // Nobody gets it, least of all this process' own group.
+  // This must not signal any process, in particular not the test's own group.
   unstarted.signal("SIGKILL");
 });
 
-test("a switch that nobody resets ends the group; one that is taken back does not", async () => {
+test("the watchdog kills the group at its deadline, unless it is disposed first", async () => {
   const failed = (error: Error): never => {
     throw error;
   };

@@ -3,25 +3,26 @@ import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { ExitCode, ExitWith, exitCodeOfSignal, oneLine } from "../failure.ts";
 
-/** Milliseconds between two looks whether a group is gone: the system does not tell. */
+/** The interval for polling whether a group has exited. The OS sends no notification for this. */
 const POLL_INTERVAL_MS = 20;
 
 /**
- * A command and all that it starts, as far as that does not leave for a group of its own: what can be ended as a whole.
+ * A command and its descendants, which can be signalled together. Descendants that create their own process group are
+ * not included.
  *
- * It has this process' standard streams, a terminal too, but not its session, so that what a terminal sends to the
- * foreground comes here alone and is handed on on purpose.
+ * The group inherits this process's standard streams, even if they are a terminal, but runs in a new session. Signals
+ * from the terminal therefore reach only this process, which forwards them explicitly.
  */
 export class ProcessGroup {
-  /** Of the group, and of the process that leads it; 0: it could not be started. */
+  /** The process group ID, which is also the PID of the group leader. 0 if the command could not be started. */
   readonly id: number;
   /** Rejects with `ExitWith`: 127 if there is no such command, 126 if it cannot be run. */
   readonly started: Promise<void>;
-  /** The exit code of the process that leads it, as a shell would say it: 128 + the signal that ended it. */
+  /** Resolves with the group leader's exit code. As in a shell, the code is 128 + N if signal N killed it. */
   readonly ended: Promise<number>;
   #isLeaderRunning = true;
 
-  /** Starts it at once. */
+  /** Starts the command immediately. */
   constructor(command: readonly [string, ...string[]], env: Readonly<Record<string, string | undefined>>) {
     const [file, ...args] = command;
     const child = spawn(file, args, { detached: true, stdio: "inherit", env });
@@ -38,31 +39,31 @@ export class ProcessGroup {
     });
   }
 
-  /** To all that are in it; nothing happens when it is gone. */
+  /** Sends a signal to every process in the group. Does nothing if the group has exited. */
   signal(signal: NodeJS.Signals): void {
-    // 0 would be this process' own.
+    // A group ID of 0 would signal this process's own group.
     if (this.id === 0) return;
     try {
       process.kill(-this.id, signal);
     } catch {
-      // Gone, or of another user: `gone` waits for it.
+      // The group has exited or belongs to another user. In the latter case, `waitForExit` keeps waiting for it.
     }
   }
 
-  /** Whether nothing of it runs any more. */
+  /** True if no process in the group is running. */
   get hasExited(): boolean {
     if (this.#isLeaderRunning) return false;
     try {
       process.kill(-this.id, 0);
     } catch (error) {
-      // Elsewhere than on Linux a group whose dead nobody has fetched says that it may not be asked.
+      // On systems other than Linux, a group that contains only zombies fails with EPERM.
       const { code } = error as NodeJS.ErrnoException;
       return code !== "EPERM" || process.platform !== "linux";
     }
     return process.platform === "linux" && !hasLiveProcess(this.id);
   }
 
-  /** Resolves when nothing of it runs any more, or, with false, when that takes longer. */
+  /** Resolves to true when every process in the group has exited, or to false after `timeoutMs`. */
   async waitForExit(timeoutMs: number): Promise<boolean> {
     const startedAt = performance.now();
     while (!this.hasExited) {
@@ -80,16 +81,19 @@ function spawnError(file: string, error: Error & { readonly code?: string }): Ex
     : new ExitWith(ExitCode.cannotRun, `quorate: ${file} cannot be run: ${oneLine(error)}`);
 }
 
-/** Whether a group has a process that is not dead: one that nobody has fetched yet (a zombie) can do no more harm. */
+/**
+ * Returns true if the group has a live process. Zombies (exited but not yet reaped) do not count, because they cannot
+ * run.
+ */
 function hasLiveProcess(group: number): boolean {
   for (const entry of readdirSync("/proc")) {
     if (!/^\d+$/.test(entry)) continue;
     try {
-      // Behind the name, which may have spaces: state, parent, group.
+      // The state, parent PID and group ID follow the command name, which may contain spaces.
       const [state = "", , groupId] = (readFileSync(`/proc/${entry}/stat`, "utf8").split(") ").at(-1) ?? "").split(" ");
       if (Number(groupId) === group && !/^[ZXx]$/.test(state)) return true;
     } catch {
-      // It ended meanwhile.
+      // The process exited during the scan.
     }
   }
   return false;

@@ -1,16 +1,18 @@
 /**
- * Runs a command for as long as something is held, and not longer.
+ * Runs a command only for as long as a lock is held.
  *
- *     ──────────────────────────────┬──── grace ────┬─ reserve ─┬─ held until here; the store may let others in
- *                                   ▼               ▼
- *     renewed: all of it moves   else: SIGTERM   SIGKILL, by this process, and by a shell that sleeps until then in case
- *                                                this one is stopped or dead
+ *     ──────────────────┬──── grace ────┬─ margin ─┬──▶ time
+ *                    SIGTERM         SIGKILL    lease deadline
  *
- * What was lost already (the lease was revoked, the key deleted) is no time for grace: SIGKILL at once. When the command
- * ends by itself, what it has left in its group is ended too, before what is held is released.
+ * After the deadline, the store may grant the lock to another client. Each renewal postpones all three times. SIGKILL
+ * is sent by this process, and also by a watchdog shell in case this process is stopped or dead.
  *
- * Does not promise: anything about processes that left the group (daemons, `setsid`), nor about a machine that sleeps as a
- * whole. What they do late is refused by whoever checks the fence.
+ * If the lock is already lost (the lease was revoked or the key deleted), SIGKILL is sent immediately, without a grace
+ * period. When the command exits on its own, the processes left in its group are terminated before the lock is
+ * released.
+ *
+ * There is no guarantee for processes that leave the group (daemons, `setsid`), or if the whole machine is suspended.
+ * The protected resource must check the fencing token to reject their late writes.
  */
 import { ExitCode, oneLine } from "../failure.ts";
 import { DeadManSwitch } from "./dead-man-switch.ts";
@@ -22,15 +24,20 @@ import { ProcessGroup } from "./process-group.ts";
 
 export interface RunOptions {
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** From SIGTERM to SIGKILL, ms. */
+  /** The time between SIGTERM and SIGKILL. */
   readonly graceMs: number;
-  /** Aborted when it shall be given up soon, with a reason for people: SIGTERM. */
+  /**
+   * Aborted, with a human-readable reason, when the holder is asked to release the lock. The command then gets SIGTERM.
+   */
   readonly releaseRequested?: AbortSignal;
-  /** A note for people, without the end of its line. */
+  /** Prints a message for the user. `line` has no trailing newline. */
   readonly note: (line: string) => void;
 }
 
-/** @returns the command's exit code, or `ExitCode.lost`; nothing of its group runs any more */
+/**
+ * Resolves when every process in the command's group has exited.
+ * @returns the command's exit code, or `ExitCode.lost` if ownership was lost
+ */
 export async function runWhileHeld(
   { hold, lease, clock, onEviction }: Ownership,
   command: readonly [string, ...string[]],
@@ -44,7 +51,7 @@ export async function runWhileHeld(
   const killTimers: NodeJS.Timeout[] = [];
   const finished = new AbortController();
   let isLost = false;
-  /** @param signal SIGTERM: to be followed by SIGKILL after a while */
+  /** @param signal if SIGTERM, SIGKILL follows after the grace period */
   const terminate = (why: string, signal: "SIGTERM" | "SIGKILL"): void => {
     if (finished.signal.aborted) return;
     if (!isLost) note(`quorate: ${why}: terminating the command`);
@@ -81,10 +88,10 @@ export async function runWhileHeld(
   }
 }
 
-/** How long killed processes may take to go before somebody is told, ms. */
+/** How long to wait for processes to exit after SIGKILL before printing a warning. */
 const KILL_WARNING_MS = 5_000;
 
-/** Ends what a command has left behind in its group. */
+/** Terminates the processes that remain in the group after the command has exited. */
 async function terminateRemaining(group: ProcessGroup, graceMs: number, note: (line: string) => void): Promise<void> {
   if (group.hasExited) return;
   group.signal("SIGTERM");

@@ -11,7 +11,7 @@ export interface CommandLine {
   readonly flags: readonly (readonly [string, string])[];
   /** Flags that are not settings, such as `help`. */
   readonly switches: ReadonlySet<string>;
-  /** Words that are neither flags nor values. Each is also a problem. */
+  /** Arguments that are neither flags nor flag values. Each is also reported as a problem. */
   readonly operands: readonly string[];
   readonly problems: readonly string[];
 }
@@ -42,7 +42,7 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
 function takeValue(name: string, rest: string[]): string | undefined {
   const type = name === CONFIG_FILE_FLAG ? "path" : flagNamed(settingName(name) ?? name)?.kind.type;
   if (type !== undefined && type !== "boolean") return rest.shift();
-  // There are no positional arguments, so a word that is not a flag can only be this flag's value.
+  // `serve` has no positional arguments, so an argument that is not a flag must be this flag's value.
   if (rest[0] !== undefined && !/^-[-a-z]/i.test(rest[0])) return rest.shift();
   return type === "boolean" ? "true" : "";
 }

@@ -1,4 +1,4 @@
-/** The `serve` verb: its flags, and the way from them to a running member. */
+/** The `serve` subcommand: parses its flags and starts a member. */
 import { type Command, Option } from "commander";
 import { ETCD_VERSION, QUORATE_VERSION } from "../../server/member/version.ts";
 import { setHelp } from "../commands/help.ts";
@@ -26,7 +26,7 @@ export function addServe(program: Command, terminal: Terminal): void {
   command.action(async () => {
     const line = parseCommandLine(command.args);
     if (line.switches.has("help") || line.switches.has("h")) command.outputHelp();
-    // Provisioning tools look for the first line.
+    // Provisioning tools parse the `etcd Version:` line.
     else if (line.switches.has("version"))
       terminal.out(`etcd Version: ${ETCD_VERSION}\nQuorate Version: ${QUORATE_VERSION}\n`);
     else await serve(line, terminal);

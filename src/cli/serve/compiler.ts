@@ -16,7 +16,10 @@ const FLAGS: readonly string[] = [
   "--no-allocation-site-pretenuring",
 ];
 
-/** Call after the start, so that start-up code is not compiled too. Only for a process that the member owns. */
+/**
+ * Lowers V8's compilation thresholds. Call it after startup, so that startup code is not compiled too. The flags are
+ * global, so use it only in a process dedicated to the member.
+ */
 export function compileSooner(): void {
   // Node 22 has no Maglev compiler, and later versions may not know these flags.
   const major = Number.parseInt(process.versions.node, 10);

@@ -1,4 +1,4 @@
-/** The settings that say which member this is: its name, URLs and initial cluster. */
+/** The settings that identify a member: its name, URLs and initial cluster. */
 import type { InitialMember } from "../../server/member/bootstrap.ts";
 import type { MemberOptions } from "../../server/member/member-options.ts";
 import { usageError } from "../failure.ts";
@@ -9,7 +9,7 @@ import type { SettingReader } from "./setting-reader.ts";
 type ClusterConfig = Pick<MemberOptions, "name" | Extract<keyof MemberOptions, `initial${string}` | `${string}Urls`>>;
 
 const ADVERTISE_PEER = "initial-advertise-peer-urls";
-/** What etcd advertises by default, whatever it listens on. */
+/** etcd's default advertised peer URL, regardless of its listen URLs. */
 const ETCD_PEER_URL = "http://localhost:2380";
 
 /** @param hasData whether the member already belongs to a cluster; its bootstrap settings may then be out of date */

@@ -10,7 +10,7 @@ function read(text: string): Record<string, string> {
   return Object.fromEntries(parseConfigFile("q.yaml", text).map(({ name, value }) => [name, value]));
 }
 
-test("flat YAML as etcd's file has it", () => {
+test("parses flat YAML in etcd's format", () => {
   const text = `---
 # a member
 name: 'it''s m1'   # with a comment
@@ -39,7 +39,7 @@ auto-compaction-retention: "5m"
   assert.equal(parseConfigFile("q.yaml", text)[3]?.line, 6);
 });
 
-test("JSON, with lists and numbers", () => {
+test("parses JSON with lists and numbers", () => {
   assert.deepEqual(read(' {"name": "m1", "snapshot-count": 10, "pre-vote": true, "initial-cluster": ["a=b", "c=d"]}'), {
     name: "m1",
     "snapshot-count": "10",
@@ -50,7 +50,7 @@ test("JSON, with lists and numbers", () => {
   assert.deepEqual(read(""), {});
 });
 
-describe("what cannot be read is refused with its line", () => {
+describe("rejects invalid input and reports the line", () => {
   const cases: readonly (readonly [string, string, RegExp])[] = [
     ["no colon", "name m1", /^q\.yaml:1: expected a mapping of settings: write name: value lines$/],
     ["nested", "a: 1\npeer:\n  cert-file: x", /^q\.yaml:2: peer does not support nested settings/],
@@ -76,7 +76,7 @@ describe("what cannot be read is refused with its line", () => {
   }
 });
 
-test("any string comes back from quotes, and any text is read or refused", () => {
+test("any quoted string round-trips, and arbitrary input either parses or causes a usage error", () => {
   fc.assert(
     fc.property(fc.string(), (value) => {
       assert.equal(read(`name: ${JSON.stringify(value)} # comment`)["name"], value);

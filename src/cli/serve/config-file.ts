@@ -1,6 +1,7 @@
 /**
- * `--config-file`: YAML as etcd's file has it, or JSON, which is YAML too: one `name: value` a setting, a list where a
- * flag takes several values. Keys in etcd's nested sections are mapped to the names of their flags.
+ * Reads `--config-file`: YAML in etcd's format, or JSON, which is a subset of YAML. Each setting is a `name: value`
+ * pair, and the value may be a list if the flag takes several values. Keys in etcd's nested sections are mapped to
+ * their flag names.
  */
 import {
   type Document,
@@ -19,10 +20,10 @@ import { readTextFile } from "../../shared/node/text-reader.ts";
 import { oneLine, usageError } from "../failure.ts";
 import { settingName } from "./flags.ts";
 
-/** Of the file, and of its values with aliases expanded. It bounds the parser's time and memory. */
+/** The maximum size of the file, and of its values after alias expansion. It bounds the parser's time and memory. */
 const MAX_BYTES = 64 * 1024;
 
-/** Names below these are flags, with this before them. */
+/** Maps each nested section to the prefix that turns its keys into flag names. */
 const SECTION_PREFIXES: ReadonlyMap<string, string> = new Map([
   ["client-transport-security", ""],
   ["peer-transport-security", "peer-"],
@@ -43,14 +44,14 @@ const RENAMED: ReadonlyMap<string, string> = new Map([
   ["discovery-username", "discovery-user"],
 ]);
 
-/** Aliases can repeat a mapping, or put it inside itself. */
+/** Limits alias expansion, because aliases can repeat a mapping or nest it inside itself. */
 const MAX_MAPPINGS = 100;
 
-/** A value as a flag's text, and where it stands, for messages. */
+/** One setting from the file, with its value in flag syntax and its line number for error messages. */
 export interface FileEntry {
   readonly name: string;
   readonly value: string;
-  /** Line in the file, from 1. */
+  /** The 1-based line number. */
   readonly line: number;
 }
 
@@ -66,8 +67,8 @@ export function readConfigFile(path: string, source: string): FileEntry[] {
 }
 
 /**
- * @param isKnown other keys may hold anything, and are returned with an empty value
- * @throws usageError naming file, line and what to do
+ * @param isKnown returns true for known settings; other keys may have any value, and are returned with an empty one
+ * @throws usageError with the file, the line and how to fix the error
  */
 export function parseConfigFile(
   path: string,
@@ -141,7 +142,7 @@ function parse(path: string, text: string, lineCounter: LineCounter): Document {
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   try {
-    // Its own check for duplicate keys takes quadratic time.
+    // The parser's check for duplicate keys takes quadratic time.
     return parseDocument(text, { lineCounter, prettyErrors: false, strict: true, uniqueKeys: false });
   } catch (error) {
     throw usageError(`${path}: ${explain(oneLine(error), "")}`);
@@ -170,7 +171,7 @@ class Values {
     return this.#targets.get(node) ?? (node as Node | null);
   }
 
-  /** Null: the setting has no value, so that its default counts. */
+  /** Returns the node's value in flag syntax, or null if it has no value and the default applies. */
   textOf(node: Node | null, where: string): string | null {
     if (node === null || (isScalar(node) && node.value === null)) return null;
     if (isMap(node)) throw usageError(`${where} does not support nested settings: write name: value`);
@@ -191,7 +192,10 @@ class Values {
   }
 }
 
-/** Plain words are taken as they are written: 1e3 or 0x10 stay what a flag would have been given. */
+/**
+ * Returns a scalar's text, or null if the node is not a scalar with a value. Unquoted scalars keep their source text,
+ * so 1e3 or 0x10 is parsed as it would be in a flag.
+ */
 function scalarText(node: Node | null): string | null {
   if (!isScalar(node) || node.value === null) return null;
   if (node.type === Scalar.PLAIN && node.source !== undefined) return node.source;

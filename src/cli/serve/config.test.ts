@@ -19,7 +19,7 @@ function configOf({ flags: given = {}, env = {}, file }: ConfigInput): ServeConf
   return serveConfig(collectSettings({ flags: new Map(Object.entries(all)), env, file: entries }));
 }
 
-/** A value other than the default for each flag that is no number. */
+/** Non-default values for the flags that need a specific one. Other flags get a value based on their kind. */
 const nonDefaultValues: Readonly<Record<string, string>> = {
   name: "other",
   "data-dir": "/data",
@@ -66,11 +66,11 @@ const requiredFlags: Readonly<Record<string, Record<string, string>>> = {
   "initial-cluster-state": { "initial-cluster": "default=http://localhost:2380,b=http://h:2" },
 };
 
-/** There is no other value, or it follows from others. */
+/** Flags whose value does not affect the configuration. */
 const sameAsDefault: readonly string[] = ["pre-vote"];
 
-describe("where settings come from", () => {
-  test("nothing given: a member alone on this machine", () => {
+describe("sources of settings", () => {
+  test("the defaults configure a single member on localhost", () => {
     const config = configOf({});
     assert.deepEqual(config.listenClientUrls, ["http://localhost:2379"]);
     assert.deepEqual(config.advertiseClientUrls, ["http://localhost:2379"]);
@@ -80,7 +80,7 @@ describe("where settings come from", () => {
     assert.deepEqual(config.autoCompaction, { mode: "off" });
   });
 
-  test("a flag wins over the environment, which wins over the file", () => {
+  test("a flag overrides the environment, which overrides the file", () => {
     const env = { QUORATE_NAME: "environment", QUORATE_MAX_TXN_OPS: "7" };
     const file = "name: file\nmax-txn-ops: 6\nsnapshot-count: 5000\n";
     const config = configOf({ flags: { name: "flag" }, env, file });
@@ -97,7 +97,7 @@ describe("where settings come from", () => {
         (kind.type === "integer" ? String(Number(fallback) === kind.max ? kind.max - 1 : Number(fallback) + 1) : null);
       assert.notEqual(text, null, `${name} has no example`);
       if (text === null) continue;
-      // What goes with it.
+      // Other flags that this flag depends on.
       const extraFlags: Record<string, string> =
         name === "auto-compaction-mode" ? { "auto-compaction-retention": "1000" } : (requiredFlags[name] ?? {});
       const fromFlags = configOf({ flags: { ...extraFlags, [name]: text } });
@@ -107,7 +107,7 @@ describe("where settings come from", () => {
     }
   });
 
-  test("variables of client verbs, the project's tests and Kubernetes services are none of its settings", () => {
+  test("ignores the variables of client subcommands, the project's tests and Kubernetes services", () => {
     const env = {
       QUORATE_ENDPOINTS: "a:1",
       QUORATE_WRITE_OUT: "json",
@@ -124,7 +124,7 @@ describe("where settings come from", () => {
     assert.deepEqual(configOf({ env }), configOf({}));
   });
 
-  test("certificates stand in the file as in etcd's", () => {
+  test("reads TLS settings from etcd's nested sections", () => {
     const file = [
       "client-transport-security:",
       "  cert-file: a.pem",
@@ -137,7 +137,7 @@ describe("where settings come from", () => {
     assert.deepEqual([certFile, trustedCaFile, peerKeyFile, keyFile], ["a.pem", "ca.pem", "b.key", undefined]);
   });
 
-  test("the file may be named by a variable", () => {
+  test("the config file's path can be set by an environment variable", () => {
     const env = { QUORATE_CONFIG_FILE: "/etc/q.yaml" };
     assert.equal(configFilePath({ flags: new Map(), env }), "/etc/q.yaml");
     assert.equal(configFilePath({ flags: new Map([["config-file", "q.yaml"]]), env }), "q.yaml");
@@ -145,7 +145,7 @@ describe("where settings come from", () => {
   });
 });
 
-describe("a setting that cannot be used is refused by name, with its value and what to do", () => {
+describe("rejects an invalid setting with its name, its value and how to fix it", () => {
   const cluster = "m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380";
   const m1 = { name: "m1", "initial-advertise-peer-urls": "http://10.0.0.1:2380" };
   const cases: readonly (readonly [string, ConfigInput, RegExp])[] = [
@@ -291,7 +291,7 @@ test("a cluster's members may have several peer URLs", () => {
   ]);
 });
 
-test("retention is read by its mode", () => {
+test("the retention is parsed according to the compaction mode", () => {
   const compactionOf = (mode: string, retention: string): unknown =>
     configOf({ flags: { "auto-compaction-mode": mode, "auto-compaction-retention": retention } }).autoCompaction;
   assert.deepEqual(compactionOf("periodic", "2"), { mode: "periodic", retentionMs: 7_200_000 });
@@ -301,7 +301,7 @@ test("retention is read by its mode", () => {
   assert.deepEqual(compactionOf("revision", "0"), { mode: "off" });
 });
 
-test("no flag is both supported and refused, and each default can be read", () => {
+test("no flag is both implemented and ignored, and every default value is valid", () => {
   for (const { name, fallback } of flags) {
     assert.equal(ignoredFlag(name), undefined, name);
     if (fallback !== undefined) assert.doesNotThrow(() => configOf({ flags: { [name]: fallback } }), name);

@@ -1,4 +1,4 @@
-/** What `quorate serve` was told, checked as a whole: the configuration of one member. */
+/** Builds and validates the configuration of one member from the settings of `quorate serve`. */
 import { engines } from "../../server/consensus/engines.ts";
 import type { MemberOptions } from "../../server/member/member-options.ts";
 import type { AutoCompaction } from "../../server/replica/compactor.ts";
@@ -13,7 +13,7 @@ import type { Settings } from "./sources.ts";
 export type LogLevel = "debug" | "info" | "warn" | "error";
 export type LogFormat = "json" | "console";
 
-/** All that a member is told, and how it logs. */
+/** The member's options and logging settings. */
 export interface ServeConfig extends Omit<MemberOptions, "logger"> {
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
@@ -28,7 +28,7 @@ export function serveConfig(settings: Settings, report: Report = failFast, hasDa
   reportIgnored(settings, report, hasData);
   if (!read.boolean("pre-vote")) read.warn("pre-vote", "is ignored: pre-vote is always enabled");
   if (settings.get("data-dir")?.text === "") read.warn("data-dir", `is empty: using ${dataDirOf(settings)}`);
-  // Discovery runs later, but its invalid values are reported with all others.
+  // Discovery runs later. Read its flags here, so that invalid values are reported together with all other problems.
   for (const { name } of discoveryFlags) read.value(name);
 
   const heartbeatMs = read.integer("heartbeat-interval");
@@ -43,7 +43,8 @@ export function serveConfig(settings: Settings, report: Report = failFast, hasDa
   return {
     ...clusterConfig(read, hasData),
     ...givenOptions(read),
-    // The one empty value that is not the default: it disables password logins.
+    // `auth-token` is the only setting for which an empty value does not select the default: it disables password
+    // logins.
     ...(settings.get("auth-token")?.text === "" ? { authToken: "" } : {}),
     dataDir: read.text("data-dir") || dataDirOf(settings),
     heartbeatMs,
@@ -92,7 +93,10 @@ function givenOptions(read: SettingReader): Partial<ServeConfig> {
   return Object.fromEntries(entries);
 }
 
-/** Without a word about the engine, the data directory or the cluster may have one that this fits to. */
+/**
+ * Reads `--phase2-quorum`. It is checked against the engine only if `--engine` is given, because otherwise the data
+ * directory or the cluster may determine the engine.
+ */
 function phase2Quorum(read: SettingReader): number {
   const engine = read.has("engine") ? read.text("engine") : null;
   if (engine !== null && read.valid("engine") && engines.get(engine)?.flexibleQuorums !== true) {

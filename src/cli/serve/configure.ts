@@ -1,4 +1,4 @@
-/** From a command line to a member's configuration: the steps that read files or use the network. */
+/** Builds a member's configuration from a command line. Contains the steps that read files or use the network. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { authProblems } from "../../server/member/access/settings.ts";
@@ -24,7 +24,7 @@ export interface Configuration {
 
 const SILENT: Report = { problem: () => undefined, notify: () => undefined };
 
-/** Reads and checks all settings, and changes nothing. */
+/** Reads and validates all settings without modifying anything. */
 export async function configure(line: CommandLine, env: SettingSources["env"]): Promise<Configuration> {
   const problems = new Set(line.problems);
   const notices: Parameters<Notify>[] = [];
@@ -94,13 +94,16 @@ function holdsEtcdData(directory: string): boolean {
     try {
       return readdirSync(join(directory, "member", name)).length > 0;
     } catch (error) {
-      // etcd's directories are private to its user.
+      // etcd's directories are readable only by the user that runs etcd.
       return (error as NodeJS.ErrnoException).code === "EACCES" && existsSync(join(directory, "member"));
     }
   });
 }
 
-/** `--initial-cluster` may spell this member's address differently. Its spelling wins, because member IDs derive from it. */
+/**
+ * `--initial-cluster` may list this member's address under a different URL. That URL is then used, because member IDs
+ * are derived from it.
+ */
 async function withListedPeerUrls(settings: Settings): Promise<Settings> {
   const {
     name,

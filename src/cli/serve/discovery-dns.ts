@@ -1,4 +1,6 @@
-/** DNS at bootstrap: `--discovery-srv`, and peer URLs that name one address in different ways. */
+/**
+ * DNS lookups during bootstrap: `--discovery-srv`, and matching different peer URLs that resolve to the same address.
+ */
 import dns from "node:dns/promises";
 import type { InitialMember } from "../../server/member/bootstrap.ts";
 import { oneLine, usageError } from "../failure.ts";
@@ -17,7 +19,7 @@ async function addressesOf(url: string): Promise<string[]> {
   return found.map(({ address }) => address);
 }
 
-/** The `candidates` that have the address of one of `urls`. */
+/** Returns the `candidates` that resolve to the same address as one of `urls`. */
 export async function matchingUrls(candidates: readonly string[], urls: readonly string[]): Promise<string[]> {
   if (urls.every((url) => candidates.includes(url))) return [...urls];
   const matches = await Promise.all(candidates.map((one) => Promise.all(urls.map((url) => isSameAddress(one, url)))));

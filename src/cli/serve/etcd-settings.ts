@@ -26,7 +26,7 @@ import {
 
 /** The cluster ID is computed from these. */
 const IDENTITY = /^(?:name|listen-peer-urls|initial-.+)$/;
-/** Which member this is, and where it can be reached. */
+/** The settings that determine the member's identity and addresses. */
 const LOCATION = /^(?:name|data-dir|initial-.+|.+-urls|force-new-cluster)$/;
 const TLS = /-file$|-cert-auth$|-cert-allowed-|auto-tls$/;
 
@@ -48,7 +48,8 @@ export async function withEtcdSettings(own: Settings, sources: SettingSources, r
   for (const [name, { source }] of merged) {
     if (own.has(name)) continue;
     if (flagNamed(name) === undefined) {
-      // `serveConfig` decides for a new member. One that has run with the variable must still start.
+      // For a new member, `serveConfig` decides whether this is an error. An existing member that has run with the
+      // variable must still start.
       if (existing === null) continue;
       merged.delete(name);
       notify("warn", `${source} is ignored: ${ignoredFlag(name)?.reason}`);
@@ -62,7 +63,7 @@ export async function withEtcdSettings(own: Settings, sources: SettingSources, r
   return merged;
 }
 
-/** By flag name. The file comes first: in etcd, too, it overrides the variables. */
+/** Returns etcd's settings by flag name. The file comes first, because it overrides the variables, as in etcd. */
 async function readEtcdSettings(sources: SettingSources, report: Report): Promise<[string, Setting][]> {
   const { env } = sources;
   const settings: [string, Setting][] = [];
@@ -120,7 +121,7 @@ async function existingMember(own: Settings, merged: Settings): Promise<Existing
   };
 }
 
-/** Of the cluster that these settings would bootstrap; null if they contradict each other. */
+/** Returns the ID of the cluster that these settings would bootstrap, or null if they are inconsistent. */
 function clusterIdOf(settings: Settings, engine: string): bigint | null {
   try {
     const { initialCluster, name, initialAdvertisePeerUrls, initialClusterToken } = serveConfig(

@@ -28,7 +28,10 @@ export type FlagKind =
 export interface Flag {
   readonly name: string;
   readonly kind: FlagKind;
-  /** As the user would write it; undefined if it follows from other flags (said in `help`). */
+  /**
+   * The default value in flag syntax. Undefined if there is none or it depends on other flags, as `help` then
+   * describes.
+   */
   readonly fallback?: string;
   readonly help: string;
 }
@@ -44,7 +47,7 @@ const clamped = (
   accepts: IntegerKind["accepts"] = [0, 2 ** 64],
 ): IntegerKind => ({ ...integer(min, max, unit), accepts });
 const SIGNED = [-(2 ** 63), 2 ** 63] as const;
-/** Up to 24 days, which a timer can hold. */
+/** The maximum is 24 days, which is within the range of a timer. */
 const duration = (minMs: number): FlagKind => ({ type: "duration", minMs, maxMs: 24 * 86_400_000 });
 const list: FlagKind = { type: "list" };
 const text: FlagKind = { type: "text" };
@@ -52,7 +55,10 @@ const path: FlagKind = { type: "path" };
 const boolean: FlagKind = { type: "boolean" };
 const choice = (...values: string[]): FlagKind => ({ type: "choice", values });
 
-/** Passed on only if set, as the option with the flag's name in camelCase (plus `Ms` for a duration). */
+/**
+ * Flags that are passed to the member only if set. The option's name is the flag's name in camelCase, plus `Ms` for a
+ * duration.
+ */
 export const optionFlags: readonly Flag[] = [
   {
     name: "log-outputs",
@@ -362,7 +368,7 @@ export const flags: readonly Flag[] = [
   ...discoveryFlags,
 ];
 
-/** Only on the command line and in the environment, since it says where the file is. */
+/** This setting is accepted only on the command line and in the environment, not in the config file itself. */
 export const CONFIG_FILE_FLAG = "config-file";
 
 /** `--listen-client-urls` → `QUORATE_LISTEN_CLIENT_URLS`. */
@@ -374,7 +380,10 @@ export function flagNamed(name: string): Flag | undefined {
   return flags.find((flag) => flag.name === name);
 }
 
-/** The current name of an implemented or ignored flag: etcd dropped the `experimental-` prefix from many. */
+/**
+ * Returns the current name of an implemented or ignored flag, or undefined if it is unknown. etcd dropped the
+ * `experimental-` prefix from many flags.
+ */
 export function settingName(name: string): string | undefined {
   const current = name.replace(/^experimental-/, "").replace("snapshot-catch-up-", "snapshot-catchup-");
   return [current, name].find((candidate) => (flagNamed(candidate) ?? ignoredFlag(candidate)) !== undefined);

@@ -1,23 +1,27 @@
 /**
- * The keyspace lives in the JavaScript heap, whose limit V8 fixes when the process starts, at a fraction of the memory
- * that suits a web page. So a server that was started with the usual limit replaces itself, under the same process id,
- * by one with a limit that fits the machine or its cgroup.
+ * The keyspace is stored in the JavaScript heap. V8 sets the heap limit at process start, and its default is only a
+ * fraction of the available memory. A server started with that default therefore re-executes itself, under the same
+ * PID, with a limit that fits the machine or its cgroup.
  */
 import { availableParallelism, totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import { cgroupMemoryLimit, type MemoryLimits, nodeFlags, totalMemory } from "../../server/member/memory-limit.ts";
 
 const MIB = 1024 * 1024;
-/** V8 would grow this to 32 with a large heap; a collection copies as much, some 3 ms a MiB on a small machine. */
+/**
+ * The semi-space size of the young generation. With a large heap V8 would grow it to 32 MiB, and a collection may copy
+ * all of it, at about 3 ms per MiB on a small machine.
+ */
 const SEMI_SPACE_MIB = 8;
 /**
- * With fewer cores a collection of the young does not share its work: it would wait for helpers that wait for a core.
- * Measured with a million keys on two busy cores: 99 of 100 such pauses below 20 ms instead of 82.
+ * With fewer cores, parallel scavenging is disabled, because the main thread would wait for helper threads that have no
+ * free core. Measured with a million keys on two busy cores: the 99th percentile of these pauses is below 20 ms instead
+ * of 82 ms.
  */
 const MIN_CORES_FOR_PARALLEL_GC = 4;
 /** Four marking threads would leave the event loop a fifth of the CPU time, and delay heartbeats. */
 const FEW_CORES_OPTIONS: readonly string[] = ["--no-parallel-scavenge", "--concurrent-marking-max-worker-num=1"];
-/** The rest is for buffers, the system, and files in its cache. */
+/** The maximum fraction of memory for the heap. The rest is left for buffers, the OS and its page cache. */
 const HEAP_SHARE = 0.75;
 /** Node itself and the young generation need about this much outside the old generation. */
 const RESERVED_MIB = 96;
@@ -35,15 +39,16 @@ export function oldSpaceMib(bytes: number): number {
   return Math.max(MIN_HEAP_MIB, Math.floor(Math.min(mib * HEAP_SHARE, mib - outside)));
 }
 
-/** The limits of each of `processes` servers that share the machine. */
+/** Returns the memory limits of one server when `processes` servers share the machine. */
 export function memoryShare(processes: number): MemoryLimits {
   const total = totalMemory() / processes;
   return { total, heap: oldSpaceMib(total) * MIB };
 }
 
 /**
- * The Node options for a heap of a fair share of memory, when `processes` of them share the machine, and for short
- * collections of what is young in it: most of what a server makes stays, and is copied while everything waits.
+ * Returns the Node options that size the heap for one of `processes` servers on the machine. They also keep
+ * young-generation pauses short: most of a server's new objects survive, and the event loop is blocked while they are
+ * copied.
  */
 export function heapOptions(processes = 1): readonly string[] {
   const options = [
@@ -54,10 +59,11 @@ export function heapOptions(processes = 1): readonly string[] {
 }
 
 /**
- * Replaces this process by the same one with a fitting heap limit, if it needs that: not if someone chose a limit
- * already (NODE_OPTIONS or a flag), nor where the system or this Node cannot do it (Windows, Node before 22.15).
+ * Re-executes this process with a suitable heap limit, if necessary. The limit is left unchanged if the user has set
+ * one (in NODE_OPTIONS or a flag), or if `execve` is unavailable (Windows, Node before 22.15).
  *
- * @param launcher a command to execute Node through, even if the limit is right
+ * @param launcher a wrapper command that executes Node; if given, the process is re-executed even if the limit is
+ * unchanged
  */
 export function raiseHeapLimit(launcher: readonly string[] = []): void {
   const hasExplicitLimit = nodeFlags().some((option) => /--max[-_]old[-_]space/.test(option));

@@ -24,7 +24,7 @@ test("a small heap is collected only after the start", () => {
   );
 });
 
-test("a busy member and a large heap are left alone", () => {
+test("does not collect if the member is busy or the heap is large", () => {
   assert.equal(collections(new IdlePolicy(), [0.5, 0, 0.2, 0, 0.9], 90), 0);
   assert.equal(collections(new IdlePolicy(), IDLE, 500), 0);
 });

@@ -25,7 +25,7 @@ export class IdlePolicy {
   /** Zero at first, because loading the code leaves several MiB of garbage. */
   #minHeapBytes = 0;
 
-  /** @param utilization of the event loop since the last check, from 0 to 1 */
+  /** @param utilization the event loop's utilization since the last check, from 0 to 1 */
   shouldCollect(utilization: number, heapBytes: number): boolean {
     this.#idleChecks = utilization < IDLE_UTILIZATION ? this.#idleChecks + 1 : 0;
     if (this.#idleChecks < IDLE_CHECKS || heapBytes > MAX_HEAP_BYTES) return false;
@@ -38,7 +38,7 @@ export class IdlePolicy {
   }
 }
 
-/** Only for a process that the member owns: V8's flags are global. */
+/** Starts the periodic check. V8's flags are global, so use it only in a process dedicated to the member. */
 export function collectWhenIdle(): void {
   const policy = new IdlePolicy();
   let last = performance.eventLoopUtilization();
@@ -49,13 +49,16 @@ export function collectWhenIdle(): void {
   }, CHECK_INTERVAL_MS).unref();
 }
 
-/** Node has no API for this. `gc()` would block the event loop during all of the marking. */
+/**
+ * Starts an incremental collection, for which Node has no API. `gc()` would block the event loop for the whole marking
+ * phase.
+ */
 function startShrinkingCollection(): void {
   setFlagsFromString("--optimize-for-size");
   try {
     Buffer.allocUnsafeSlow(TRIGGER_BYTES);
   } catch {
-    // The address space is limited. V8 has collected before giving up.
+    // The allocation can fail if the address space is limited. V8 has then already run a collection.
   } finally {
     setFlagsFromString("--no-optimize-for-size");
   }

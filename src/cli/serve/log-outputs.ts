@@ -8,7 +8,7 @@ import { oneLine, usageError } from "../failure.ts";
 import type { LogLevel, ServeConfig } from "./config.ts";
 import { parseRotation, RotatingFile, type Rotation } from "./log-rotation.ts";
 
-/** Takes one whole line. */
+/** Writes one complete log line. */
 export type LogOutput = (line: string, level: LogLevel) => void;
 
 /** Lines that could not be written are retried with the next one, up to this many bytes. More are dropped. */
@@ -45,7 +45,7 @@ export function openLogOutputs(
   };
 }
 
-/** A descriptor, an absolute path, or the journal. */
+/** Resolves an output's name to a file descriptor, an absolute path, or the journal. */
 function targetOf(name: string): string | number {
   if (name === JOURNAL) return name;
   return STANDARD_STREAMS.get(name) ?? (name.startsWith("file://") ? fileURLToPath(name) : resolve(name));
@@ -78,7 +78,7 @@ export function journalOutput(socketPath: string, stderr: LogOutput): LogOutput 
   if (process.env["JOURNAL_STREAM"] === `${dev}:${ino}`) return (line, level) => stderr(prefixed(line, level), level);
   // journald closes its sending side at once.
   const socket = connect({ path: socketPath, allowHalfOpen: true }).unref();
-  // Each failed write falls back on its own.
+  // Errors are handled per write, by falling back to `stderr`.
   socket.on("error", () => {});
   // Identifier, unit, default priority, parse "<N>" prefixes, and no forwarding to syslog, kmsg or the console.
   socket.write("quorate\n\n6\n1\n0\n0\n0\n");

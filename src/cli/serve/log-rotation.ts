@@ -28,7 +28,10 @@ const DEFAULTS: Rotation = { maxsize: 100, maxage: 0, maxbackups: 0, localtime: 
 const DAY_MS = 86_400_000;
 const STAMP = /^(\d{4}-\d\d-\d\dT\d\d)-(\d\d)-(\d\d\.\d{3})$/;
 
-/** Returns the settings, or what is wrong with them. As in Go, keys ignore case, and unknown keys are skipped. */
+/**
+ * Returns the settings, or an error message if they are invalid. As in Go, keys are case-insensitive and unknown keys
+ * are skipped.
+ */
 export function parseRotation(json = ""): Rotation | string {
   const flag = "--log-rotation-config-json";
   const malformed = `${flag} ${JSON.stringify(json)} is not a JSON object: use the form ${JSON.stringify(DEFAULTS)}`;
@@ -98,7 +101,7 @@ export class RotatingFile {
     this.cleaned = this.cleaned.then(() => this.#clean()).catch(this.#failed);
   }
 
-  /** The time in the zone of the file names. */
+  /** Returns the current time in the time zone that the file names use. */
   #now(): number {
     return Date.now() - (this.#rotation.localtime ? new Date().getTimezoneOffset() * 60_000 : 0);
   }
@@ -106,7 +109,7 @@ export class RotatingFile {
   async #clean(): Promise<void> {
     const { maxage, maxbackups, compress } = this.#rotation;
     const { dir, name, ext } = parse(this.#path);
-    // An interrupted compression leaves both forms of a file. They count once.
+    // An interrupted compression leaves both the plain and the .gz file. Count them as one.
     const files = new Set((await readdir(dir || ".")).map((file) => file.replace(/\.gz$/, "")));
     let count = 0;
     for (const file of [...files].sort().reverse()) {

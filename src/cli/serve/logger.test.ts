@@ -4,7 +4,7 @@ import { closeSync, existsSync, openSync } from "node:fs";
 import test from "node:test";
 import { createLogger } from "./logger.ts";
 
-test("JSON lines with ids in hexadecimal and errors by message", () => {
+test("the JSON format writes IDs in hexadecimal and errors as their message", () => {
   const lines: string[] = [];
   const logger = createLogger({ level: "info", format: "json", write: (line) => lines.push(line) });
   logger.info({ member: 255n, peers: [1n], nested: { id: 16n }, cause: new Error("broken") }, "started");
@@ -23,7 +23,7 @@ test("JSON lines with ids in hexadecimal and errors by message", () => {
   });
 });
 
-test("readable lines", () => {
+test("the console format writes human-readable lines", () => {
   const lines: string[] = [];
   const logger = createLogger({ level: "debug", format: "console", write: (line) => lines.push(line) });
   logger.warn({ epoch: 3, to: "m2" }, "leadership moves");
@@ -32,7 +32,9 @@ test("readable lines", () => {
 
 const fullDisk = "/dev/full";
 
-test("a log on a full disk ends nothing", { skip: !existsSync(fullDisk) && `there is no ${fullDisk}` }, () => {
+test("logging to a full disk does not crash the process", {
+  skip: !existsSync(fullDisk) && `there is no ${fullDisk}`,
+}, () => {
   const program = `
     import { createLogger } from ${JSON.stringify(new URL("logger.ts", import.meta.url).href)};
     const logger = createLogger({ level: "info", format: "console" });

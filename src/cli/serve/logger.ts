@@ -1,4 +1,4 @@
-/** Log lines of a member, written by pino: JSON, or readable lines for people. */
+/** A member's logger, built on pino. Writes JSON or human-readable lines. */
 import { pino } from "pino";
 import type { Logger } from "../../environment.ts";
 import { isError } from "../../errors.ts";
@@ -17,7 +17,7 @@ export function createLogger(options: LoggerOptions): Logger {
   const { write = descriptorOutput(2) } = options;
   const isJson = options.format === "json";
   let lineLevel: LogLevel = "info";
-  // JSON too: it leaves DEL, C1 and bidirectional controls unescaped.
+  // JSON lines are escaped too, because JSON encoding leaves DEL, C1 and bidirectional control characters unescaped.
   const sink = {
     write: (line: string) => write(`${escapeControls(isJson ? line.trimEnd() : toConsoleFormat(line))}\n`, lineLevel),
   };
@@ -49,7 +49,10 @@ function callerOf(callee: Logger["info"]): string {
   return /([^/\s]+\/[^/\s]+:\d+):\d+\)?$/m.exec(trace.stack)?.[1] ?? "unknown";
 }
 
-/** What JSON has no form for: ids (bigints) in hexadecimal as in all output, errors by their message. */
+/**
+ * Converts values that JSON cannot represent. Bigints (IDs) become hexadecimal, as in all other output, and errors
+ * become their message.
+ */
 function plainFields(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, plainValue(value)]));
 }
@@ -65,7 +68,7 @@ function plainValue(value: unknown): unknown {
   return value;
 }
 
-/** `2026-01-31T10:00:00.000Z INFO  became leader term=3`. */
+/** Converts a JSON log line to the console format: `2026-01-31T10:00:00.000Z INFO  became leader term=3`. */
 function toConsoleFormat(line: string): string {
   const { time, level, msg, ...fields } = JSON.parse(line) as Readonly<Record<string, unknown>> &
     Readonly<Record<"time" | "level" | "msg", string>>;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { type JoiningReplica, waitUntilJoined } from "./readiness.ts";
 
-test("a member is ready once it has synced what was committed when it joined", async () => {
+test("a member is ready only after it has synced the entries that were committed when it joined", async () => {
   const engine = { leader: 1n, commit: 5, durableIndex: 0 };
   const listeners = new Set<() => void>();
   const replica = {

@@ -1,4 +1,4 @@
-/** The moment at which etcd reports readiness: a quorum works, and has recorded this member's name and client URLs. */
+/** Detects readiness as etcd defines it: a quorum is available and has recorded this member's name and client URLs. */
 import type { MemberOptions } from "../../server/member/member-options.ts";
 import type { Replica } from "../../server/replica/interface.ts";
 
@@ -7,7 +7,7 @@ export type JoiningReplica = Pick<Replica, "memberId" | "keyspace" | "status" | 
 const RETRY_MS = 100;
 const SYNC_POLL_MS = 10;
 
-/** Stays pending while there is no quorum. */
+/** Resolves when the member is ready. Stays pending while there is no quorum. */
 export async function waitUntilJoined(
   replica: JoiningReplica,
   { name, advertiseClientUrls }: Pick<MemberOptions, "name" | "advertiseClientUrls">,

@@ -18,7 +18,7 @@ export const failFast: Report = {
   notify: () => undefined,
 };
 
-/** Returns the result of `read`, or reports the `QuorateError` that it throws. */
+/** Returns the result of `read`. If it throws a `QuorateError`, reports that as a problem and returns undefined. */
 export function attempt<T>(report: Report, read: () => T): T | undefined {
   try {
     return read();

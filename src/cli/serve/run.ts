@@ -1,6 +1,6 @@
 /**
- * A member as a process: starts it, tells how it is, stops it on a signal, and ends the process with a code that says
- * how it went: 0 stopped as asked, 1 failed while running, 2 could not start as configured.
+ * Runs a member as a process: starts it, reports its status, and stops it on a signal. The exit code is 0 after a
+ * requested shutdown, 1 after a failure, and 2 if the configuration prevented the start.
  */
 
 import type { Logger } from "../../environment.ts";
@@ -22,7 +22,7 @@ import { createLogger } from "./logger.ts";
 import { type JoiningReplica, waitUntilJoined } from "./readiness.ts";
 import { logReady, logSettings } from "./startup-log.ts";
 
-/** What `startMember` gives, as far as it is needed here. */
+/** The parts of `RunningMember` that this module uses. */
 export type ServedMember = Pick<
   RunningMember,
   "memberId" | "clusterId" | "clientAddresses" | "peerAddresses" | "failed" | "stop"
@@ -33,16 +33,18 @@ export type ServedMember = Pick<
 export interface ServeContext {
   readonly terminal: Terminal;
   readonly startMember: (options: MemberOptions) => Promise<ServedMember>;
-  /** Whether to tell the parent process (`quorate dev`) how it goes, and to stop when it says so or is gone. */
+  /**
+   * Whether to report status to the parent process (`quorate dev`), and to stop when the parent requests it or exits.
+   */
   readonly reportToParent: boolean;
   /** Messages about the configuration. They are logged at every log level. */
   readonly notices?: readonly (readonly [level: LogLevel, message: string])[];
 }
 
-/** Longer than a member needs to hand leadership over and to write what is left. */
+/** Longer than a member needs to transfer leadership and finish its pending writes. */
 const STOP_TIMEOUT_MS = 15_000;
 
-/** Never returns normally while the member runs: the process ends in here. */
+/** Runs the member until it stops, and then exits the process. Never resolves. */
 export async function runServe(
   config: ServeConfig,
   { terminal, startMember, reportToParent, notices = [] }: ServeContext,
@@ -73,7 +75,7 @@ export async function runServe(
     fail(ExitCode.failed, `member ${config.name} stopped: ${oneLine(error)}`);
   });
 
-  // Before there is a member there is nothing to hand over or to write.
+  // Until the member has started, there is no leadership to transfer and nothing to flush, so exit immediately.
   signals.onFirst(() => process.exit(ExitCode.ok));
   let onClusterShutdown = (): void => process.exit(ExitCode.ok);
   if (reportToParent) {
@@ -149,13 +151,13 @@ async function stopWithTimeout(member: ServedMember, options: StopOptions, logge
   }
 }
 
-/** Whether the user can do something about it, rather than we. */
+/** Returns true if the error is one that the operator can fix, rather than a bug in Quorate. */
 function isConfigurationError(error: unknown): boolean {
   if (error instanceof InvariantViolation) return false;
   return error instanceof QuorateError || (isError(error) && "code" in error);
 }
 
-/** An address that cannot be listened on is named by its flag. */
+/** Formats a startup error. If an address could not be bound, the message starts with the flag that set it. */
 function formatStartError(error: unknown, config: ServeConfig): string {
   const line = oneLine(error);
   const port = systemErrorPort(error);

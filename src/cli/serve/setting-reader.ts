@@ -42,7 +42,7 @@ export class SettingReader {
     this.report.notify("warn", `${this.#shown(name)} ${problem}`);
   }
 
-  /** The value in the type that the flag's kind implies. */
+  /** Returns the value, parsed according to the flag's kind. */
   value(name: string): string | number | boolean | string[] {
     const { type } = flagOf(name).kind;
     if (type === "boolean" || type === "integer" || type === "duration" || type === "list") return this[type](name);
@@ -56,7 +56,7 @@ export class SettingReader {
       if (this.has(name) && text.trim() === "") this.refuse(name, "is empty: specify a value, or remove the setting");
       return text;
     }
-    // etcd has three levels above error.
+    // etcd has three log levels above `error`.
     const word =
       name === "log-level"
         ? text
@@ -103,7 +103,7 @@ export class SettingReader {
     return this.#clamped(name, value < 0 && kind.negativeIsUnlimited ? Infinity : value, min, max, String);
   }
 
-  /** In milliseconds. A number in a config file is in nanoseconds, as in etcd. */
+  /** Returns the duration in milliseconds. A number in a config file is in nanoseconds, as in etcd. */
   duration(name: string): number {
     const { kind, fallback = "0" } = flagOf(name);
     if (kind.type !== "duration") throw new Error(`${name} is not a duration flag`);
@@ -127,7 +127,7 @@ export class SettingReader {
 
   #number(name: string): number | null {
     const { text, inFile, forEtcd } = this.setting(name);
-    // `quorate serve` has always read 0100 as decimal.
+    // For compatibility with earlier releases, `quorate serve` reads 0100 as decimal, not octal.
     if (!forEtcd && /^\d+$/.test(text)) {
       if (goInteger(text) !== Number(text)) this.warn(name, "is read as decimal; etcd reads a leading 0 as octal");
       return Number(text);

@@ -1,13 +1,13 @@
-/** Where a setting of `serve` comes from: flag, else environment, else file. */
+/** Collects the settings of `serve`. Flags override environment variables, which override the config file. */
 import { clientVariables } from "../client-settings.ts";
 import type { FileEntry } from "./config-file.ts";
 import { CONFIG_FILE_FLAG, flags, settingName, variableOf } from "./flags.ts";
 import { failFast, type Report } from "./report.ts";
 
-/** A setting as it was written. */
+/** The unparsed text of a setting, and its origin. */
 export interface Setting {
   readonly text: string;
-  /** What the user has to change: `--name`, `QUORATE_NAME`, `quorate.yaml:3: name`. */
+  /** Where the setting was given, for error messages: `--name`, `QUORATE_NAME`, `quorate.yaml:3: name`. */
   readonly source: string;
   /** Whether it is a YAML value. */
   readonly inFile?: boolean;
@@ -15,25 +15,25 @@ export interface Setting {
   readonly forEtcd?: boolean;
 }
 
-/** By flag name, including ignored flags. */
+/** Settings keyed by flag name, including ignored flags. */
 export type Settings = ReadonlyMap<string, Setting>;
 
 export interface SettingSources {
-  /** Flags as given, by name without dashes, `config-file` included. */
+  /** The command-line flags as name and value pairs, including `config-file`. Names have no leading dashes. */
   readonly flags: Iterable<readonly [string, string]>;
   readonly forEtcd?: boolean;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Of the file at `configFilePath`, if one is named. */
+  /** The entries of the config file, if there is one. */
   readonly file?: readonly FileEntry[];
 }
 
-/** The file that holds more settings: --config-file, or its variable. */
+/** Returns the config file's path from `--config-file` or `QUORATE_CONFIG_FILE`, or undefined if neither is set. */
 export function configFilePath({ flags, env }: SettingSources): string | undefined {
   // An empty variable counts as not set, as in etcd.
   return new Map(flags).get(CONFIG_FILE_FLAG) || env[variableOf(CONFIG_FILE_FLAG)] || undefined;
 }
 
-/** Unknown flags and variables are problems. */
+/** Merges the settings from all sources. Unknown flags and variables are reported as problems. */
 export function collectSettings(sources: SettingSources, report: Report = failFast): Settings {
   const { forEtcd = false } = sources;
   const given = new Map<string, Setting>();
@@ -88,8 +88,9 @@ export function nameOf(variable: string): string {
 }
 
 /**
- * Variables that are not for `serve`: those of client verbs and of the project's own tests, and those that Kubernetes
- * puts into each container when a service is called "quorate".
+ * Returns true for a variable that is not a setting of `serve`: the config file's path, the variables of client
+ * subcommands and of the project's tests, and those that Kubernetes sets in every container if a service is named
+ * "quorate".
  */
 function isForeign(variable: string): boolean {
   if (variable === variableOf(CONFIG_FILE_FLAG) || clientVariables.includes(variable)) return true;
@@ -103,7 +104,10 @@ export function isServiceLink(variable: string): boolean {
   return /_(?:SERVICE_HOST|SERVICE_PORT(?:_.+)?|PORT|PORT_\d+_(?:TCP|UDP|SCTP)(?:_.+)?)$/.test(variable);
 }
 
-/** What to do about an unknown name: the closest one that exists, if one is close. */
+/**
+ * Returns a hint for an unknown setting: the closest known name if there is a similar one, or else a pointer to
+ * `--help`.
+ */
 function suggestName(name: string): string {
   const known = flags.map((flag) => flag.name).filter((candidate) => name.length <= 2 * candidate.length);
   const best = known

@@ -88,7 +88,10 @@ export async function notifyReady(logger: Logger): Promise<void> {
   );
 }
 
-/** Null if no launcher has run. The PID guards against a variable inherited from another process. */
+/**
+ * Returns the descriptor that the launcher passed on, or null if no launcher has run. The PID check rejects a variable
+ * inherited from another process.
+ */
 function handoff(): string | null {
   const [pid, descriptor = ""] = (process.env[HANDOFF] ?? "").split(":");
   return pid === String(process.pid) ? descriptor : null;

@@ -1,4 +1,4 @@
-/** The `simulate` verb: whole clusters under every fault, in virtual time, from seeds. */
+/** The `simulate` subcommand: runs seeded simulations of whole clusters in virtual time, with fault injection. */
 import { availableParallelism } from "node:os";
 import { type Command, InvalidArgumentError } from "commander";
 import { engineNames } from "../../server/consensus/engine-names.ts";

@@ -1,20 +1,23 @@
-/** Runs many seeds on several threads; results come as they are ready. */
+/** Runs seeds on a pool of worker threads, and reports each result as soon as it is ready. */
 import { Worker } from "node:worker_threads";
 import { isError } from "../../errors.ts";
 import type { SeedOptions } from "../../simulator/cluster/run-seed.ts";
 import type { SeedSummary } from "./summary.ts";
 
-/** Sources run as they are, compiled ones have another ending. */
+/** The worker script is a .ts file in a checkout, and a .js file in the built package. */
 const WORKER = new URL(import.meta.url.endsWith(".ts") ? "./worker.ts" : "./worker.js", import.meta.url);
 
 export interface PoolOptions {
   readonly jobs: number;
-  /** The next run, or null: no more. */
+  /** Returns the options of the next run, or null if there are no more. */
   readonly next: () => SeedOptions | null;
   readonly done: (summary: SeedSummary) => void;
 }
 
-/** Resolves when `next` has no more and all runs under way are over. @throws what a thread died of */
+/**
+ * Resolves when `next` has returned null and all runs have finished.
+ * @throws Error if a worker thread fails
+ */
 export async function runPool({ jobs, next, done }: PoolOptions): Promise<void> {
   await Promise.all(Array.from({ length: jobs }, () => runWorker(next, done)));
 }

@@ -1,10 +1,10 @@
-/** What one command line asks for. */
+/** The simulation runs that one command line requests. */
 import type { SeedOptions } from "../../simulator/cluster/run-seed.ts";
 
 export interface Run {
   readonly first: number;
   readonly count: number;
-  /** What is equal in all runs. */
+  /** The options that all seeds share. */
   readonly sharedOptions: Omit<SeedOptions, "seed">;
   readonly jobs: number;
   readonly traceFile: string | null;

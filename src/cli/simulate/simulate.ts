@@ -1,4 +1,4 @@
-/** Runs seeds, shows how far it is, and says what came of it: for a failure, everything that is needed to replay it. */
+/** Runs seeds, shows progress and prints the results. For a failure, prints everything needed to replay it. */
 import { writeFileSync } from "node:fs";
 import { describeFault } from "../../simulator/cluster/faults/fault.ts";
 import { faultCount } from "../../simulator/cluster/plan/draw.ts";
@@ -11,16 +11,16 @@ import { runPool } from "./pool.ts";
 import type { Run } from "./run.ts";
 import { type SeedSummary, Totals } from "./summary.ts";
 
-/** Lines of the trace that are shown of a failure, and kept for a file. */
+/** The number of trace lines that are printed for a failure. `LINES_KEPT` is the number retained for the trace file. */
 const LINES_SHOWN = 60;
 const LINES_KEPT = 1_000_000;
-/** Failures after which nothing new is begun. */
+/** No new seed is started after this many failures. */
 const MAX_FAILURES = 5;
 const PROGRESS_MS = 500;
-/** The longest time, in real milliseconds, spent on a smaller failure. */
+/** The time limit for minimizing a failure, in real milliseconds. */
 const SHRINK_MS = 60_000;
 
-/** @returns whether every promise was kept */
+/** @returns true if no run violated a guarantee */
 export async function simulate(run: Run, terminal: Terminal): Promise<boolean> {
   const totals = new Totals();
   const startedAt = performance.now();
@@ -139,7 +139,7 @@ function writeTrace(result: SeedResult, file: string, terminal: Terminal): void 
   terminal.out(`${result.trace.length} lines written to ${file}, hash ${result.traceHash}\n`);
 }
 
-/** The command that does the same again. */
+/** Returns the command line that replays a run. */
 export function commandFor({
   seed,
   engine,

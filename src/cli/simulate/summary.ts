@@ -1,4 +1,4 @@
-/** What one run and many runs came to, as plain data that passes between threads. */
+/** Summaries of one run and of many runs. A `SeedSummary` is plain data, so that it can be sent between threads. */
 import type { SeedResult } from "../../simulator/cluster/run-seed.ts";
 
 export interface SeedSummary {
@@ -22,11 +22,11 @@ export function summarise(result: SeedResult, realMs: number): SeedSummary {
   return { seed, failure, traceHash, members, virtualMs, realMs, events, calls, succeeded, entries, faults, coverage };
 }
 
-/** The sum of many runs. */
+/** Totals over many runs. */
 export class Totals {
   seeds = 0;
   virtualMs = 0;
-  /** Of all threads together. */
+  /** The real time spent in runs, summed over all threads. */
   busyMs = 0;
   events = 0;
   calls = 0;

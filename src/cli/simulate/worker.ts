@@ -1,4 +1,4 @@
-/** A worker thread that runs seeds, one after the other, as it is asked. */
+/** A worker thread that runs each seed that it receives, and responds with a summary. */
 import { parentPort } from "node:worker_threads";
 import { runSeed, type SeedOptions } from "../../simulator/cluster/run-seed.ts";
 import { summarise } from "./summary.ts";

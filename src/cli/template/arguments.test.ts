@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compileOutputs, parsePairs } from "./arguments.ts";
 
-test("which template becomes which file", () => {
+test("parses source and destination pairs, and rejects invalid ones", () => {
   const pair = (source: string, destination: string) => ({ source, destination });
   assert.deepEqual(parsePairs(["a", "b"]), [pair("a", "b")]);
   assert.deepEqual(parsePairs(["a:b"]), [pair("a", "b")]);

@@ -1,4 +1,4 @@
-/** Which templates become which files, as the command line says it. */
+/** A template and its destination file, as given on the command line. */
 import { existsSync, realpathSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { oneLine, usageError } from "../failure.ts";
@@ -12,8 +12,8 @@ export interface TemplatePair {
 }
 
 /**
- * `SOURCE DEST`, or `SOURCE:DEST` as often as wanted.
- * @throws usageError
+ * Parses `SOURCE DEST`, or one or more `SOURCE:DEST` arguments.
+ * @throws usageError if an argument is malformed, a destination is repeated, or a template would be overwritten
  */
 export function parsePairs(args: readonly string[]): readonly TemplatePair[] {
   const [source = "", destination = "", ...more] = args;
@@ -51,7 +51,10 @@ function parsePair(arg: string): TemplatePair {
   return { source, destination };
 }
 
-/** @throws usageError if a template cannot be read, or is none */
+/**
+ * Reads and compiles the templates.
+ * @throws usageError if a template cannot be read or is invalid
+ */
 export function compileOutputs(pairs: readonly TemplatePair[]): readonly Output[] {
   return pairs.map(({ source, destination }) => {
     try {

@@ -20,7 +20,7 @@ function renderError(text: string): string {
 }
 
 describe("templates", () => {
-  test("keep each line ending, also beside tags that trim and in code", () => {
+  test("preserve line endings, including next to trimming tags and inside code", () => {
     assert.equal(render("a\r\n<%= 1 + 1 %>\r\nb\nc\rd\\r\\\r\n"), "a\r\n2\r\nb\nc\rd\\r\\\r\n");
     const template =
       "<% // note\nfor (const one of list()) {\n-%>\n\n<%= one %>\n\n<%- } _%>\n \nend <%= `x\ny`.length\n%>\n";
@@ -29,7 +29,7 @@ describe("templates", () => {
     assert.match(renderError("a\r\nb\r\n<%= nothing() %>\r\n"), /^web.eta:3: /);
   });
 
-  test("print what they are told, as it is, and keep their lines", () => {
+  test("print values without escaping, and preserve line breaks", () => {
     assert.equal(render("x <%= list()[0] %>\ny"), "x a\ny");
     assert.equal(
       render("<% for (const one of list()) { -%>\nserver <%= one %>;\n<% } -%>\nend\n"),
@@ -40,7 +40,7 @@ describe("templates", () => {
     assert.equal(render("<%= 0 %><%= false %><%= nothing() ?? '-' %>"), "0false-");
   });
 
-  test("say in which line what is wrong, and what to do", () => {
+  test("report errors with the line number and how to fix them", () => {
     assert.match(renderError("a\nb\n<%= missing() %>"), /^web\.eta:3: missing is not defined$/);
     assert.match(renderError("a\n<%= nothing() %>"), /^web\.eta:2: cannot print undefined: add \?\? "…"/);
     assert.match(renderError("<%= list() %>"), /^web\.eta:1: cannot print an array: print individual values/);
@@ -51,7 +51,7 @@ describe("templates", () => {
     assert.match(renderError("a\n<%= list(; %>\n<%= 1 %>"), /^web\.eta:2: Unexpected token ';'$/);
   });
 
-  test("include others of their folder, which say by themselves what is wrong", () => {
+  test("include files from their directory, and report errors in included files", () => {
     const folder = mkdtempSync(join(tmpdir(), "quorate-template-"));
     after(() => rmSync(folder, { recursive: true }));
     writeFileSync(join(folder, "part.eta"), "part <%= list()[n] %>");

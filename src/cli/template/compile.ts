@@ -1,8 +1,8 @@
 /**
- * The language of templates: JavaScript between `<%` and `%>`, by the library eta. What is between `<%=` and `%>` is
- * printed as it is; `-%>` takes the end of its line along.
+ * Compiles templates with eta. JavaScript goes between `<%` and `%>`. The value of an expression between `<%=` and `%>`
+ * is printed without escaping, and `-%>` removes the following line break.
  *
- * A template is a program: who may write one may do whatever this process may.
+ * Templates are not sandboxed: they run with all the privileges of this process.
  */
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -13,10 +13,13 @@ import { readTextFile } from "../../shared/node/text-reader.ts";
 
 const MAX_TEMPLATE_BYTES = 4 * 1024 * 1024;
 
-/** Stands for CR while eta parses. It consists of white space, which `_%>` trims and code may contain. */
+/** A placeholder for CR during parsing. It consists of whitespace, so `_%>` trims it and it is valid inside code. */
 const CR = "\u2000\u200a\u205f\u2001\u3000";
 
-/** eta turns each line ending of a template's text into LF. Those that `-%>` and `<%-` remove are left to it. */
+/**
+ * A plugin that preserves CRs, because eta normalizes a template's line endings to LF. Line endings that `-%>` and
+ * `<%-` remove are left for eta to handle.
+ */
 const KEEP_CARRIAGE_RETURNS = {
   processTemplate: (text: string): string => text.replace(/(?<!-%>)\r(?!\n?<%-)/g, CR),
   processAST: (blocks: (string | { t: string; val: string })[]): (string | { t: string; val: string })[] =>
@@ -26,17 +29,17 @@ const KEEP_CARRIAGE_RETURNS = {
     ),
 };
 
-/** What templates can call: each is a name in them. */
+/** The functions that templates can call, by name. */
 export type TemplateFunctions = Readonly<Record<string, unknown>>;
 
 export interface Template {
-  /** Of its file, as it was given. */
+  /** The path of the template file, as given on the command line. */
   readonly source: string;
   /** @throws TemplateError */
   render(functions: TemplateFunctions): string;
 }
 
-/** What is wrong with a template: one line that names file and line. */
+/** An error in a template. The message is a single line that includes the file name and, if known, the line number. */
 export class TemplateError extends Error {
   override readonly name = "TemplateError";
 }
@@ -47,19 +50,19 @@ export function readTemplate(path: string): string {
 }
 
 /**
- * @param source path of its file, in whose folder the files are that it includes
- * @param names what it can call
- * @throws TemplateError if it cannot be read as a template
+ * @param source the path of the template file; includes are resolved in its directory
+ * @param names the names of the functions that the template can call
+ * @throws TemplateError if the template has a syntax error
  */
 export function compileTemplate(source: string, text: string, names: readonly string[]): Template {
   const filepath = resolve(source);
   const eta = new Eta({
     views: dirname(filepath),
-    // Includes are read once: a template's files are those there were when this process started.
+    // Each included file is read only once, so later changes to it need a restart.
     cache: true,
     autoEscape: false,
     autoTrim: false,
-    // Notes which line it is at.
+    // Makes eta track line numbers for error messages.
     debug: true,
     autoFilter: true,
     filterFunction: toOutputText,
@@ -92,7 +95,7 @@ export function compileTemplate(source: string, text: string, names: readonly st
   };
 }
 
-/** What stands for a value in the file. */
+/** Converts a value to the text that is written to the file. Throws for null, undefined, objects and functions. */
 export function toOutputText(value: unknown): string {
   if (value === undefined || value === null) {
     throw new TypeError(`cannot print ${String(value)}: add ?? "…" to provide a default`);
@@ -105,7 +108,7 @@ export function toOutputText(value: unknown): string {
 }
 
 function formatError(eta: Eta, source: string, text: string, error: unknown): string {
-  // Of a file that includes another, and so on: the innermost says where.
+  // With nested includes, the innermost error has the location.
   let innermost = error;
   while (innermost instanceof EtaRuntimeError && innermost.cause instanceof EtaRuntimeError)
     innermost = innermost.cause;
@@ -128,7 +131,10 @@ function firstLine(message: string): string {
   return message.split("\n")[0] ?? "";
 }
 
-/** Where a program that was made of a template is none: the line of the template that the program's line was made of. */
+/**
+ * Finds a syntax error in the JavaScript generated from a template, and maps it to the template's line. Returns null if
+ * the code is valid.
+ */
 function findSyntaxError(code: string): { readonly line: number; readonly message: string } | null {
   try {
     new Script(`(function (it, options) {\n${code}\n})`, { filename: "template" });

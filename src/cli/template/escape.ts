@@ -1,21 +1,24 @@
-/** Functions with which templates keep a value from becoming syntax of the generated file. */
+/** Escaping functions for templates. They prevent a value from being interpreted as syntax in the generated file. */
 import { createHash } from "node:crypto";
 import { describe } from "../../shared/arguments/describe.ts";
 
-/** Needs no quotes in nginx or HAProxy. */
+/** Matches text that needs no quotes in nginx or HAProxy. */
 const PLAIN_WORD = /^[\w.:/@,=+*[\]-]+$/;
 const MAX_IDENTIFIER_LENGTH = 255;
 const HASH_DIGITS = 24;
 const HASH_SUFFIX = new RegExp(`__[0-9a-f]{${HASH_DIGITS}}$`);
 
-/** A name of `A-Z a-z 0-9 _ . : -`. Text that has to be changed gets a hash appended, so distinct texts stay distinct. */
+/**
+ * Converts text to a name that contains only `A-Z a-z 0-9 _ . : -`. If the text has to be changed, a hash is appended,
+ * so that distinct inputs stay distinct.
+ */
 export function identifier(text: string): string {
   const name = text.slice(0, MAX_IDENTIFIER_LENGTH).replace(/[^\w.:-]/g, "_");
   if (name === text && name !== "" && !HASH_SUFFIX.test(name)) return name;
   return `${name}__${createHash("sha256").update(text).digest("hex").slice(0, HASH_DIGITS)}`;
 }
 
-/** One argument of an nginx directive. @throws if nginx cannot express the text */
+/** Quotes text as one argument of an nginx directive. @throws if nginx cannot express the text */
 export function quoteNginx(text: string): string {
   if (PLAIN_WORD.test(text)) return text;
   if (text.includes("$") || text.includes("\0")) {
@@ -24,7 +27,7 @@ export function quoteNginx(text: string): string {
   return doubleQuoted(text);
 }
 
-/** One argument of an HAProxy keyword. @throws if HAProxy cannot express the text */
+/** Quotes text as one argument of an HAProxy keyword. @throws if HAProxy cannot express the text */
 export function quoteHaproxy(text: string): string {
   if (PLAIN_WORD.test(text)) return text;
   if (text === "" || text.includes("\0")) {

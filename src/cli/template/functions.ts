@@ -1,4 +1,4 @@
-/** What templates can call: `services`, `key`, `keys`, `env`, and the functions of `escape.ts`. */
+/** The functions that templates can call: `services`, `key`, `keys`, `env`, and those in `escape.ts`. */
 import { isUtf8 } from "node:buffer";
 import { isIP } from "node:net";
 import type { Instance, InstanceFilter } from "../../client/discovery/registry/instance.ts";
@@ -20,15 +20,15 @@ export interface TemplateInstance extends Instance {
   readonly endpoint: string;
 }
 
-/** A key and its value, as texts. */
+/** A key and its value, decoded as text. */
 export interface TemplateKey {
   readonly key: string;
-  /** What is behind the prefix. */
+  /** The key without the prefix. */
   readonly name: string;
   readonly value: string;
 }
 
-/** Names of all that templates can call. */
+/** The names of all functions that templates can call. */
 export const FUNCTION_NAMES: readonly string[] = [
   "services",
   "key",
@@ -51,12 +51,12 @@ const FILTER: Spec<TemplateFilter> = {
   resolvable: is.boolean,
 };
 
-/** Ends a rendering whose text would be of no use, because something is not known yet. */
+/** Thrown to abort a render that needs data which has not been loaded yet. */
 class NotLoadedError extends Error {}
 
 /**
- * @param variables of the environment
- * @param skipped receives a note for each instance that `services` leaves out because it would break the file
+ * @param variables the environment variables
+ * @param onSkipped receives a message for each instance that `services` omits because it would break the file
  */
 export function createTemplateFunctions(
   sources: Sources,

@@ -2,7 +2,7 @@
 import dns from "node:dns/promises";
 import { setTimeout as delay } from "node:timers/promises";
 
-/** The longest that a first lookup delays rendering. */
+/** The maximum time for which the first lookup can delay rendering. */
 const FIRST_LOOKUP_MS = 2_000;
 const RECHECK_MS = 10_000;
 

@@ -1,12 +1,13 @@
 /**
- * A command that has not succeeded since a file was replaced. An empty file beside that one says so, for the process that comes
- * after this one: it finds nothing new in the text, and would not run the command.
+ * Records that the reload command has not succeeded since a destination file was replaced. The marker is an empty file,
+ * `.quorate-<file>.owed`, next to the destination. Without it, a restarted process would find the contents unchanged
+ * and skip the command.
  */
 import { access, rm, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { resolveTarget } from "../replace-file.ts";
 
-/** Before the file is replaced: to run the command once too often does no harm. */
+/** Creates the marker. Call this before replacing the file: a crash in between causes only a harmless extra reload. */
 export async function markReloadPending(destination: string): Promise<void> {
   await writeFile(await markerPath(destination), "");
 }

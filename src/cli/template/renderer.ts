@@ -1,16 +1,18 @@
 /**
- * Keeps files that are made of templates as the store says they should be.
+ * Keeps files rendered from templates up to date with the store.
  *
- *     something changed ─▶ quiet for a while ─▶ rendered ─▶ another text? ─▶ new file ─▶ checked ─▶ in place ─▶ command
- *          ▲                                                                    │           │                    │
- *          └──────────── tried again, later and later, until it succeeds ◀──────┴───────────┴────────────────────┘
+ *     change ─▶ debounce ─▶ render ─▶ if different: write temporary file ─▶ check ─▶ rename ─▶ reload command
  *
- * Promises: a file has at any time a whole text that its check has passed, or the one it had before; the command runs
- * after the files were replaced, one at a time, and again until it succeeds, if need be by the next process; what was seen last
- * stays while the store cannot be reached.
+ * If the write, the check or the command fails, it is retried with exponential backoff until it succeeds.
  *
- * Does not promise that two files are replaced at the same moment, nor that all that a text says is of one revision: each
- * service, key and prefix is.
+ * Guarantees:
+ * - A file always has either its previous contents or complete new contents that passed the check.
+ * - The command runs after the files are replaced, and never concurrently with itself. It is retried until it succeeds,
+ *   by the next process if necessary.
+ * - While the store is unreachable, the files keep the last known state.
+ *
+ * Several files are not replaced atomically, and one file may combine data from different revisions. Each service, key
+ * and prefix is read at a single revision.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { Backoff } from "../../client/connection/backoff.ts";
@@ -25,7 +27,7 @@ import { clearPendingReload, isReloadPending, markReloadPending } from "./pendin
 import { runShell, shellQuote } from "./shell-command.ts";
 import { Sources } from "./sources.ts";
 
-/** A template, and the file that is made of it. */
+/** A template and the file that it is rendered to. */
 export interface Output {
   readonly template: Template;
   readonly destination: string;
@@ -33,18 +35,21 @@ export interface Output {
 
 export interface RendererOptions {
   readonly outputs: readonly Output[];
-  /** A line of shell that a new file has to pass; `{}` in it is the file's path. Null: none. */
+  /** A shell command that validates a new file, or null for no check. `{}` is replaced with the file's path. */
   readonly check: string | null;
-  /** A line of shell, run when files were replaced. Null: none. */
+  /** A shell command to run after files are replaced, or null for none. */
   readonly exec: string | null;
-  /** How long nothing may have changed before files are written, ms; what never rests is written after ten times that. */
+  /**
+   * Files are written after this long without a change. If changes continue, they are written after ten times this
+   * long.
+   */
   readonly debounceMs: number;
-  /** For the check and the command, each time, ms. */
+  /** The timeout for each run of `check` or `exec`. */
   readonly timeoutMs: number;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Told of each file that was replaced. */
+  /** Called for each file that was replaced. */
   readonly onReplaced: (destination: string) => void;
-  /** A note for people, without the end of its line. */
+  /** Prints a message for the user. `line` has no trailing newline. */
   readonly note: (line: string) => void;
 }
 
@@ -56,14 +61,17 @@ export class Renderer implements Disposable {
   readonly #sources: Sources;
   readonly #notifier = new Notifier();
   readonly #backoff: Backoff;
-  /** Grows with each change of what templates were told. */
+  /** Incremented whenever data that the templates use changes. */
   #changes = 0;
-  /** The changes that are in the texts that were rendered last. */
+  /** The value of `#changes` at the last complete render. */
   #rendered = 0;
   #failure: { readonly error: unknown } | null = null;
-  /** Files were replaced, and the command has not succeeded since; null: who was here before has not been asked. */
+  /**
+   * True if files were replaced and the command has not succeeded since. Null until the markers of a previous process
+   * have been checked.
+   */
   #isReloadPending: boolean | null = null;
-  /** What was said last of each file and of the command; the same is not said again. */
+  /** The last error printed for each template, file and the command, used to suppress repeats. */
   readonly #lastErrors = new Map<string, string>();
   /** Notes about the instances that the last rendering skipped. */
   #skipped: ReadonlySet<string> = new Set();
@@ -81,15 +89,18 @@ export class Renderer implements Disposable {
   }
 
   /**
-   * Renders, writes and runs the command once, as soon as all is known.
-   * @returns whether all succeeded; false also when `signal` was aborted before
-   * @throws what the store refuses
+   * Waits until all data is loaded, then renders, writes and runs the command once.
+   * @returns true if every step succeeded; false if one failed or `signal` was aborted first
+   * @throws the store's error if it rejects a watch
    */
   async once(signal: AbortSignal): Promise<boolean> {
     return (await this.#update(signal)) === "done";
   }
 
-  /** Goes on until `signal` is aborted. @throws what the store refuses */
+  /**
+   * Keeps the files up to date until `signal` is aborted.
+   * @throws the store's error if it rejects a watch
+   */
   async forever(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const outcome = await this.#update(signal);
@@ -110,7 +121,10 @@ export class Renderer implements Disposable {
     this.#notifier.notifyAll();
   }
 
-  /** @returns "owed": something failed that may succeed later; "wrong": only a change can mend it */
+  /**
+   * @returns "retry" after a failure that may be temporary; "invalid" if a template failed to render, which only a
+   * change in the data can fix
+   */
   async #update(signal: AbortSignal): Promise<"done" | "retry" | "invalid"> {
     const texts = await this.#render(signal);
     if (texts === null) return "retry";
@@ -125,7 +139,10 @@ export class Renderer implements Disposable {
     return needsRetry ? "retry" : hasRenderError ? "invalid" : "done";
   }
 
-  /** All texts, null for one that cannot be made; null: aborted before all was known. */
+  /**
+   * Renders all templates once their data is loaded. A template that fails maps to null. Returns null if `signal` is
+   * aborted first.
+   */
   async #render(signal: AbortSignal): Promise<ReadonlyMap<Output, string | null> | null> {
     for (;;) {
       if (this.#failure !== null) throw this.#failure.error;
@@ -183,7 +200,7 @@ export class Renderer implements Disposable {
     }
   }
 
-  /** Whether another process has replaced files, and ended before the command had succeeded. */
+  /** Returns true if a previous process replaced files and exited before the command succeeded. */
   async #hasReloadMarker(): Promise<boolean> {
     const { exec, outputs } = this.#options;
     if (exec === null) return false;
@@ -195,12 +212,13 @@ export class Renderer implements Disposable {
     if (exec === null) return true;
     const reason = await runShell(exec, { env, timeoutMs }).catch(oneLine);
     this.#isReloadPending = reason !== null;
-    // What cannot be taken away lets the next process run it once more.
+    // If a marker cannot be removed, the next process merely runs the command once more.
     if (reason === null) await Promise.allSettled(outputs.map(({ destination }) => clearPendingReload(destination)));
     this.#reportError("command", reason === null ? null : `${exec}: ${reason}; will retry`);
     return reason === null;
   }
 
+  /** Prints `line` unless it repeats the last error for `subject`. Null clears that error. */
   #reportError(subject: string, line: string | null): void {
     if (line === null) {
       this.#lastErrors.delete(subject);
@@ -211,7 +229,7 @@ export class Renderer implements Disposable {
     this.#options.note(line);
   }
 
-  /** Until nothing has changed for a while. */
+  /** Waits until there has been no change for `debounceMs`, but at most `MAX_DEBOUNCE_PERIODS` times that long. */
   async #debounce(signal: AbortSignal): Promise<void> {
     const { debounceMs } = this.#options;
     const deadline = performance.now() + MAX_DEBOUNCE_PERIODS * debounceMs;
@@ -225,7 +243,7 @@ export class Renderer implements Disposable {
   }
 }
 
-/** Until something has happened, `ms` have passed, or `signal` is aborted. */
+/** Waits until `event` resolves, `ms` have passed, or `signal` is aborted. */
 async function waitForEvent(event: Promise<void>, signal: AbortSignal, ms: number | null = null): Promise<void> {
   const finished = new AbortController();
   const combinedSignal = AbortSignal.any([signal, finished.signal]);

@@ -1,12 +1,12 @@
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { ProcessGroup } from "../run-under-lock/process-group.ts";
 
-/** From SIGTERM to SIGKILL for a command that takes too long, ms. */
+/** The time between SIGTERM and SIGKILL for a command that has timed out. */
 const GRACE_MS = 5_000;
 
 /**
- * Runs a line of shell, with this process' standard streams, and ends it with all it has started when it takes too long.
- * @returns why it failed; null: it ended with 0
+ * Runs a shell command with this process's standard streams. On timeout, terminates its whole process group.
+ * @returns the reason for the failure, or null if the exit code was 0
  */
 export async function runShell(
   line: string,
@@ -28,7 +28,10 @@ export async function runShell(
   }
 }
 
-/** A word of shell that means exactly this text; one that needs no quotes has none, so that it may stand between others'. */
+/**
+ * Quotes text as a single shell word. Text that needs no quoting is returned unchanged, so that it also works inside
+ * the user's own quotes.
+ */
 export function shellQuote(text: string): string {
   if (/^[\w./-]+$/.test(text)) return text;
   return `'${text.replaceAll("'", `'\\''`)}'`;

@@ -1,26 +1,26 @@
 /**
- * What templates were told of services and keys, kept up to date: a watch for each service, key and prefix that a template
- * asked for while it was rendered last.
+ * Caches the data that templates read, and keeps it up to date with one watch for each service, key and prefix used in
+ * the last render.
  *
- *     begin ─▶ a template asks ─▶ known: told        not known yet: a watch begins, and the text is of no use
- *       ▲                                                                     │
- *       └───────────────────── changed() ◀── its first state, each later one ─┘
+ * A render calls `beginRender()` and then reads its data. The first read of a source starts a watch and returns null,
+ * and the output of that render is discarded. The watch calls `changed()` with its initial state and after every
+ * update, which triggers another render.
  */
 import type { Instance } from "../../client/discovery/registry/instance.ts";
 import { type Library, type Pairs, watchPairs } from "./backend.ts";
 import { watchHostName } from "./host-names.ts";
 
 interface Source {
-  /** Null: not known yet. */
+  /** Null until the first state is loaded. */
   state: unknown;
   isUsed: boolean;
   readonly controller: AbortController;
 }
 
 export interface SourceEvents {
-  /** Something that was asked for is known, or is another. */
+  /** Called when a source is first loaded, and whenever it changes. */
   changed(): void;
-  /** It will never be known: the store is closed, or does not let this user look. */
+  /** Called when a watch fails permanently, for example because the store is closed or denies access. */
   failed(error: unknown): void;
 }
 
@@ -34,18 +34,18 @@ export class Sources implements Disposable {
     this.#events = events;
   }
 
-  /** Templates are about to ask for what they need. */
+  /** Marks all sources as unused, before the templates are rendered. */
   beginRender(): void {
     for (const source of this.#sources.values()) source.isUsed = false;
   }
 
-  /** Whether all that they have asked for since is known. */
+  /** True if every source that was read since `beginRender()` is loaded. */
   get isComplete(): boolean {
     for (const { isUsed, state } of this.#sources.values()) if (isUsed && state === null) return false;
     return true;
   }
 
-  /** They have asked for all: what they did not ask for is watched no longer. */
+  /** Stops watching the sources that were not read since `beginRender()`. */
   dropUnused(): void {
     for (const [name, source] of this.#sources) {
       if (source.isUsed) continue;
@@ -54,7 +54,10 @@ export class Sources implements Disposable {
     }
   }
 
-  /** All instances of a service, in whatever state; null: not known yet. @throws QuorateError if the name is none */
+  /**
+   * Returns all instances of a service in any state, or null if they are not loaded yet. An invalid service name is
+   * reported through `failed`.
+   */
   instances(service: string): readonly Instance[] | null {
     return this.#read(`service ${service}`, async (source) => {
       const { signal } = source.controller;
@@ -64,19 +67,19 @@ export class Sources implements Disposable {
     });
   }
 
-  /** Whether a host name resolves on this machine; null: not known yet. */
+  /** Returns whether a host name resolves on this machine, or null until the first result is available. */
   resolves(host: string): boolean | null {
     return this.#read(`host ${host}`, (source) =>
       watchHostName(host, source.controller.signal, (resolves) => this.#setState(source, resolves)),
     );
   }
 
-  /** One key: with it, if it is there. */
+  /** Returns a map that contains the key if it exists, or null if it is not loaded yet. */
   key(key: string): Pairs | null {
     return this.#pairs(key, false);
   }
 
-  /** All keys that begin with a prefix. */
+  /** Returns all keys with the prefix, or null if they are not loaded yet. */
   prefix(prefix: string): Pairs | null {
     return this.#pairs(prefix, true);
   }
@@ -93,7 +96,10 @@ export class Sources implements Disposable {
     });
   }
 
-  /** @param watch tells the source its states, until it is over */
+  /**
+   * Returns a source's state, or null if it is not loaded yet. Starts the watch on first use.
+   * @param watch updates the source's state until its controller is aborted
+   */
   #read<T>(name: string, watch: (source: Source) => Promise<void>): T | null {
     const existing = this.#sources.get(name);
     if (existing !== undefined) {

@@ -35,7 +35,7 @@ export function addUi(program: Command, terminal: Terminal): void {
     ["quorate ui", "quorate ui --endpoints 10.0.0.1:2379 --port 8080 --read-only"],
   );
   command.action(async ({ host, port, readOnly = false, allowedHosts }: UiSettings) => {
-    // Node would listen on all interfaces.
+    // With an empty host, Node would listen on all interfaces.
     if (host.trim() === "") throw usageError("--host is empty: specify an address, or omit the flag");
     const connection = connectionOf(command, terminal);
     const endpoints = connection.endpoints.map(({ text }) => text);

@@ -70,7 +70,7 @@ function endpointText(url: string | URL): string {
     throw invalidArgument("connect: an endpoint contains credentials: pass them as { user: { name, password } }");
   if (typeof url === "string") return url;
   if (socketPathOf(url.href) !== null) return decodeURI(url.href);
-  // A URL object drops the port that is its scheme's default.
+  // `URL.port` is empty if the port is the scheme's default.
   const port = url.port || (url.protocol === "https:" ? "443" : "80");
   return `${url.protocol}//${url.hostname}:${port}${url.pathname.replace(/^\/$/, "")}${url.search}${url.hash}`;
 }

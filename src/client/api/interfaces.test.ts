@@ -12,7 +12,7 @@ type Complete = neutral.CoordinationClient &
   neutral.CounterProvider &
   neutral.RateLimiterProvider;
 
-test("Quorate satisfies the neutral interfaces and its stated takeover time", async () => {
+test("Quorate satisfies the backend-neutral interfaces, and replaces a crashed lock holder within takeoverMs", async () => {
   const world = new MemoryWorld();
   const { store, process } = world.client();
   const q: Complete = new Quorate(store, { sessionTtlMs: 3_500 });
@@ -22,7 +22,7 @@ test("Quorate satisfies the neutral interfaces and its stated takeover time", as
   assert.ok((await world.runUntil(next)).fence > first.fence);
 });
 
-test("connect names the entry point for another backend's URL", async () => {
+test("connect rejects another backend's URL and names the entry point to import", async () => {
   await assert.rejects(connect("rediss://:secret@127.0.0.1"), {
     code: "INVALID_ARGUMENT",
     message: /"quorate\/redis"/,

@@ -2,7 +2,7 @@ import type { Store } from "../connection/store.ts";
 import { defaultStorages } from "../files/default-storage.ts";
 import type { FileStorage } from "../files/storage.ts";
 
-/** Makes a folder of the data directory the default storage of `q.files`. */
+/** Makes the `files` subdirectory of the data directory the default storage of `q.files`. */
 export function storeFilesIn(dataDir: string, store: Store): void {
   let storage: Promise<FileStorage> | undefined;
   defaultStorages.set(store, () => {

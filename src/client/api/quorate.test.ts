@@ -15,12 +15,12 @@ function setUp() {
   return { world, client };
 }
 
-test("a guarded write is made by the holder, and refused when another has it, however late it comes", async () => {
+test("a guarded write succeeds for the lock holder, and a delayed one is rejected after another client has acquired the lock", async () => {
   const { world, client } = setUp();
   const [one, two] = [client(), client()];
   const first = await world.runUntil(one.q.lock("a").acquire());
   await world.runUntil(one.q.guard(first).put("paid", "1"));
-  // The check on this side passes, and then the process stops while the write is under way.
+  // The client-side check passes, and then the process is paused while the write is in flight.
   one.store.faults.latencyMs = () => 20_000;
   const stale = new Outcome(one.q.guard(first).put("paid", "stale"));
   one.process.pause();
@@ -34,7 +34,7 @@ test("a guarded write is made by the holder, and refused when another has it, ho
   await assert.rejects(one.q.guard(first).put("paid", "later"), { code: "SESSION_LOST" });
 });
 
-test("what is guarded by a key that somebody deleted is refused with FENCED", async () => {
+test("a guarded write fails with FENCED if the key of one of its locks was deleted", async () => {
   const { world, client } = setUp();
   const { q } = client();
   const lock = await world.runUntil(q.lock("a").acquire());
@@ -50,7 +50,7 @@ test("what is guarded by a key that somebody deleted is refused with FENCED", as
   assert.throws(() => q.guard(), { code: "INVALID_ARGUMENT" });
 });
 
-test("a guarded transaction tells its own conditions from the guard's", async () => {
+test("a guarded transaction whose own condition fails runs its else branch instead of failing with FENCED", async () => {
   const { world, client } = setUp();
   const { q } = client();
   const lock = await world.runUntil(q.lock("a").acquire());
@@ -64,7 +64,7 @@ test("a guarded transaction tells its own conditions from the guard's", async ()
   await assert.rejects(q.guard(lock).commit(transaction), { code: "RELEASED" });
 });
 
-test("recipes of one program share a session; closing gives all up and leaves nothing behind", async () => {
+test("a client's recipes share sessions; close releases everything held and revokes the leases", async () => {
   const { world, client } = setUp();
   const { q, store } = client();
   const lock = await world.runUntil(q.lock("a").acquire());
@@ -87,7 +87,7 @@ test("recipes of one program share a session; closing gives all up and leaves no
   assert.deepEqual(world.keys(), ["counter/c//value"]);
 });
 
-test("every recipe is there under its name", async () => {
+test("the client's factory methods return working recipes", async () => {
   const { world, client } = setUp();
   const { q } = client();
   const session = await world.runUntil(q.session({ ttlMs: 60_000 }));
@@ -109,7 +109,7 @@ test("every recipe is there under its name", async () => {
   await world.runUntil(session.close());
 });
 
-test("who waits in vain is told what for", async () => {
+test("a timeout error names the resource that the call was waiting for", async () => {
   const { world, client } = setUp();
   const [one, { q }] = [client().q, client()];
   const held = [one.lock("a").acquire(), one.rankedElection("a").campaign({ number: 1 })];
@@ -132,7 +132,7 @@ test("who waits in vain is told what for", async () => {
   }
 });
 
-test("who is told of changes may stop while there are none", async () => {
+test("return() ends a watch or observe generator that is waiting for a change", async () => {
   const { world, client } = setUp();
   const { q } = client();
   const generators: Readonly<Record<string, AsyncGenerator<unknown, void, undefined>>> = {
@@ -149,12 +149,12 @@ test("who is told of changes may stop while there are none", async () => {
   }
 });
 
-test("time that is over is told as such, not as a signal that the caller never gave", async () => {
+test("an expired timeout is reported as TIMEOUT, not as ABORTED", async () => {
   const { world, client } = setUp();
   const { q, store } = client();
   const limiter = q.rateLimiter("r", { limit: 5, windowMs: 60_000 });
   await world.runUntil(limiter.tryAcquire());
-  // The window is read, and then no member can be reached.
+  // The rate limiter reads the window, and then the cluster becomes unreachable.
   let messages = 0;
   store.faults.latencyMs = () => {
     messages += 1;

@@ -1,19 +1,20 @@
 /**
- * Everything that a program does with a store, in one place.
+ * The `Quorate` client, the single entry point to all features of a store.
  *
- * The room `client/coordination/` is for recipes: what programs do together, made of keys, leases, transactions and watches, on
- * `client/connection/store.ts` alone. Each says in its header what it promises, what not, how it fails, and its keys. Must not know:
- * how a store reaches its members; a clock other than the store's; any global state.
+ * `client/coordination/` contains the recipes: coordination primitives built from keys, leases, transactions and
+ * watches. The header of each file states its guarantees, non-guarantees, failure modes and key layout. Recipes access
+ * the cluster only through `client/connection/store.ts`. They must not depend on how a store reaches its members, on
+ * any clock but the store's, or on global state.
  *
- *     session.ts ── exactly-once-writer.ts        a lease as an object; writes whose outcome becomes known
- *        │  shared-session.ts, admission.ts  one for all recipes, replaced when lost
- *        ├─ wait-queue.ts, acquirer.ts, hold.ts    fair lines, and what is held
+ *     session.ts ── exactly-once-writer.ts       wraps a lease; resolves unknown write outcomes
+ *        │  shared-session.ts, with-session.ts   one session for all recipes, replaced when lost
+ *        ├─ wait-queue.ts, acquirer.ts, hold.ts  FIFO wait queues and held resources
  *        │     mutex, read-write-lock, semaphore, multi-lock, election, ranked-election, double-barrier
- *        ├─ exactly-once-key.ts                      one key, each change exactly once
+ *        ├─ exactly-once-key.ts                  one key with exactly-once updates
  *        │     counter, high-rate-counter, sharded-counter, atomic-value, latch, block-ids
- *        ├─ membership, snowflake-ids        keys of a session
- *        ├─ barrier, rate-limiter            keys alone
- *        └─ guard.ts                         writes that check what is held
+ *        ├─ membership, snowflake-ids            keys attached to a session
+ *        ├─ barrier, rate-limiter                keys that need no session
+ *        └─ guard.ts                             writes that are conditional on holding a resource
  */
 
 import { checkOptions, nested, type Rule, rule, type Spec } from "../../shared/arguments/check.ts";
@@ -93,8 +94,9 @@ const holdList: Rule = is.arrayOf(
 );
 
 /**
- * Of the session that counters share. Longer than an outage: as long as it lives, a change whose answer was lost is found
- * out. Nothing that others wait for hangs on it.
+ * TTL of the session that counters and other exactly-once writers share. It is meant to outlast an outage, because the
+ * outcome of a write whose response was lost can be determined only while the session is alive. The long TTL is
+ * harmless: no other client waits for a key that is attached to this session.
  */
 const WRITER_TTL_MS = 600_000;
 
@@ -110,7 +112,7 @@ const WRITER_TTL_MS = 600_000;
  */
 export class Quorate implements AsyncDisposable {
   readonly store: Store;
-  /** What this backend offers and guarantees, for code that also runs on other backends. */
+  /** The features and guarantees of this backend, for code that also runs on other backends. */
   readonly capabilities: Capabilities;
   /** The key-value API. Writes strings or bytes and reads strings; use `kv.of(codec)` for other types. */
   readonly kv: Kv;
@@ -171,7 +173,7 @@ export class Quorate implements AsyncDisposable {
     return new Election(this.#session, name, options);
   }
 
-  /** Returns a leader election in which the candidate with the highest number leads. */
+  /** Returns a leader election in which the candidate with the highest rank leads. */
   rankedElection(name: string, options?: RankedElectionOptions): RankedElection {
     return new RankedElection(this.#session, name, options);
   }
@@ -233,7 +235,10 @@ export class Quorate implements AsyncDisposable {
     return new RateLimiter(this.store, name, options);
   }
 
-  /** Returns a durable queue: one consumer at a time holds a message until it is acknowledged. Strings by default. */
+  /**
+   * Returns a durable queue. One consumer at a time holds a message until it is acknowledged. Messages are strings
+   * unless you pass a codec.
+   */
   queue(name: string, options?: QueueOptions): Queue<Encoded, string>;
   queue<In, Out>(name: string, options: QueueOptions & { readonly codec: Codec<In, Out> }): Queue<In, Out>;
   queue(
@@ -259,7 +264,10 @@ export class Quorate implements AsyncDisposable {
     return this.transactions.run(work, options);
   }
 
-  /** Returns a durable topic: each message goes to one member of every consumer group. Strings by default. */
+  /**
+   * Returns a durable topic. Each message is delivered to one member of every consumer group. Messages are strings
+   * unless you pass a codec.
+   */
   topic(name: string, options?: TopicOptions): Topic<Encoded, string>;
   topic<In, Out>(name: string, options: TopicOptions & { readonly codec: Codec<In, Out> }): Topic<In, Out>;
   topic(
@@ -294,7 +302,10 @@ export class Quorate implements AsyncDisposable {
     return Session.open(this.store, options, call);
   }
 
-  /** Returns a guard that writes only while all of `held` are held. @throws QuorateError `INVALID_ARGUMENT` if empty */
+  /**
+   * Returns a guard whose writes succeed only while every resource in `held` is still held.
+   * @throws QuorateError `INVALID_ARGUMENT` if `held` is empty
+   */
   guard(...held: readonly (Hold | MultiHold)[]): Guard {
     holdList(held, "q.guard", "held");
     const holds = held.flatMap((hold) => ("locks" in hold ? [...hold.locks.values()] : [hold]));

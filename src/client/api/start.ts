@@ -12,7 +12,7 @@ import { QUORATE, Quorate, type QuorateOptions } from "./quorate.ts";
 export interface StartOptions extends StartStoreOptions, QuorateOptions {
   /**
    * Lets several processes of one user on one machine open the same `dataDir`. One hosts the member, the others attach
-   * over a Unix socket, and one of them takes over when the host ends. Set it in every process. It cannot be combined
+   * over a Unix socket, and one of them takes over when the host exits. Set it in every process. It cannot be combined
    * with cluster, listener or TLS options. Default: false.
    */
   readonly shared?: boolean;
@@ -65,7 +65,7 @@ export async function start(options: StartOptions = {}): Promise<Quorate> {
     pick<EmbeddedMemberOptions>(checked, EMBEDDED_MEMBER),
   );
   const store = await startStore(pick(checked, START_STORE));
-  // A member that accepts peers may have gained some, and they cannot read its disk.
+  // A member that listens for peers may have been joined by others, which cannot read its disk.
   if (initialCluster.length === 1 && listenPeerUrls.length === 0) storeFilesIn(dataDir, store);
   return new Quorate(store, pick(checked, QUORATE));
 }

@@ -1,5 +1,5 @@
 /**
- * What a file says that `quorate worker FILE` runs: which types of tasks, and who does them.
+ * Types for the module that `quorate worker FILE` runs. The module maps task types to their handlers.
  *
  * @example
  * ```ts
@@ -17,18 +17,21 @@ import type { TaskWorkerOptions } from "../work/tasks/task-worker.ts";
 import type { TaskHandler, TaskOptions } from "../work/tasks/tasks.ts";
 import type { Quorate } from "./quorate.ts";
 
-/** Any handler: what it takes and keeps is its own business. */
+/** A task handler with any input, result and checkpoint type. */
 export type AnyTaskHandler = TaskHandler<never, unknown, never>;
 
-/** A handler, and how tasks of its type are worked on. */
+/** A task handler together with the task and worker options for its task type. */
 export interface TaskWork extends TaskOptions, TaskWorkerOptions {
   readonly handler: AnyTaskHandler;
   /** Validates each input before the handler runs. */
   readonly schema?: StandardSchema;
 }
 
-/** By the types' names. */
+/** Task handlers, keyed by the name of the task type. */
 export type TaskHandlers = Readonly<Record<string, AnyTaskHandler | TaskWork>>;
 
-/** The default export: handlers, or what makes them of the program's hold on the store, before any task is taken. */
+/**
+ * The default export of a worker module: the handlers, or a function that creates them from the client. The function is
+ * called before the worker claims any task.
+ */
 export type WorkerModule = TaskHandlers | ((q: Quorate) => TaskHandlers | Promise<TaskHandlers>);

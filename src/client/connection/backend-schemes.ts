@@ -9,7 +9,10 @@ const SCHEMES: Record<BackendName, readonly string[]> = {
   kafka: ["kafka", "kafkas"],
 };
 
-/** The backend that a URL's scheme names, whatever its suffix (`redis+cluster://`). Undefined for Quorate and etcd. */
+/**
+ * Returns the backend for a URL's scheme, ignoring any suffix (`redis+cluster://`). Returns undefined for Quorate and
+ * etcd.
+ */
 export function backendOfUrl(url: string): BackendName | undefined {
   const scheme = /^\s*([a-z\d]+)(?:[+-][a-z+-]+)?:\/\//i.exec(url)?.[1]?.toLowerCase() ?? "";
   return (Object.keys(SCHEMES) as BackendName[]).find((backend) => SCHEMES[backend].includes(scheme));

@@ -1,6 +1,6 @@
 import type { Random } from "../../environment.ts";
 
-/** Pauses between attempts: each about twice the last, up to a limit, with chance so that many clients do not march in step. */
+/** Exponential backoff with an upper limit. Jitter keeps clients from retrying at the same time. */
 export class Backoff {
   readonly #random: Random;
   readonly #initialMs: number;
@@ -13,14 +13,17 @@ export class Backoff {
     this.#maxMs = maxMs;
   }
 
-  /** The next pause, ms: between half and all of first, 2 first, 4 first, ... */
+  /**
+   * Returns the next delay in ms: 50-100% of a value that starts at `initialMs` and doubles with each call, up to
+   * `maxMs`.
+   */
   next(): number {
     const delayMs = Math.min(this.#maxMs, this.#initialMs * 2 ** Math.min(this.#failures, 30));
     this.#failures++;
     return delayMs * (0.5 + this.#random.uint32() / 2 ** 33);
   }
 
-  /** Something worked. */
+  /** Resets the delay to its initial value. Call it after a success. */
   reset(): void {
     this.#failures = 0;
   }

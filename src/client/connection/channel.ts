@@ -1,8 +1,8 @@
 /**
- * How a store reaches one member: calls and streams, in whatever way bytes travel there.
+ * The transport interface between a store and one member: unary calls and streams.
  *
- * `remote/` is written on this alone, so gRPC over a socket, messages to a worker thread and the simulator's lines are
- * exchanged for each other. A channel does not retry, does not reconnect, and knows no other member.
+ * `remote/` depends only on this interface, so gRPC over a socket, a worker thread's message port and simulated links
+ * are interchangeable. A channel does not retry, reconnect or fail over to another member.
  */
 import { type GrpcStatus, QuorateError, type QuorateErrorOptions } from "../../errors.ts";
 import type { Method } from "../../shared/wire/methods.ts";
@@ -84,11 +84,13 @@ export interface Channel {
 export interface Dialler {
   readonly endpoint: string;
   /**
-   * The network address that it connects to, such as `10.0.0.1:2379`. Any cluster may listen there, so a store checks the
-   * cluster ID before it uses a connection. Without an address, the store checks only the headers of responses.
+   * The network address to connect to, such as `10.0.0.1:2379`. Any cluster may be listening there, so a store checks
+   * the cluster ID before it uses a connection. Without an address, the store checks only the headers of responses.
    */
   readonly address?: string;
-  /** For a host name: returns a dialler, with its `address`, for each address that the name has now. */
+  /**
+   * Resolves the endpoint's host name. Returns a dialler, with `address` set, for each of the name's current addresses.
+   */
   readonly resolve?: () => Promise<readonly Dialler[]>;
   /** Resolves when the connection is ready, or rejects with the reason within `timeoutMs`. */
   dial(timeoutMs: number, signal?: AbortSignal): Promise<Channel>;

@@ -1,22 +1,28 @@
 /**
- * For code that remembers revisions, leases or values of a store: all of them become invalid when the cluster behind the
- * store is replaced or restored from a backup. `remote/cluster-identity.ts` detects that.
+ * Helpers for code that caches a store's revisions, leases or values. All of these become invalid when the cluster is
+ * replaced or restored from a backup, which `remote/cluster-identity.ts` detects.
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { Store } from "./store.ts";
 
-/** Grows each time the store finds its cluster replaced. Keep it with a cached value, and compare before using the value. */
+/**
+ * Returns a counter that increases each time the store detects that its cluster was replaced. Save it with a cached
+ * value, and compare it before using the value.
+ */
 export function clusterGeneration(store: Store): number {
   return store.clusterGeneration ?? 0;
 }
 
-/** The `cause` of the errors that end watches and sessions. */
+/** Creates the `cause` of the errors that end watches and sessions after a cluster change. */
 export function clusterChanged(evidence: string): QuorateError {
   const message = `the cluster was replaced or restored from a backup (${evidence})`;
   return new QuorateError("CLUSTER_CHANGED", GrpcStatus.aborted, message);
 }
 
-/** Ends a watch. The code is `COMPACTED` because consumers recover from both in the same way. */
+/**
+ * Creates the error that ends a watch after a cluster change. The code is `COMPACTED` because consumers recover in the
+ * same way as after a compaction.
+ */
 export function historyLost(cause: QuorateError): QuorateError {
   const message = `${cause.message}: read the keys again, and watch from that revision`;
   return new QuorateError("COMPACTED", GrpcStatus.outOfRange, message, { cause });

@@ -31,11 +31,12 @@ export const CONNECT_STORE: Spec<ConnectStoreOptions> = {
 };
 
 /**
- * A store in a cluster of Quorate or etcd, once a first member is reached; from then on it looks for members by itself.
+ * Connects to a Quorate or etcd cluster, and resolves when the first member is reached. After that, the store
+ * reconnects and fails over automatically.
  *
- * @param endpoints `127.0.0.1:2379`, `http://…`, `https://…`; several as a list, or separated by commas
- * @throws QuorateError UNAVAILABLE if no member is reached in time, with what each endpoint said; ABORTED;
- *   INVALID_ARGUMENT naming the endpoint or option that cannot be used
+ * @param endpoints `127.0.0.1:2379`, `http://…` or `https://…`; pass several as an array or separated by commas
+ * @throws QuorateError UNAVAILABLE, with each endpoint's error, if no member is reached in time; ABORTED;
+ * INVALID_ARGUMENT for an invalid endpoint or option
  * @example
  * ```ts
  * await using store = await connectStore(["http://10.0.0.1:2379", "http://10.0.0.2:2379"]);
@@ -46,7 +47,7 @@ export async function connectStore(
   options: ConnectStoreOptions = {},
 ): Promise<Store> {
   const { connectTimeoutMs = 5_000, signal, user } = options;
-  // `busy` below holds the process, while somebody waits for a call or a watch.
+  // The sockets need not keep the process alive: `busy` below does that while a call or watch is pending.
   const diallers = parseEndpoints(endpoints).map((endpoint) => grpcDialler(endpoint, options, false));
   const store = new RemoteStore({
     ...pick<Partial<RemoteLimits>>(options, LIMITS),
@@ -75,7 +76,10 @@ export async function connectStore(
   }
 }
 
-/** Timers of `nodeClock` hold no process, so one that only waits for a call or a watch would end in the midst of it. */
+/**
+ * Returns a callback that keeps the process alive while `isBusy` is true. By default `nodeClock` timers do not, so a
+ * process that only waits for a call or a watch would exit early.
+ */
 export function holdProcess(): (isBusy: boolean) => void {
   let timer: NodeJS.Timeout | undefined;
   return (isBusy) => {

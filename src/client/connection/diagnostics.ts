@@ -1,9 +1,10 @@
 /**
- * What a store, and what is built on it, tells whoever wants to look: in Node, the channels of `node:diagnostics_channel` of
- * the same names (`node-diagnostics.ts`). `docs/diagnostics.md` is the page for users.
+ * Diagnostic events published by a store and the features built on it. On Node, they go to the
+ * `node:diagnostics_channel` channels of the same names (`node-diagnostics.ts`). `docs/diagnostics.md` documents them
+ * for users.
  *
- * Free when nobody listens: a message is made only behind a look at `hasSubscribers`. What listeners do or throw changes
- * nothing here.
+ * A message is built only if `hasSubscribers` is true, so unused channels cost nothing. Subscribers cannot affect the
+ * store, even by throwing.
  */
 import type { QuorateError } from "../../errors.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
@@ -100,7 +101,7 @@ export interface ObservedStore extends Store {
   readonly diagnostics?: Diagnostics | undefined;
 }
 
-/** Tells `message` if somebody listens. */
+/** Builds and publishes the message if the channel has subscribers. */
 export function publishDiagnostic<Name extends keyof DiagnosticMessages>(
   { diagnostics }: ObservedStore,
   name: Name,

@@ -8,7 +8,9 @@ import { remoteError } from "./errors.ts";
 
 interface CodeUsage {
   readonly code: string;
-  /** In upper snake case, as the page has it; null: the source does not say it beside the code. */
+  /**
+   * The gRPC status in upper snake case, as in the docs. Null if the source gives no literal status next to the code.
+   */
   readonly status: string | null;
   readonly retryable: boolean | null;
   readonly file: string;
@@ -25,12 +27,12 @@ const statusNames = new Map(
   Object.entries(GrpcStatus).map(([name, status]) => [status as number, toUpperSnakeCase(name)]),
 );
 
-/** A code as the first argument of what makes an error, and what follows up to the end of the call. */
+/** Matches a call whose first argument is an error code, and the `GrpcStatus` argument after it, if any. */
 const ERROR_CALL =
   /\b(?:QuorateError|CallFailure|callFailure|make|refuse|error|fail)?\(\s*"(?<code>[A-Z][A-Z0-9_]+)",\s*(?:GrpcStatus\.(?<status>\w+))?/g;
 const ERROR_CONSTRUCTORS = /\b(?:QuorateError|CallFailure|refuse)\($/;
 
-/** The call that begins with the parenthesis at `from`, up to the one that closes it. */
+/** Returns the source text from the opening parenthesis at `from` up to the matching closing one. */
 function callAt(source: string, from: number): string {
   let depth = 0;
   for (let at = from; at < source.length; at++) {
@@ -45,7 +47,7 @@ function findUsagesIn(file: string): CodeUsage[] {
   return [...source.matchAll(ERROR_CALL)].flatMap((match): CodeUsage[] => {
     const { code = "", status } = match.groups ?? {};
     const from = match.index + match[0].indexOf("(");
-    // Codes of other kinds (of system errors, of frames) have no status behind them.
+    // Skip other kinds of code, such as system errors and frame errors, which are not followed by a status.
     if (status === undefined && !ERROR_CONSTRUCTORS.test(source.slice(Math.max(0, from - 20), from + 1))) return [];
     if (status === undefined) return [{ code, status: null, retryable: null, file }];
     const [, explicitRetryable] = /retryable: (true|false)/.exec(callAt(source, from)) ?? [];
@@ -54,7 +56,10 @@ function findUsagesIn(file: string): CodeUsage[] {
   });
 }
 
-/** All that the sources make, tests and simulated machines left out. */
+/**
+ * Returns every use of an error code in the sources, excluding tests and the simulator's cluster and virtual machine
+ * code.
+ */
 function findAllUsages(): CodeUsage[] {
   const files = globSync("src/**/*.ts", { cwd: root }).filter(
     (path) => !/\.test\.ts$|\/testing\/|^src\/simulator\/(?:cluster|virtual)\/|etcd-errors\.ts$/.test(path),
@@ -91,24 +96,24 @@ function readDocumentedRows(): Map<string, Row> {
   );
 }
 
-/** No longer thrown, but released programs may still compare with them. */
+/** Codes that are never thrown, but stay listed because existing applications may compare against them. */
 const RETIRED = ["SAGA_OUTPUT"];
 
-test("KnownErrorCode lists exactly the codes of the sources", () => {
+test("KnownErrorCode lists exactly the codes used in the sources, plus the retired ones", () => {
   const listed = readFileSync(new URL("src/error-codes.ts", root), "utf8").match(/(?<=^ {2}\| ")\w+/gm);
   assert.deepEqual(new Set(listed), new Set([...findAllUsages().map(({ code }) => code), ...RETIRED]));
 });
 
-describe("the page of errors", () => {
+describe("docs/errors.md", () => {
   const usages = findAllUsages();
   const rows = readDocumentedRows();
 
-  test("has every code of the sources", () => {
+  test("lists every code used in the sources", () => {
     const missing = usages.filter(({ code }) => !rows.has(code)).map(({ code, file }) => `${code} (${file})`);
     assert.deepEqual(missing, []);
   });
 
-  test("has no code that is not in the sources", () => {
+  test("lists no unused codes other than the retired ones", () => {
     const codes = new Set([...usages.map(({ code }) => code), ...RETIRED]);
     assert.deepEqual(
       [...rows.keys()].filter((code) => !codes.has(code)),
@@ -116,7 +121,7 @@ describe("the page of errors", () => {
     );
   });
 
-  test("says each status and each answer to whether it may be tried again, and no other", () => {
+  test("gives each code exactly the statuses and retryable values used in the sources, and some advice", () => {
     for (const [code, { statuses, retryable, advice }] of rows) {
       const usagesOfCode = usages.filter((usage) => usage.code === code && usage.status !== null);
       if (usagesOfCode.length === 0) continue;

@@ -7,8 +7,8 @@ import { CallFailure } from "./channel.ts";
 import { remoteError, storeErrors } from "./errors.ts";
 import { classifyFailure } from "./remote/classify-failure.ts";
 
-describe("what a member answers", () => {
-  test("has etcd's own code by its text, whatever its status", () => {
+describe("an error response from a member", () => {
+  test("gets the code that belongs to its etcd error message, regardless of its status", () => {
     for (const [name, make] of Object.entries(etcdErrors)) {
       const { code, status, retryable, message } = make();
       assert.deepEqual(remoteError(status, message), { code, status, retryable }, name);
@@ -16,14 +16,14 @@ describe("what a member answers", () => {
     }
   });
 
-  test("has the status' name if the text is none of etcd's", () => {
+  test("gets the name of its gRPC status as the code if the message is not one of etcd's", () => {
     assert.deepEqual(remoteError(12, "x"), { code: "UNIMPLEMENTED", status: 12, retryable: false });
     assert.deepEqual(remoteError(4, "x"), { code: "DEADLINE_EXCEEDED", status: 4, retryable: false });
     assert.equal(remoteError(14, "x").retryable, true);
     assert.deepEqual(remoteError(99, "x"), { code: "UNKNOWN", status: 2, retryable: false });
   });
 
-  test("leaves a write open exactly where the server may have proposed it", () => {
+  test("leaves a write's outcome unknown only for errors that can occur after the proposal", () => {
     const unknownOutcome = Object.entries(etcdErrors)
       .filter(([, make]) => classifyFailure(CallFailure.answered(make().status, make().message)).mayTakeEffect)
       .map(([name]) => name);
@@ -45,7 +45,7 @@ describe("what a member answers", () => {
   });
 });
 
-test("the table of codes names every error that a store makes, and says truly whether to try again", () => {
+test("the table in errors.ts lists every store error with the correct retryable flag", () => {
   const source = readFileSync(new URL("./errors.ts", import.meta.url), "utf8");
   const rows = new Map(
     Array.from(source.matchAll(/^ \* \| `([A-Z_]+)` \|.*\| (yes|no)[^|]*\|$/gm), ([, code = "", retryable]) => [

@@ -1,42 +1,42 @@
 /**
- * Every way in which a call on a store fails, and what may be concluded from it.
+ * The errors of store calls, and what each one implies for a write.
  *
- * | code | what happened | the write | `retryable` |
+ * | code | meaning | the write | `retryable` |
  * | --- | --- | --- | --- |
- * | `OUTCOME_UNKNOWN` | it left, and no answer came that says what became of it; `cause` says why | may have taken effect, or still take it | no: read first |
- * | `TIMEOUT` | its time was over before any member gave an answer; `cause` is what was heard last | had no effect | yes |
- * | `ABORTED` | its `signal` was aborted; `cause` is the signal's reason | had no effect | no |
- * | `CLOSED` | the store was closed before or meanwhile; `cause` says why if nobody asked for it | had no effect | no |
- * | `UNAVAILABLE` | no member could be reached in its time; the message has what each endpoint said | had no effect | yes |
- * | `NO_LEADER` | members were reached, but none knew a leader for as long as the call lasted | had no effect | yes |
- * | `COMPACTED` | a revision that it needs is not there any more: read anew | had no effect | no |
- * | `UNAUTHENTICATED` | user and password are missing, wrong, or are not taken any more | had no effect | no |
- * | `PERMISSION_DENIED` | the user may not do this | had no effect | no |
- * | `REQUEST_TOO_LARGE` | larger than the store sends, or than the members take | had no effect | no |
- * | `RESPONSE_TOO_LARGE` | a read's answer was larger than the store takes: ask in pages, or allow more | is `OUTCOME_UNKNOWN` | no |
- * | `WATCH_CANCELED` | a member refused a watch, and would again; the message has its reason | | no |
- * | `INVALID_ARGUMENT` | an option or endpoint that cannot be used; the message names it | had no effect | no |
+ * | `OUTCOME_UNKNOWN` | the request was sent, but no response confirmed its outcome; see `cause` | may have taken effect, or may do so later | no: read first |
+ * | `TIMEOUT` | the call timed out; `cause` is the error of the last attempt | had no effect | yes |
+ * | `ABORTED` | the call's `signal` was aborted; `cause` is the signal's reason | had no effect | no |
+ * | `CLOSED` | the store was closed before or during the call; `cause` is set if it closed unexpectedly | had no effect | no |
+ * | `UNAVAILABLE` | no member could be reached in time; the message lists each endpoint's error | had no effect | yes |
+ * | `NO_LEADER` | members were reached, but none had a leader before the call timed out | had no effect | yes |
+ * | `COMPACTED` | a required revision was compacted; read the keys again | had no effect | no |
+ * | `UNAUTHENTICATED` | the credentials are missing, wrong or expired | had no effect | no |
+ * | `PERMISSION_DENIED` | the user lacks the required permission | had no effect | no |
+ * | `REQUEST_TOO_LARGE` | the request exceeds the client's or the server's limit | had no effect | no |
+ * | `RESPONSE_TOO_LARGE` | a read's response exceeds the client's limit; paginate, or raise the limit | fails with `OUTCOME_UNKNOWN` | no |
+ * | `WATCH_CANCELED` | a member permanently rejected a watch; the message gives the reason | | no |
+ * | `INVALID_ARGUMENT` | an option or endpoint is invalid; the message names it | had no effect | no |
  *
- * All else that a member refuses has the code that `shared/wire/etcd-errors.ts` names for its text (`LEASE_NOT_FOUND`,
- * `NO_SPACE`, `TOO_MANY_OPS`, ...), or, where the text is none of etcd's, the gRPC status' name (`UNIMPLEMENTED`).
+ * Any other error from a member has the code that `shared/wire/etcd-errors.ts` assigns to its message (`LEASE_NOT_FOUND`,
+ * `NO_SPACE`, `TOO_MANY_OPS`, ...), or the name of its gRPC status if the message is not one of etcd's (`UNIMPLEMENTED`).
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import { outcomeUnknown, requestAborted, requestTimeout } from "../context/errors.ts";
 
-/** What is known of an endpoint that could not be used. */
+/** The last connection error of an unreachable endpoint. */
 export interface EndpointReport {
   readonly endpoint: string;
-  /** Null: nothing is known, it was not tried or has not answered yet. */
+  /** Null if the endpoint has not been tried or has not responded yet. */
   readonly error: Error | null;
 }
 
-/** `storeErrors.closed("get")` makes the error; `what` is the call as a person would name it. */
+/** Factories for store errors, as in `storeErrors.closed("get")`. `description` names the call in the error message. */
 export const storeErrors = {
   outcomeUnknown: outcomeUnknown as typeof outcomeUnknown,
   timeout: requestTimeout as typeof requestTimeout,
   aborted: requestAborted as typeof requestAborted,
-  /** `reason`: why it is; null: as it was told. */
+  /** `reason` is why the store closed unexpectedly, or null if `close()` was called. */
   closed: (description: string, reason: Error | null = null): QuorateError =>
     new QuorateError(
       "CLOSED",
@@ -61,7 +61,7 @@ export const storeErrors = {
     new QuorateError("NO_LEADER", GrpcStatus.unavailable, `${description}: no reachable member has a leader`, {
       cause,
     }),
-  /** For a watch: `needed` is the first revision it has not told of. */
+  /** Ends a watch whose events were compacted. `needed` is the first revision that it has not delivered. */
   compacted: (needed: number, compactRevision: number): QuorateError =>
     new QuorateError(
       "COMPACTED",
@@ -78,7 +78,7 @@ export const storeErrors = {
     new QuorateError("INVALID_ARGUMENT", GrpcStatus.invalidArgument, message),
 };
 
-/** gRPC statuses by their names in upper snake case: `UNIMPLEMENTED`. */
+/** Maps each gRPC status to its name in upper snake case, such as `UNIMPLEMENTED`. */
 const STATUS_NAMES: ReadonlyMap<number, string> = new Map(
   Object.entries(GrpcStatus).map(([name, status]) => [
     status,
@@ -86,7 +86,7 @@ const STATUS_NAMES: ReadonlyMap<number, string> = new Map(
   ]),
 );
 
-/** What etcd's texts are called, and what they say of a repetition. */
+/** Maps each of etcd's error messages to an error with its code and `retryable` flag. */
 const BY_TEXT: ReadonlyMap<string, QuorateError> = new Map(
   Object.values(etcdErrors).map((make) => {
     const error = make();
@@ -100,7 +100,10 @@ export interface RemoteError {
   readonly retryable: boolean;
 }
 
-/** The code of what a member answered. Statuses outside gRPC's table count as unknown. */
+/**
+ * Returns the code, status and `retryable` flag for a member's error response. A status that gRPC does not define
+ * becomes `unknown`.
+ */
 export function remoteError(status: number, text: string): RemoteError {
   const known = BY_TEXT.get(text);
   const name = STATUS_NAMES.get(status);

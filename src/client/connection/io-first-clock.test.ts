@@ -4,7 +4,7 @@ import { ManualClock } from "../../shared/grpc/testing/manual-clock.ts";
 import { ioFirstClock } from "./io-first-clock.ts";
 
 describe("a timer that is due", () => {
-  test("runs at once when there is nothing to hear", () => {
+  test("fires immediately if no input is pending", () => {
     const clock = new ManualClock();
     let ran = 0;
     ioFirstClock(clock, () => false).after(10, () => ran++);
@@ -14,7 +14,7 @@ describe("a timer that is due", () => {
     assert.equal(ran, 1);
   });
 
-  test("lets be heard what has come, with all that follows from it", () => {
+  test("fires after pending input and the callbacks that it schedules", () => {
     const clock = new ManualClock();
     const order: string[] = [];
     const ioFirst = ioFirstClock(clock, () => {
@@ -27,7 +27,7 @@ describe("a timer that is due", () => {
     assert.deepEqual(order, ["polled", "scheduled", "ran"]);
   });
 
-  test("does not run when what was heard has cancelled it", () => {
+  test("does not fire if it is cancelled while pending input is processed, or earlier", () => {
     const clock = new ManualClock();
     let ran = 0;
     const timer = ioFirstClock(clock, () => {

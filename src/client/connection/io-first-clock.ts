@@ -1,14 +1,14 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 
 /**
- * A clock whose timers let what has come already be heard first.
+ * Wraps a clock so that pending I/O is processed before a due timer fires.
  *
- * A program that does not turn for a while finds its timers due before it is given what came meanwhile: calls that were
- * answered long ago would time out, and leases that were renewed would count as lost. So when a timer is due and there
- * is something to hear, that is heard, and all that follows from it is done, before the timer runs.
+ * After an event-loop stall, timers fire before the input that arrived during the stall is read. Calls whose responses
+ * arrived long ago would time out, and renewed leases would be considered lost. So if input is pending when a timer is
+ * due, the timer waits until that input has been fully processed.
  *
- * @param hear takes what has come; whether there was anything. Where the host reads by itself, as it does sockets, the answer
- *   is that there may be: it reads before what is to run `soon`
+ * @param pollInput processes pending input, and returns true if there was any. If the runtime reads the input itself,
+ * as with sockets, it should always return true: the runtime reads before it runs `soon` callbacks.
  */
 export function ioFirstClock(clock: Clock, pollInput: () => boolean): Clock {
   return {

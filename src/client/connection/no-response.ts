@@ -1,6 +1,6 @@
 /**
- * What became of a call that no member ended, over whatever it travelled: may the request have arrived?
- * Each takes the endpoint, for people.
+ * Failures of calls that got no usable response from the member, for any transport. Each records whether the request
+ * may have arrived. `endpoint` is used only in the error message.
  */
 import { GrpcStatus, isError } from "../../errors.ts";
 import { CallFailure } from "./channel.ts";

@@ -1,11 +1,11 @@
 /**
- * What a NOSPACE response says about a write.
+ * Determines the outcome of a write that failed with NOSPACE.
  *
  * etcd checks its quota twice. The check before the proposal rejects the write. The check at apply time
  * (`etcdserver/apply/quota.go`) applies the write and returns the same error. So the outcome is unknown, but it is final: the
  * write is no longer in flight, and a linearizable read shows what happened.
  *
- * A Quorate member never applies such a write, and says so in a trailer (`shared/grpc/trailers.ts`).
+ * A Quorate member never applies such a write, and reports that in a trailer (`shared/grpc/trailers.ts`).
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { CallFailure } from "./channel.ts";
@@ -23,7 +23,10 @@ export class QuotaRejection extends CallFailure {
   }
 }
 
-/** For channels that know that the response came from a Quorate member. Other failures pass unchanged. */
+/**
+ * Converts NOSPACE to a `QuotaRejection`. Use it only for a response that is known to come from a Quorate member.
+ * Returns other failures unchanged.
+ */
 export function fromQuorate(failure: CallFailure): CallFailure {
   return failure.code === "NO_SPACE" ? new QuotaRejection(failure.message) : failure;
 }
@@ -34,15 +37,19 @@ export function withQuotaRemedy(failure: CallFailure): CallFailure {
   return new CallFailure(failure.code, failure.status, `${failure.message}: ${ETCD_REMEDY}`, { mayHaveArrived: true });
 }
 
-/** The `NO_SPACE` error that `error` is, or that made its outcome unknown; null if there is none. */
+/**
+ * Returns `error` if it is `NO_SPACE`, or its cause if it is an `OUTCOME_UNKNOWN` caused by `NO_SPACE`. Otherwise
+ * returns null.
+ */
 export function noSpaceOf(error: unknown): QuorateError | null {
   const reason = error instanceof QuorateError && error.code === "OUTCOME_UNKNOWN" ? error.cause : error;
   return reason instanceof QuorateError && reason.code === "NO_SPACE" ? reason : null;
 }
 
 /**
- * Whether a write's outcome is unknown for a transient reason, so that repeating an idempotent write will settle it.
- * A full etcd also leaves outcomes unknown, but stays full until an operator acts: a waiting caller has to be told.
+ * Returns true if a write's outcome is unknown for a transient reason, so that retrying an idempotent write will
+ * resolve it. An etcd that is over its quota also leaves outcomes unknown, but stays full until an operator acts, so
+ * that error must reach the caller.
  */
 export function isResponseLost(error: unknown): boolean {
   return error instanceof QuorateError && error.code === "OUTCOME_UNKNOWN" && noSpaceOf(error) === null;

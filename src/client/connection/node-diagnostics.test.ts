@@ -6,13 +6,13 @@ import { publishDiagnostic } from "./diagnostics.ts";
 import { nodeDiagnostics } from "./node-diagnostics.ts";
 import type { Store } from "./store.ts";
 
-test("the page names every channel of a store, and no other", () => {
+test("docs/diagnostics.md lists exactly the channels of a store", () => {
   const page = readFileSync(new URL("../../../docs/diagnostics.md", import.meta.url), "utf8");
   const rows = Array.from(page.matchAll(/^\| `(quorate:(?!backend:)[a-z:]+)` \|/gm), ([, name]) => name);
   assert.deepEqual(rows, Object.keys(nodeDiagnostics));
 });
 
-test("each channel is the process' one of its name", () => {
+test("a message reaches the node:diagnostics_channel subscribers of the same name, only while they are subscribed", () => {
   const store = { diagnostics: nodeDiagnostics } as unknown as Store;
   const received: unknown[] = [];
   const listen = (message: unknown): void => void received.push(message);

@@ -1,7 +1,7 @@
 import { channel } from "node:diagnostics_channel";
 import type { Diagnostics } from "./diagnostics.ts";
 
-/** The channels of this process, by the names under which `node:diagnostics_channel` has them. */
+/** This process's `node:diagnostics_channel` channels, by name. */
 export const nodeDiagnostics: Diagnostics = {
   "quorate:call": channel("quorate:call"),
   "quorate:retry": channel("quorate:retry"),

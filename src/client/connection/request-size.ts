@@ -1,4 +1,7 @@
-/** The one message for oversize requests. Servers report them in several ways, none of which names the limit. */
+/**
+ * Builds a uniform error message for oversize requests. Servers report them in several ways, none of which names the
+ * limit.
+ */
 import { GrpcStatus } from "../../errors.ts";
 import { formatByteSize } from "../../shared/wire/byte-size.ts";
 import type { Method } from "../../shared/wire/methods.ts";
@@ -13,7 +16,10 @@ const OTHER_LIMITS: Readonly<Record<string, string>> = {
   "/etcdserverpb.Auth/UserAdd": " (a username may also be at most 1024 bytes)",
 };
 
-/** For a request that the client refuses to send. `size` is undefined if reading stopped at `clientLimit`. */
+/**
+ * Creates the error for a request that exceeds the client's own limit. `size` is undefined if reading stopped at
+ * `clientLimit`.
+ */
 export function requestOverClientLimit(size: number | undefined, clientLimit: number): CallFailure {
   const actual = size === undefined ? `more than ${formatByteSize(clientLimit)}` : formatByteSize(size);
   const note = ` (the client also has a limit: maxRequestBytes, ${clientLimit})`;

@@ -1,4 +1,4 @@
-/** When something that failed is tried again: exponential, with jitter, so that not all come at once. */
+/** Retry delays: exponential backoff, with jitter to spread out simultaneous retries. */
 
 import type { Random } from "../../environment.ts";
 import { MISPLACED, nested, olderNameOf, type Rule, type Spec } from "../../shared/arguments/check.ts";
@@ -17,7 +17,7 @@ export interface RetryPolicy {
   readonly mostMs?: number;
 }
 
-/** Where the number of attempts is not part of the policy. */
+/** The hint for callers who put the number of attempts in the retry policy. */
 const ATTEMPTS_HINT = "set attempts in the options of the queue, consumer group or task type";
 
 export const RETRY: Spec<RetryPolicy> = {
@@ -35,13 +35,13 @@ const POLICY = nested<RetryPolicy>({
 /** Rejects `retry: false` and `retry: 0`, which would not turn retries off. */
 export const retryPolicy: Rule = (value, call, name) => POLICY(value, call, name);
 
-/** Milliseconds until the next attempt after `attempt` of them. */
+/** Returns the delay in ms before the next attempt, after `attempt` failed attempts. */
 export function retryDelayMs(
   { baseMs = 1_000, factor = 2, maxMs = 300_000 }: RetryPolicy,
   attempt: number,
   random: Random,
 ): number {
-  // Of no pause at all the most endless growth makes none.
+  // Cap the multiplier so that a `baseMs` of 0 gives 0: 0 * Infinity would be NaN.
   const delayMs = Math.min(maxMs, baseMs * Math.min(factor ** (attempt - 1), Number.MAX_VALUE));
   return delayMs / 2 + ((delayMs / 2) * random.uint32()) / 2 ** 32;
 }

@@ -1,8 +1,9 @@
 /**
- * A generator that ends with `return` also while it waits. A plain one hears of that only with the next value, which may
- * never come: a stream that is made of a watch and then destroyed would leave the watch open, and the process with it.
+ * Creates an async generator that `return()` can stop even while it is waiting. A plain generator handles `return()`
+ * only after its next value, which may never come. Destroying a stream that wraps a watch would then leave the watch
+ * open and keep the process alive.
  *
- * @param begin makes it, to end with the signal it is given
+ * @param create creates the underlying generator, which must end when the given signal is aborted
  */
 export function stoppable<T>(
   signal: AbortSignal | undefined,

@@ -1,19 +1,19 @@
 /**
- * The waist of the house: everything a user calls is written against `Store`, and everything below implements it.
+ * The core client interface. Every feature is built on `Store`; the embedded and remote stores implement it.
  *
- * A store is one etcd v3 keyspace: ranges, transactions (a put or a delete is one of one operation), leases, watches.
- * It runs in a thread of this process (`server/member/thread/`), or anywhere behind etcd's protocol (`remote/`: a cluster of
- * Quorate or a real etcd); who uses it cannot tell.
+ * A store is one etcd v3 keyspace, with ranges, transactions, leases and watches. A put or a delete is a transaction
+ * with one operation. The keyspace is served by a thread of this process (`server/member/thread/`) or by a Quorate or
+ * etcd cluster (`remote/`), and callers see no difference.
  *
- * What every implementation promises:
- * - A write that may or may not have taken effect is rejected with `OUTCOME_UNKNOWN`, and is never repeated by the store.
+ * Every implementation guarantees the following:
+ * - A write that may or may not have taken effect is rejected with `OUTCOME_UNKNOWN`, and the store never retries it.
  *   Any other rejection of a write means that it had no effect.
- * - Reads are repeated elsewhere as long as their time lasts.
- * - A watch gives every change once and in order, through any failure, or ends with an error. It is never silently deaf.
- * - Every call ends: with its `signal`, after its `timeoutMs`, or with `CLOSED` when the store is closed.
+ * - Reads are retried on other members until they time out.
+ * - A watch delivers every change once and in order, across failures, or ends with an error. It never stalls silently.
+ * - Every call ends: when its `signal` is aborted, after its `timeoutMs`, or with `CLOSED` when the store is closed.
  *
- * Keys and values are byte strings (`shared/wire/kv.ts`), revisions numbers, lease ids bigints. Must not know: recipes, values
- * that are not bytes, how a connection works.
+ * Keys and values are byte strings (`shared/wire/kv.ts`), revisions are numbers, and lease IDs are bigints. This module
+ * must not depend on recipes, value codecs or connection details.
  */
 import type { Clock, Random } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
@@ -68,7 +68,7 @@ export interface LeaseGrant {
 export interface LeaseRenewal {
   /** The new TTL in seconds, or 0 if the lease no longer exists. */
   readonly ttlSeconds: number;
-  /** As in `LeaseGrant`. */
+  /** When the request was sent, in ms on `Store.clock`. The lease cannot expire before this time plus its TTL. */
   readonly sentAt: number;
 }
 
@@ -85,7 +85,7 @@ export interface LeaseState {
 /** The key range, start revision and filters of a watch. */
 export interface WatchRequest {
   readonly key: string;
-  /** As in `RangeRequest`. */
+  /** The exclusive end of the key range, as in `RangeRequest`. */
   readonly rangeEnd: string;
   /** The first revision to deliver, or 0 for changes after the watch starts. */
   readonly startRevision: number;
@@ -168,16 +168,19 @@ export interface Store extends AsyncDisposable {
    */
   watch(request: WatchRequest, options?: WatchCall): Watch;
 
-  /** How often the store has found its cluster replaced or restored from a backup. Absent if that cannot happen. */
+  /**
+   * The number of times the store has detected that its cluster was replaced or restored from a backup. Absent if that
+   * cannot happen.
+   */
   readonly clusterGeneration?: number;
   /**
-   * Calls `listener`, which must not throw, whenever `clusterGeneration` grows: revisions and leases from before are then
-   * invalid. Returns a function that removes the listener.
+   * Calls `listener` whenever `clusterGeneration` increases, which invalidates all earlier revisions and leases. The
+   * listener must not throw. Returns a function that removes the listener.
    */
   onClusterChange?(listener: (reason: QuorateError) => void): () => void;
   /**
-   * @internal Asks for later calls and watches to go to the leader. Repeat it to follow leader changes.
-   * @returns a number that changes when the store has moved; existing watches stay where they are
+   * @internal Tries to route later calls and watches to the leader. Call it again to follow leader changes.
+   * @returns a number that changes when the store switches members; existing watches stay on their member
    */
   preferLeader?(): number;
 

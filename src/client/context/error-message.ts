@@ -1,6 +1,8 @@
 import { isError } from "../../errors.ts";
 
-/** In characters. Short enough to store with the record of the failed work. */
+/**
+ * The maximum length of a description in characters. It is short enough to store with the record of the failed work.
+ */
 const MAX_LENGTH = 4_096;
 
 /** Describes any thrown value for storage or logging. The result is never empty, and is truncated to `MAX_LENGTH`. */

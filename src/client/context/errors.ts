@@ -1,4 +1,4 @@
-/** The errors that end an `OperationContext`. `what` names the operation or request: `put "a"`. */
+/** The errors that end an `OperationContext`. `description` names the operation or request: `put "a"`. */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 
@@ -11,7 +11,10 @@ export function operationTimeout(description: string | undefined, timeoutMs: num
   );
 }
 
-/** A signal that was aborted with a `QuorateError`, such as a lost lock's, passes that error on. */
+/**
+ * Returns the error for an aborted operation. If the signal's reason is a `QuorateError`, such as that of a lost lock,
+ * it is returned unchanged.
+ */
 export function operationAborted(description: string | undefined, reason: unknown): QuorateError {
   if (reason instanceof QuorateError) return reason;
   return new QuorateError("ABORTED", GrpcStatus.cancelled, `${prefix(description)}aborted by the caller's signal`, {

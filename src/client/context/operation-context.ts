@@ -17,7 +17,10 @@ import { Listeners } from "./listeners.ts";
 
 /** Something that ends once, such as a session. */
 export interface EndSignal {
-  /** Calls `listener` with the reason on the end, or immediately if it has ended. Returns a function that removes it. */
+  /**
+   * Calls `listener` with the reason when this ends, or immediately if it has already ended. Returns a function that
+   * removes the listener.
+   */
   onEnd(listener: (reason: QuorateError) => void): () => void;
 }
 
@@ -28,10 +31,13 @@ export interface ContextOptions extends CallOptions {
   readonly nonBlocking?: boolean;
 }
 
-/** Bounds the requests of a single attempt. */
+/** The timeout of the single attempt that `timeoutMs: 0` allows. */
 const ATTEMPT_MS = 5_000;
 
-/** For operations that wait for other clients: `timeoutMs: 0` means "try once", and the attempt itself takes time. */
+/**
+ * Turns `timeoutMs: 0` into a single non-blocking attempt with its own timeout. Used by operations that wait for other
+ * clients.
+ */
 export function tryOnceIfZeroTimeout(options: ContextOptions = {}): ContextOptions {
   return options.timeoutMs === 0 ? { ...options, timeoutMs: ATTEMPT_MS, nonBlocking: true } : options;
 }
@@ -43,7 +49,7 @@ export class OperationContext implements EndSignal, Disposable {
   readonly #what: string | undefined;
   readonly #timeoutMs: number;
   readonly #deadline: number;
-  /** This context or the enclosing one, if it is non-blocking. */
+  /** The non-blocking context: this one or an ancestor. Null if the operation may block. */
   readonly #nonBlocking: OperationContext | null;
   readonly #cleanups: (() => void)[] = [];
   readonly #listeners = new Listeners();

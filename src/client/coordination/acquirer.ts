@@ -10,15 +10,15 @@ import { withSession } from "./with-session.ts";
 
 export interface AcquirerOptions {
   readonly waitQueue: WaitQueue;
-  /** Keys of those who come in here begin with it. */
+  /** Prefix of the waiter keys that this acquirer creates. */
   readonly prefix: ByteString;
-  /** Keys of those whom they wait for begin with it. */
+  /** Prefix of the waiter keys that conflict with this acquirer's keys. */
   readonly blockingPrefix: ByteString;
-  /** What others see of who comes in. */
+  /** Identifies the holder or waiter to other clients. Stored as the value of the waiter key. */
   readonly label: string;
 }
 
-/** Where one comes in when all who came before and stand in the way are gone. */
+/** Acquires a resource by joining its wait queue and waiting until all earlier conflicting keys are deleted. */
 export class Acquirer {
   readonly waitQueue: WaitQueue;
   readonly #source: SessionSource;
@@ -34,14 +34,14 @@ export class Acquirer {
     this.#value = byteStringOfText(label);
   }
 
-  /** Waits for its turn. */
+  /** Joins the wait queue, and resolves when no conflicting key is ahead of the caller's key. */
   acquire(options?: CallOptions): Promise<WaiterKey> {
     return withSession(this.#source, { ...options, label: this.waitQueue.description }, (session, ctx) =>
       this.acquireInSession(session, ctx),
     );
   }
 
-  /** Comes in if nobody stands in the way now; else null, without a trace. */
+  /** Acquires the resource without waiting. Returns null, and creates no key, if a conflicting key exists. */
   tryAcquire(options?: CallOptions): Promise<WaiterKey | null> {
     return withSession(this.#source, { ...options, label: this.waitQueue.description }, (session, ctx) =>
       this.tryAcquireInSession(session, ctx),

@@ -6,7 +6,7 @@ import { Kv } from "../kv/kv.ts";
 import { AtomicValue } from "./atomic-value.ts";
 import { Participants } from "./testing/participants.ts";
 
-test("a change from A to B and back is noticed, where a comparison of values misses it", async () => {
+test("compareAndSet detects a change from A to B and back, which a comparison by value misses", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const [mine, theirs] = [new AtomicValue(one.source, "v", plain), new AtomicValue(two.source, "v", plain)];
@@ -15,15 +15,15 @@ test("a change from A to B and back is noticed, where a comparison of values mis
   await world.runUntil(theirs.set("B"));
   await world.runUntil(theirs.set("A"));
 
-  // By value nothing seems to have happened.
+  // A comparison by value does not detect the change.
   const byValue = Kv.on(one.store).if({ key: "value/v//value", value: "A" }).then(put("by-value", "fooled"));
   assert.equal((await world.runUntil(byValue.commit())).succeeded, true);
-  // By revision it did.
+  // A comparison by revision detects it.
   assert.equal(await world.runUntil(mine.compareAndSet(seen.revision, "C")), null);
   assert.equal((await world.runUntil(theirs.get())).value, "A");
 });
 
-test("one of many who set from the same revision wins", async () => {
+test("exactly one of several concurrent compareAndSet calls with the same revision succeeds", async () => {
   const world = new Participants();
   const attempts = [1, 2, 3].map((n) => {
     const { source, store } = world.join();
@@ -34,7 +34,7 @@ test("one of many who set from the same revision wins", async () => {
   assert.equal(revisions.filter((revision) => revision !== null).length, 1);
 });
 
-test("an update sees each other update, and is made once", async () => {
+test("concurrent updates are each applied exactly once, even if responses are lost", async () => {
   const world = new Participants();
   const updates = [1, 2, 3, 4].map(async (n) => {
     const { source, store } = world.join();
@@ -48,7 +48,7 @@ test("an update sees each other update, and is made once", async () => {
   assert.deepEqual(value?.toSorted(), [1, 2, 3, 4]);
 });
 
-test("an update that refuses does so for what the value is, not for what it was when it was seen last", async () => {
+test("update rejects only if the callback throws for the current value, not for a stale cached one", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const [mine, theirs] = [one, two].map(({ source }) => new AtomicValue(source, "account", json<number>())) as [

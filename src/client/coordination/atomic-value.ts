@@ -1,13 +1,13 @@
 /**
- * A value that is changed only from what it was known to be: compare and set by revision.
+ * A shared value with compare-and-set updates that compare revisions.
  *
  *     value/<name>//value                the value
  *     value/<name>//writer/<lease>       see `exactly-once-key.ts`
  *
- * Promises: a change is made exactly once, and only if nobody changed the value since it was read, also not to something
- * else and back (A-B-A): revisions never come back, values do.
+ * Guarantees: an update is applied exactly once, and only if the value has not been modified since it was read. This
+ * includes a change from A to B and back to A (the ABA problem), because revisions never repeat.
  *
- * How it fails: `OUTCOME_UNKNOWN` as in `exactly-once-key.ts`.
+ * Failure modes: `OUTCOME_UNKNOWN`, as described in `exactly-once-key.ts`.
  */
 
 import { checkOptions } from "../../shared/arguments/check.ts";

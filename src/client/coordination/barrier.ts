@@ -1,12 +1,13 @@
 /**
- * A barrier: closed or open; who waits goes on when it is opened.
+ * A barrier that is either closed or open. Waiters block until it is opened.
  *
- *     barrier/<name>//closed     it is closed as long as this key exists; value: who closed it
+ *     barrier/<name>//closed     exists while the barrier is closed; value: the label passed to `close`
  *
- * Promises: `ctx` resolves only after the barrier was open at some moment since it was called.
+ * Guarantees: `wait` resolves only if the barrier was open at some point after the call.
  *
- * Does not promise: that one who waits sees it when it is opened and closed again at once. That it opens when its closer
- * dies: it stays closed, unless it was closed with a session, with which it opens.
+ * Not guaranteed: a waiter may miss an opening if the barrier is closed again immediately. The barrier stays closed
+ * when the process that closed it dies, unless it was closed with a session, in which case it opens when that session
+ * ends.
  */
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";

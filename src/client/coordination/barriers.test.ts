@@ -5,7 +5,7 @@ import { DoubleBarrier } from "./double-barrier.ts";
 import { Latch } from "./latch.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
-test("a barrier holds up who waits until it is opened", async () => {
+test("a barrier blocks waiters until it is opened", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const barrier = new Barrier(one.store, "b");
@@ -24,7 +24,7 @@ test("a barrier holds up who waits until it is opened", async () => {
   await assert.rejects(world.runUntil(barrier.wait({ timeoutMs: 100 })), { code: "TIMEOUT" });
 });
 
-test("a barrier that was closed with a session opens with its end", async () => {
+test("a barrier that was closed with a session opens when the session expires", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const session = await world.runUntil(one.source.current());
@@ -35,7 +35,7 @@ test("a barrier that was closed with a session opens with its end", async () => 
   assert.equal(waiting.value, "through");
 });
 
-test("a latch opens when it was counted down, each time once", async () => {
+test("a latch opens at zero, and each countDown is applied exactly once", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const latch = new Latch(one.source, "l");
@@ -56,7 +56,7 @@ test("a latch opens when it was counted down, each time once", async () => {
   assert.equal(await world.runUntil(latch.countDown()), 0);
 });
 
-test("a latch that was set by another since it was looked at can be counted down", async () => {
+test("countDown succeeds if another client has set the latch since this client last read it", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const latch = new Latch(one.source, "l");
@@ -65,7 +65,7 @@ test("a latch that was set by another since it was looked at can be counted down
   assert.equal(await world.runUntil(latch.countDown()), 1);
 });
 
-test("each who counts a latch down may set it before, also when others have begun", async () => {
+test("every participant may set a latch to the same count, even after the countdown has begun", async () => {
   const world = new Participants();
   const latches = [1, 2, 3].map(() => new Latch(world.join().source, "l"));
   for (const [at, latch] of latches.entries()) {
@@ -76,7 +76,7 @@ test("each who counts a latch down may set it before, also when others have begu
   await world.runUntil(new Latch(world.join().source, "l").set(3));
 });
 
-test("so many begin together and end together, round after round", async () => {
+test("the participants of a double barrier enter and leave together in every round", async () => {
   const world = new Participants();
   const log: string[] = [];
   const parties = [1, 2, 3].map(async (n) => {
@@ -111,7 +111,7 @@ test("so many begin together and end together, round after round", async () => {
   assert.deepEqual(world.keys("double-barrier/"), []);
 });
 
-test("who leaves slowly does not wait for the next round", async () => {
+test("a participant that is slow to leave a double barrier does not wait for the next round to end", async () => {
   const world = new Participants();
   const clients = [world.join(), world.join(), world.join(), world.join()] as const;
   const enter = ({ source }: (typeof clients)[0]) => new DoubleBarrier(source, "d", { parties: 2 }).enter();
@@ -127,7 +127,7 @@ test("who leaves slowly does not wait for the next round", async () => {
   assert.equal(left.value, "over");
 });
 
-test("a double barrier is not held up by who died in it", async () => {
+test("a dead participant blocks a double barrier only until its session expires", async () => {
   const world = new Participants();
   const [one, two, three] = [world.join(), world.join(), world.join()];
   const enter = (source = one.source) => new DoubleBarrier(source, "d", { parties: 2 }).enter();

@@ -1,13 +1,14 @@
 /**
- * Numbers that nobody else gets: 1, 2, 3, … A program takes a block of them with one change, and gives them out itself.
+ * Unique integer IDs: 1, 2, 3, … A generator reserves a block of IDs with one write, and then issues them locally.
  *
- *     ids/<name>//next                   the last number that was taken, in decimal
+ *     ids/<name>//next                   the last reserved ID, in decimal
  *     ids/<name>//writer/<lease>         see `exactly-once-key.ts`
  *
- * Promises: each number is given once. One program's numbers grow.
+ * Guarantees: each ID is issued at most once, and the IDs of one generator increase.
  *
- * Does not promise: no gaps: the rest of a block is lost with its program, and a whole one when an answer stays unknown.
- * An order between programs: for that, `counter.ts`.
+ * Not guaranteed: IDs may have gaps. The rest of a block is lost when its process exits, and a whole block may be lost
+ * when the outcome of a reservation stays unknown. IDs of different generators are not ordered; use `counter.ts` for
+ * that.
  */
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
@@ -53,11 +54,11 @@ export class BlockIds {
   /** Returns the next ID. IDs start at 1. */
   async next(options?: CallOptions): Promise<bigint> {
     if (options !== undefined) options = checkOptions("blockIds.next", options, is.CALL);
-    // A restored counter may hand the same block to another client.
+    // After a cluster restore, another client may reserve the same block, so discard the rest of it.
     if (this.#generation !== clusterGeneration(this.#source.store)) this.#next = this.#end;
     if (this.#next === this.#end) {
       using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });
-      // Whoever asks waits for as long as it wants, the taking goes on for all.
+      // All callers share one reservation. It continues even if a caller times out or is aborted.
       while (this.#next === this.#end) {
         this.#reservation ??= this.#reserveBlock().finally(() => {
           this.#reservation = null;

@@ -1,7 +1,7 @@
 /** The name of a client method that returns a coordination primitive. */
 export type PrimitiveName = "lock" | "readWriteLock" | "semaphore" | "election" | "counter" | "rateLimiter";
 
-/** What a backend offers and guarantees. `docs/backends.md` compares the backends. */
+/** The features and guarantees of a backend. `docs/backends.md` compares the backends. */
 export interface Capabilities {
   /** `"quorate"` stands for an embedded member, a Quorate cluster or etcd. */
   readonly backend: "quorate" | "redis" | "zookeeper" | "consul" | "kubernetes";
@@ -25,12 +25,14 @@ export interface Capabilities {
   readonly takeoverMs: number;
 }
 
-/** Servers raise shorter TTLs to this, with their default election timeout. */
+/**
+ * The minimum lease TTL of a server with the default election timeout. The server raises shorter TTLs to this value.
+ */
 const MIN_TTL_MS = 2_000;
 /** etcd looks for expired leases twice a second, and then commits their revocation. */
 const EXPIRY_DELAY_MS = 1_000;
 
-/** The capabilities of a client on a `Store`. */
+/** Returns the capabilities of a client that runs on a `Store`. */
 export function storeCapabilities(sessionTtlMs: number): Capabilities {
   return {
     backend: "quorate",

@@ -5,7 +5,7 @@ import { HighRateCounter } from "./high-rate-counter.ts";
 import { ShardedCounter } from "./sharded-counter.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
-test("adds of many programs all count, each with a number of its own", async () => {
+test("concurrent additions from several clients are all applied, and each returns a distinct value", async () => {
   const world = new Participants();
   const numbers: bigint[] = [];
   const adds = [1, 2, 3, 4].map(async () => {
@@ -19,7 +19,7 @@ test("adds of many programs all count, each with a number of its own", async () 
   );
 });
 
-test("in a crowd nobody is always too late", async () => {
+test("no client starves when 12 clients add concurrently", async () => {
   const world = new Participants();
   const adds = Array.from({ length: 12 }, async () => {
     const { source, store } = world.join();
@@ -31,7 +31,7 @@ test("in a crowd nobody is always too late", async () => {
   assert.ok(world.timeline.now < 60_000, `240 adds took ${world.timeline.now} ms`);
 });
 
-test("an add whose answer is lost counts once, whatever became of it", async () => {
+test("an addition whose response is lost is applied exactly once, whether the request was applied, dropped or delayed", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 0.6 }, { lateMs: 500 }] as const) {
     const world = new Participants();
     const { source, store } = world.join();
@@ -44,14 +44,14 @@ test("an add whose answer is lost counts once, whatever became of it", async () 
   }
 });
 
-test("an add that is said to have had no effect has none, at whatever moment its time was over", async () => {
+test("an addition that fails with TIMEOUT has no effect, wherever in the call the deadline passes", async () => {
   const codes = new Set<string | undefined>();
   for (let timeoutMs = 0; timeoutMs < 0.5; timeoutMs += 0.01) {
     const world = new Participants();
     const { source, store } = world.join();
     const counter = new Counter(source, "a");
     await world.runUntil(counter.add(4));
-    // Time goes on from one look at the clock to the next, and no timer tells of it.
+    // The clock advances on every read, so the deadline can pass without a timer firing.
     const now = store.clock.now.bind(store.clock);
     let clockReads = 0;
     store.clock.now = () => now() + 0.01 * ++clockReads;
@@ -66,7 +66,7 @@ test("an add that is said to have had no effect has none, at whatever moment its
   assert.deepEqual(codes, new Set(["OUTCOME_UNKNOWN", "TIMEOUT"]));
 });
 
-test("two counters of one program do not take each other's adds for their own", async () => {
+test("counters that share a session do not mistake each other's writes for their own", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   await world.runUntil(new Counter(source, "a").add(0));
@@ -76,13 +76,13 @@ test("two counters of one program do not take each other's adds for their own", 
   assert.equal(await world.runUntil(new Counter(source, "a").get()), 6n);
 });
 
-test("a mark is read before the next change of the same program wipes it out", async () => {
+test("a marker key is read before the next write of the same session overwrites it", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   await world.runUntil(new Counter(source, "a").add(0));
   const slow = new Counter(source, "a");
   await world.runUntil(slow.get());
-  // Made at once; that its answer is lost is told much later.
+  // The write is applied immediately, but the loss of its response is reported much later.
   const latencies = [0.5, 50];
   store.faults.latencyMs = () => latencies.shift() ?? 0.5;
   store.faults.nextWrites("applied");
@@ -93,7 +93,7 @@ test("a mark is read before the next change of the same program wipes it out", a
   assert.equal(await world.runUntil(slow.get()), 11n);
 });
 
-test("an add that is given up, or outlives its session, is of unknown outcome", async () => {
+test("an addition fails with OUTCOME_UNKNOWN if it times out in flight or outlives its session", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const counter = new Counter(source, "a");
@@ -109,7 +109,7 @@ test("an add that is given up, or outlives its session, is of unknown outcome", 
   assert.equal(other.code, "OUTCOME_UNKNOWN");
 });
 
-test("an add that was given up in an outage is not made when that is over", async () => {
+test("an addition that timed out during an outage is not applied after the outage", async () => {
   for (const CounterClass of [Counter, HighRateCounter]) {
     const world = new Participants();
     const { source, store } = world.join(600_000);
@@ -123,7 +123,7 @@ test("an add that was given up in an outage is not made when that is over", asyn
   }
 });
 
-test("it counts beyond 2^53, and whole numbers only", async () => {
+test("a counter supports values above 2^53 and rejects fractions", async () => {
   const world = new Participants();
   const { source } = world.join();
   const counter = new Counter(source, "a");
@@ -134,7 +134,7 @@ test("it counts beyond 2^53, and whole numbers only", async () => {
   await assert.rejects(counter.add(0.5), { code: "INVALID_ARGUMENT" });
 });
 
-test("adds of one program go together, and each gets its number", async () => {
+test("a high-rate counter batches concurrent additions and returns each caller's own result", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const counter = new HighRateCounter(source, "a");
@@ -148,7 +148,7 @@ test("adds of one program go together, and each gets its number", async () => {
     assert.equal(number, BigInt(sum));
   }
   assert.equal(await world.runUntil(counter.get()), BigInt(sum));
-  // The combined add, and the gate that its lost answer cost.
+  // One revision for the batched addition, and one for the write to the session generation key after the lost response.
   assert.equal(world.server.keyspace.revision - before, 2);
   await assert.rejects(world.runUntil(counter.add(1, { timeoutMs: 0.2 })), { code: "OUTCOME_UNKNOWN" });
   await world.advance(10);
@@ -162,7 +162,7 @@ test("adds of one program go together, and each gets its number", async () => {
   await assert.rejects(counter.add(1, { signal: controller.signal }), { code: "ABORTED" });
 });
 
-test("adds to shards all count", async () => {
+test("a sharded counter sums the additions of all clients", async () => {
   const world = new Participants();
   const adds = [1, 2, 3].map(async () => {
     const { source, store } = world.join();
@@ -178,12 +178,12 @@ test("adds to shards all count", async () => {
   assert.throws(() => new ShardedCounter(world.join().source, "a", { shards: 0 }), { code: "INVALID_ARGUMENT" });
 });
 
-test("an add that finds its program's lease gone is made with another session", async () => {
+test("an addition that finds the shared session's lease expired is retried on a new session", async () => {
   const world = new Participants();
   const { source } = world.join();
   const counter = new Counter(source, "c");
   assert.equal(await world.runUntil(counter.add()), 1n);
-  // As after a night in which the machine, and its clock, stood still.
+  // Simulates a machine that was suspended: the lease has expired, but the local clock has not advanced.
   world.server.expire((await world.runUntil(source.current())).id);
   assert.equal(await world.runUntil(counter.add()), 2n);
   const session = await world.runUntil(source.current());

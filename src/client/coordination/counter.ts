@@ -1,15 +1,17 @@
 /**
- * A number that all share. Each add counts exactly once, also when its answer is lost.
+ * A distributed counter. Each addition is applied exactly once, even if its response is lost.
  *
- *     counter/<name>//value              the number, in decimal, of any size
+ *     counter/<name>//value              the value, a decimal integer of any size
  *     counter/<name>//writer/<lease>     see `exactly-once-key.ts`
  *
- * Promises: `add` gives the number as this add made it; all adds of all programs stand in one order (linearizable).
+ * Guarantees: `add` returns the value immediately after its own addition. Additions from all clients are linearizable.
  *
- * Does not promise: speed where many add at once: each add is a transaction that fails when another was quicker. For that
- * there are `high-rate-counter.ts` (one program's adds are combined) and `sharded-counter.ts`.
+ * Not guaranteed: throughput under contention. Each addition is a transaction that must be retried if another one
+ * commits first. For high rates, use `high-rate-counter.ts`, which batches the additions of one client, or
+ * `sharded-counter.ts`.
  *
- * How it fails: `OUTCOME_UNKNOWN` as in `exactly-once-key.ts`. `MISMATCH`: what is there is no number.
+ * Failure modes: `OUTCOME_UNKNOWN`, as described in `exactly-once-key.ts`. `MISMATCH` if the stored value is not an
+ * integer.
  */
 
 import { badValue, checkOptions } from "../../shared/arguments/check.ts";
@@ -67,14 +69,18 @@ export class Counter {
   }
 }
 
-/** @throws QuorateError `INVALID_ARGUMENT` */
+/**
+ * Converts an amount to a bigint. @throws QuorateError `INVALID_ARGUMENT` if it is neither a bigint nor a safe integer
+ */
 export function toBigInt(number: bigint | number, description: string): bigint {
   if (typeof number === "bigint") return number;
   if (Number.isSafeInteger(number)) return BigInt(number);
   throw badValue(number, description, "the amount", "give a whole number below 2^53, or a bigint");
 }
 
-/** What a counter's value says; none: 0. @throws QuorateError `MISMATCH` */
+/**
+ * Parses a stored counter value. Returns 0 for null (no key). @throws QuorateError `MISMATCH` if it is not an integer
+ */
 export function parseCounterValue(value: ByteString | null, description: string): bigint {
   if (value === null) return 0n;
   if (!/^-?[0-9]+$/.test(value)) throw mismatch(description, JSON.stringify(value), "a number");

@@ -13,7 +13,7 @@ async function setUp(listener: DiagnosticsRecorder) {
   return { world, store, session, mutex: new Mutex(session, "a", { session }) };
 }
 
-test("a lock that is got and released is told of, with its fence", async () => {
+test("acquiring and releasing a lock publishes diagnostics messages with its fencing token", async () => {
   const listener = new DiagnosticsRecorder();
   const { world, store, session, mutex } = await setUp(listener);
   const lock = await world.runUntil(mutex.acquire());
@@ -31,7 +31,7 @@ test("a lock that is got and released is told of, with its fence", async () => {
   assert.equal(listener.on("quorate:hold:released")[0]?.error?.code, "RELEASED");
 });
 
-test("what is lost with its session, or given up with it, is told of as that", async () => {
+test("a lock is reported as lost when its session is lost, and as released when its session is closed", async () => {
   for (const [event, expected] of [
     ["lost", "SESSION_LOST"],
     ["released", "SESSION_CLOSED"],
@@ -52,7 +52,7 @@ test("what is lost with its session, or given up with it, is told of as that", a
   }
 });
 
-test("nothing is told to nobody", async () => {
+test("nothing is published on channels without subscribers", async () => {
   const listener = new DiagnosticsRecorder("quorate:hold:acquired", "quorate:hold:released", "quorate:session:opened");
   const { world, mutex } = await setUp(listener);
   await world.runUntil((await world.runUntil(mutex.acquire())).release());

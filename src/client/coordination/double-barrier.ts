@@ -1,17 +1,19 @@
 /**
- * A double barrier: so many begin together, and end together.
+ * A double barrier: a fixed number of participants start together and finish together.
  *
- *     double-barrier/<name>//in/<lease>.<n>      one who has come and has not left
- *     double-barrier/<name>//ready               all have come; since then nobody else may
+ *     double-barrier/<name>//in/<lease>.<n>      a participant that has entered and not yet left
+ *     double-barrier/<name>//ready               the round has started; no further participant may join it
  *
- *     enter ──▶ in ──(as many as it takes)──▶ ready: all go on ──▶ leave ──(nobody is in)──▶ ready is gone, all go on
- *                                                                                            the next round may begin
+ *     enter ──▶ in ──(`parties` are in)──▶ ready: `enter` resolves ──▶ leave ──(all have left)──▶ ready is deleted:
+ *                                                                      `leave` resolves, and the next round may start
  *
- * Promises: `enter` resolves when as many as it takes were in at the same time; `leave` when all of the round have left
- * or are dead. Who comes while a round is under way waits for the next one.
+ * Guarantees: `enter` resolves once `parties` participants have been in the barrier at the same time. `leave` resolves
+ * once all participants of the round have left or died. A participant that arrives during a round waits for the next
+ * one.
  *
- * Does not promise: that all of a round still live when it begins: one that dies after it was counted counts as left. That
- * a round is no larger than it takes: who comes just before it begins is in it, too.
+ * Not guaranteed: a participant may already be dead when its round starts. If it dies after it was counted, it is
+ * treated as having left. A round may have more than `parties` participants, because it includes any that arrive just
+ * before it starts.
  *
  * Source: the ZooKeeper and etcd recipes of that name.
  */
@@ -106,14 +108,17 @@ export class DoubleBarrier {
     );
   }
 
-  /** The last participant also ends the round, even if none waits in `leave`. */
+  /**
+   * Deletes a participant's key. The last participant also ends the round, even if no participant is waiting in
+   * `leave`.
+   */
   async #drop({ session, key, revision }: WaiterKey): Promise<void> {
     const participants = prefixRange(this.#waitQueue.prefix);
     await session.writes.discard(key, revision);
     await session.writes.deleteIf(this.#readyKey, isAbsent(participants.key, participants.rangeEnd));
   }
 
-  /** Into the round that has not begun yet. */
+  /** Creates a participant key. If a round is in progress, first waits for it to end. */
   async #joinNextRound(session: Session, ctx: OperationContext): Promise<WaiterKey> {
     const { prefix } = this.#waitQueue;
     for (;;) {
@@ -123,7 +128,9 @@ export class DoubleBarrier {
     }
   }
 
-  /** Resolves with the round that it is in: the revision at which it began. */
+  /**
+   * Waits until the participant's round starts. Returns the revision at which it started, which identifies the round.
+   */
   async #waitForRoundStart(waiter: WaiterKey, ctx: OperationContext): Promise<number> {
     for await (const { kvs } of this.#watchKeys(ctx)) {
       if (kvs.get(waiter.key)?.createRevision !== waiter.revision) break;
@@ -133,7 +140,7 @@ export class DoubleBarrier {
         ctx.beforeBlocking();
         continue;
       }
-      // Whoever is the quickest; for all others it has been done.
+      // Any participant may start the round. The first transaction succeeds, and the others have no effect.
       const compare = [isAbsent(this.#readyKey), isCreatedAt(waiter.key, waiter.revision)];
       await this.#commitWithRetries({ compare, success: [putOp(this.#readyKey, "")], failure: [] }, ctx);
     }
@@ -142,7 +149,10 @@ export class DoubleBarrier {
     throw evicted(this.#waitQueue.description);
   }
 
-  /** Waits until a round (default: the present one) is over, which whoever sees it says. */
+  /**
+   * Waits until `round` (default: the current round) ends. Any waiter that sees no participants left deletes the ready
+   * key.
+   */
   async #waitForRoundEnd(ctx: OperationContext, round?: number): Promise<void> {
     for await (const { kvs } of this.#watchKeys(ctx)) {
       const ready = kvs.get(this.#readyKey);
@@ -167,7 +177,7 @@ export class DoubleBarrier {
     return listAndWatch(this.#source.store, prefixRange(this.#prefix), { signal: ctx.signal });
   }
 
-  /** Makes a transaction that does no harm when it is made twice. */
+  /** Commits a transaction, retrying after retryable errors and lost responses. The transaction must be idempotent. */
   async #commitWithRetries(request: TxnRequest, ctx: OperationContext): Promise<void> {
     const { store } = this.#source;
     const backoff = new Backoff(store.random);

@@ -4,7 +4,7 @@ import { Election, type Leader } from "./election.ts";
 import { RankedElection } from "./ranked-election.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
-/** What an observer is told, as far as it has been. */
+/** Returns an array that collects the value of each observed leader in the background. Null means no leader. */
 function collectValues(leaders: AsyncIterable<Leader | null>): (string | null)[] {
   const values: (string | null)[] = [];
   const listen = async (): Promise<void> => {
@@ -14,7 +14,7 @@ function collectValues(leaders: AsyncIterable<Leader | null>): (string | null)[]
   return values;
 }
 
-test("who came first leads, then the next; observers are told", async () => {
+test("candidates lead in order of arrival, and an observer sees each change", async () => {
   const world = new Participants();
   const [one, two, watcher] = [world.join(), world.join(), world.join()];
   const controller = new AbortController();
@@ -38,7 +38,7 @@ test("who came first leads, then the next; observers are told", async () => {
   controller.abort();
 });
 
-test("the last one proclaimed is the last one told, whatever answers are lost", async () => {
+test("a delayed proclaim whose response was lost does not overwrite a later one", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const election = new Election(source, "a");
@@ -50,7 +50,7 @@ test("the last one proclaimed is the last one told, whatever answers are lost", 
   assert.equal((await world.runUntil(election.leader()))?.value, "2");
 });
 
-test("a leader that dies is followed by the next", async () => {
+test("the next candidate is elected when the leader dies", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   await world.runUntil(new Election(one.source, "a").campaign());
@@ -60,7 +60,7 @@ test("a leader that dies is followed by the next", async () => {
   assert.equal(second.value, true);
 });
 
-test("the highest number leads, and gets the office of a lower one handed over", async () => {
+test("the highest-ranked candidate leads, and preempts a lower-ranked leader", async () => {
   const world = new Participants();
   const campaign = (number: number) =>
     new RankedElection(world.join().source, "a", { handOverMs: 1_000 }).campaign({ number, value: `n${number}` });
@@ -88,7 +88,7 @@ test("the highest number leads, and gets the office of a lower one handed over",
   controller.abort();
 });
 
-test("a higher candidate that came while a lower one was about to take the office gets it", async () => {
+test("a higher-ranked candidate wins if it joins just before a lower-ranked one claims the leadership", async () => {
   const world = new Participants();
   const [one, two, watcher] = [world.join(), world.join(), world.join()];
   await world.runUntil(Promise.all([one.source.current(), two.source.current()]));
@@ -97,7 +97,7 @@ test("a higher candidate that came while a lower one was about to take the offic
   one.store.faults.latencyMs = () => 50;
   two.store.faults.latencyMs = () => 20;
   const low = new Outcome(new RankedElection(one.source, "a").campaign({ number: 1, value: "low" }));
-  // Its candidacy arrives at 50, its look at 150, its hand at the office at 250.
+  // The low candidate's requests reach the server at 50 ms (join), 150 ms (read) and 250 ms (claim the leadership).
   await world.advance(200);
   const high = new Outcome(new RankedElection(two.source, "a").campaign({ number: 5, value: "high" }));
   await world.advance(1_000);
@@ -106,7 +106,7 @@ test("a higher candidate that came while a lower one was about to take the offic
   controller.abort();
 });
 
-test("of equal numbers the first who came leads, and nobody hands over to an equal", async () => {
+test("candidates of equal rank lead in order of arrival and do not preempt each other", async () => {
   const world = new Participants();
   const campaign = () => new RankedElection(world.join().source, "a", { handOverMs: 0 }).campaign({ number: 7 });
   const first = await world.runUntil(campaign());
@@ -120,7 +120,7 @@ test("of equal numbers the first who came leads, and nobody hands over to an equ
   assert.ok(second.value?.held && third.pending);
 });
 
-test("lost answers make no second leader and leave no office behind", async () => {
+test("a ranked campaign whose responses are lost wins and leaves only the leader key", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 300 }] as const) {
     const world = new Participants();
     const { source, store } = world.join();
@@ -133,7 +133,7 @@ test("lost answers make no second leader and leave no office behind", async () =
   }
 });
 
-test("a candidate that gives up, or dies, stands in nobody's way", async () => {
+test("a ranked candidate that times out or dies does not block the others permanently", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const leadership = await world.runUntil(new RankedElection(one.source, "a").campaign({ number: 9 }));
@@ -152,7 +152,7 @@ test("a candidate that gives up, or dies, stands in nobody's way", async () => {
   await assert.rejects(new RankedElection(one.source, "a").campaign({ number: 0.5 }), { code: "INVALID_ARGUMENT" });
 });
 
-test("one name has candidates of one kind, or there were two leaders", async () => {
+test("mixing ranked and unranked candidates under one name fails with MISMATCH", async () => {
   for (const kinds of [
     [Election, RankedElection],
     [RankedElection, Election],

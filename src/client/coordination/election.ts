@@ -1,19 +1,20 @@
 /**
- * A leader among candidates: who came first leads, until it resigns or its session ends; then the next.
+ * Leader election in order of arrival. The oldest candidate leads until it resigns or its session ends.
  *
- *     election/<name>//<lease>.<n>     one key for the leader and each candidate; value: what it proclaims
+ *     election/<name>//<lease>.<n>     one key for the leader and each candidate; value: the value that it publishes
  *
- *     campaign ──▶ candidate ──(nobody before)──▶ leader: Leadership ──▶ resigned, or lost with its session
+ *     campaign ──▶ candidate ──(no earlier key)──▶ leader: Leadership ──▶ resigned, or lost with its session
  *
- * Promises: those of `mutex.ts`, with the same line: never two leaders by their own clocks, in the order of their coming.
- * Who observes is told of each leader and of what it proclaims, in order; states that were over before they could be
- * told may be left out.
+ * Guarantees: the same as in `mutex.ts`, which uses the same wait queue. No two candidates consider themselves leader
+ * at the same time, each judging by its own clock, and candidates lead in order of arrival. Observers receive the
+ * leaders and their published values in order, but may skip short-lived states.
  *
- * Does not promise: that an observer knows of a new leader before that one acts: compare fences.
+ * Not guaranteed: a new leader may act before an observer learns of it. Compare fencing tokens to detect this.
  *
- * How it fails: as a mutex. Where the highest number shall lead instead of the first who came: `ranked-election.ts`.
+ * Failure modes: the same as for a mutex. To elect by rank instead of by order of arrival, see `ranked-election.ts`.
  *
- * The layout is etcd's (`concurrency.Election`): with `prefix: "jobs/"` it is that of `etcdctl elect jobs`.
+ * The key layout is that of etcd's `concurrency.Election`. With `prefix: "jobs/"` it is compatible with `etcdctl elect
+ * jobs`.
  */
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
@@ -87,7 +88,10 @@ export class Election {
   readonly name: string;
   readonly #source: SessionSource;
   readonly #waitQueue: WaitQueue;
-  /** Nobody stands with a number (`ranked-election.ts`), who would not wait for this one. */
+  /**
+   * Holds if no ranked election (`ranked-election.ts`) uses this name. Ranked candidates do not wait for unranked ones,
+   * so both could lead.
+   */
   readonly #noRankedCandidates: readonly Compare[];
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
@@ -164,7 +168,11 @@ export class Election {
   }
 }
 
-/** Where candidates with numbers stand, below an election's prefix, and what their leader holds. Leases begin otherwise. */
+/**
+ * The prefix of ranked candidates' keys, relative to the election's prefix. `LEADER_KEY` is the ranked leader's key,
+ * which is stored under the name "office". Neither can collide with an unranked candidate's key, which starts with a
+ * lease ID in hex.
+ */
 export const CANDIDATES_PREFIX = "candidate/";
 export const LEADER_KEY = "office";
 
@@ -173,10 +181,13 @@ function noRankedKeys(prefix: ByteString): readonly Compare[] {
   return [isAbsent(key, rangeEnd), isAbsent(prefix + LEADER_KEY)];
 }
 
-/** Whose key is the leader's among those of an election. */
+/** Returns the leader's key among the keys of an election, or null if there is no leader. */
 export type FindLeader = (kvs: ReadonlyMap<ByteString, KeyValue>) => KeyValue | null;
 
-/** @param valueOf what it proclaims, as its key's value says it */
+/**
+ * Yields the current leader and every change of leader or value. Yields null when there is no leader.
+ * @param valueOf extracts the published value from the leader's key
+ */
 export function observeLeader(
   store: Store,
   prefix: ByteString,

@@ -51,7 +51,7 @@ export function notCreated(description: string): QuorateError {
   );
 }
 
-/** The caller gave up, or the session ended, before it was known whether a change was made. */
+/** The caller timed out or aborted, or the session ended, before the outcome of a write was known. */
 export function outcomeUnknown(description: string, cause: unknown): QuorateError {
   return new QuorateError(
     "OUTCOME_UNKNOWN",

@@ -6,10 +6,10 @@ import { Participants } from "./testing/participants.ts";
 
 const CLIENTS = 5;
 const DURATION_MS = 60_000;
-/** Longer than an add may take where all add all the time, ms. */
+/** An addition that takes this long under constant contention counts as starved. */
 const STARVED_MS = 10_000;
 
-test("nobody starves where many change the same key all the time", async () => {
+test("no client starves when several clients update the same key continuously", async () => {
   const world = new Participants(7);
   let maxLatencyMs = 0;
   const loops = Array.from({ length: CLIENTS }, async () => {
@@ -28,7 +28,7 @@ test("nobody starves where many change the same key all the time", async () => {
   assert.ok(maxLatencyMs < STARVED_MS, `an add took ${maxLatencyMs} ms`);
 });
 
-test("a value remembered from before a restore is not used, although its revision matches", async () => {
+test("a value cached before a cluster restore is not used, although its revision matches", async () => {
   const [old, restored] = [new Participants(1), new Participants(1)];
   const [before, after] = [old.join(600_000), restored.join(600_000)];
   let { source } = before;

@@ -1,17 +1,18 @@
 /**
- * One key whose every change is made exactly once, also when the answer is lost: what counters and the like are made of.
+ * A single key whose updates are applied exactly once, even if a response is lost. Counters, latches and atomic values
+ * are built on it.
  *
  *     <key>                         the value
- *     <prefix>writer/<lease>        on the session's lease: the number of its last change, so that it is found out
- *                                   whether that was made (`client/session/exactly-once-writer.ts`)
+ *     <prefix>writer/<lease>        marker key on the session's lease: the sequence number of its last write, which
+ *                                   shows whether that write was applied (`client/session/exactly-once-writer.ts`)
  *
- *     read ──▶ txn: still at that revision? ─▶ value, writer's number
- *       ▲           │ no: somebody else was quicker
+ *     read ──▶ txn: revision unchanged? ── yes ──▶ write the value and the marker
+ *       ▲           │ no: another writer committed first
  *       └───────────┘
  *
- * Promises: `change` is applied to the value as it was when it was changed, once; or the call is rejected with
- * `OUTCOME_UNKNOWN`: only if the caller gives up before the answer is there, or the store cannot be reached for as long
- * as the session lives. Any other error: nothing was changed.
+ * Guarantees: `update` applies its callback's result exactly once, and only to the value from which it was computed. It
+ * rejects with `OUTCOME_UNKNOWN` only if the caller times out or aborts before the response arrives, or if the outcome
+ * cannot be read from the store before the session ends. Any other error means that nothing was written.
  */
 
 import type { ByteString, KeyValue, TxnRequest } from "../../shared/wire/kv.ts";
@@ -25,21 +26,23 @@ import type { Refused, Settled } from "../session/exactly-once-writer.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { outcomeUnknown } from "./errors.ts";
 
-/** A value and the revision that made it; there is none (null) at revision 0. */
+/** A value and the revision at which it was written. A missing key has the value null and the revision 0. */
 export interface Version {
   readonly value: ByteString | null;
   readonly revision: number;
 }
 
-/** What a change makes of a value. */
+/** The new value to store, and the result to return to the caller. */
 export interface Update<T> {
   readonly value: ByteString;
   readonly result: T;
 }
 
-/** From this attempt on somebody else is quicker each time: wait a little. */
+/** The number of conflicting attempts after which an update starts to back off. */
 const ATTEMPTS_BEFORE_BACKOFF = 3;
-/** Short ones: who was quicker does not pause at all, so that one who pauses for long is never quick enough. */
+/**
+ * The backoff is short because a successful writer does not back off at all, so a long delay would starve the others.
+ */
 const MIN_BACKOFF_MS = 5;
 const MAX_BACKOFF_MS = 50;
 
@@ -48,9 +51,9 @@ export class ExactlyOnceKey {
   readonly #source: SessionSource;
   readonly #prefix: ByteString;
   readonly #description: string;
-  /** As it was seen last: what a change is tried on first. */
+  /** The last version that was read or written. An update tries it first, to save a read. */
   #cached: Version | null = null;
-  /** The cluster generation of `#seen`: a restored cluster may reuse its revision for another value. */
+  /** The cluster generation of `#cached`. A restored cluster may reuse the same revision for a different value. */
   #cachedGeneration = 0;
 
   constructor(source: SessionSource, prefix: ByteString, name: ByteString, description: string) {
@@ -68,8 +71,8 @@ export class ExactlyOnceKey {
   }
 
   /**
-   * Makes one change. `change` may be asked more than once; what it throws for a value that is there now is what the call is
-   * rejected with.
+   * Atomically replaces the value with the one that `compute` returns. `compute` may be called more than once. If it
+   * throws for a freshly read value, the call rejects with that error.
    */
   async update<T>(compute: (value: ByteString | null) => Update<T>, options?: CallOptions): Promise<T> {
     const { random } = this.#source.store;
@@ -82,7 +85,7 @@ export class ExactlyOnceKey {
       try {
         updated = compute(version.value);
       } catch (error) {
-        // What it is no longer is no reason to refuse.
+        // The cached value may be stale, so read the current value before rejecting.
         if (version !== cached) throw error;
         version = await this.#readInContext(ctx);
         continue;
@@ -96,14 +99,15 @@ export class ExactlyOnceKey {
       if (attempt < ATTEMPTS_BEFORE_BACKOFF) {
         version = versionOf(rangeAt(settled.responses, 0).kvs[0]);
       } else {
-        // What is seen before a sleep is old after it: who slept so would always be too late.
+        // Read again after the sleep. The value from the failed transaction would be stale by then, and the retry would
+        // keep failing.
         await ctx.sleep(backoff.next());
         version = await this.#readInContext(ctx);
       }
     }
   }
 
-  /** Sets the value if it is of this revision still. Returns the new revision, or null. */
+  /** Sets the value if the key is still at `revision`. Returns the new revision, or null if the key has changed. */
   async compareAndSet(revision: number, value: ByteString, options?: CallOptions): Promise<number | null> {
     using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });
     const settled = await this.#swap(revision, value, ctx);
@@ -136,7 +140,8 @@ export class ExactlyOnceKey {
       };
       const settled = await this.#attempt(session, request, ctx);
       if (!("refused" in settled)) return settled;
-      // A machine that was suspended finds its lease gone: nothing was changed, and there is another session.
+      // The lease had already expired, for example while the machine was suspended, so nothing was written. Retry if
+      // the source can provide a new session.
       if (!this.#source.replaces) throw settled.refused;
     }
   }
@@ -147,7 +152,7 @@ export class ExactlyOnceKey {
     try {
       return await ctx.race(session.writes.attempt(request, marker, ctx));
     } catch (error) {
-      // Its time may be over without a timer having told of it, while the transaction is under way.
+      // The deadline may have passed while the transaction was in flight, even if its timer has not fired yet.
       if (ctx.isDone || !session.check()) throw outcomeUnknown(this.#description, error);
       throw error;
     }

@@ -44,7 +44,7 @@ test("the outcome stays unknown if the marker key has expired with the session",
 });
 
 for (const outcome of ["applied", { lateMs: 3_000 }] as const) {
-  test(`a lost response (${JSON.stringify(outcome)}) followed by a full store is no rejection`, async () => {
+  test(`an applied write succeeds if its response is lost (${JSON.stringify(outcome)}) and the store is then full`, async () => {
     const { world, store, counter, value } = await counterAtOne();
     store.faults.nextWrites(outcome);
     store.put = () => Promise.reject(etcdErrors.noSpace());
@@ -53,7 +53,7 @@ for (const outcome of ["applied", { lateMs: 3_000 }] as const) {
   });
 }
 
-test("a lost response followed by a revoked permission is an unknown outcome", async () => {
+test("a write fails with OUTCOME_UNKNOWN if its response is lost and the permission is then revoked", async () => {
   const { world, store, counter, value } = await counterAtOne();
   store.faults.nextWrites("applied");
   store.put = () => Promise.reject(etcdErrors.permissionDenied());

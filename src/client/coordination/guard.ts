@@ -1,11 +1,13 @@
 /**
- * Writes that are made only while something is held: the check that its key is still there, with the create revision
- * that is its fence, is part of the same transaction.
+ * Writes that succeed only while a resource is held. The transaction that writes also checks that the holder's key
+ * still exists, and that its create revision equals the fencing token.
  *
- *     txn: keys of all that is held still as they were acquired?  ─ yes ─▶ the write (or the whole inner transaction)
- *                                                                 ─ no ──▶ FENCED, nothing was written
+ *     txn: does every held key still have its create revision?  ─ yes ─▶ the write (or the whole inner transaction)
+ *                                                               ─ no ──▶ FENCED, nothing was written
  *
- * Promises: no write of a holder that was paused, or lost the lock without knowing, is made after the next one got it. That
+ * Guarantees: a holder that was paused, or that lost the lock without noticing, cannot write after the next holder has
+ * acquired the lock. A lock alone cannot guarantee this. A guard covers only keys in the same store; external resources
+ * must check the fencing token themselves.
  * is more than a lock alone can promise, for keys of the same store; for other resources check the fence there.
  *
  * Source: Burrows 2006, Chubby's sequencers; Kleppmann 2016.

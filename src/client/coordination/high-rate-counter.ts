@@ -1,10 +1,12 @@
 /**
- * A counter for programs that add often: adds that come while one is under way are made together, by the next.
+ * A counter for clients that add frequently. Additions made while a transaction is in flight are batched into the next
+ * one.
  *
- *     add add add │ add add          each column is one transaction; each add gets its own number all the same
+ *     add add add │ add add          each group is one transaction; each addition still returns its own result
  *
- * Keys, promises and failures are those of `counter.ts`, with which it shares its numbers. A call that is given up
- * before its transaction has begun had no effect; all adds of a transaction fail together.
+ * The keys, guarantees and failure modes are those of `counter.ts`, and both kinds of counter share the value of a
+ * name. A call that times out or is aborted before its transaction starts has no effect. All additions in a transaction
+ * fail together.
  */
 
 import { checkOptions } from "../../shared/arguments/check.ts";
@@ -19,7 +21,10 @@ import { outcomeUnknown } from "./errors.ts";
 interface PendingAdd {
   readonly delta: bigint;
   readonly done: PromiseWithResolvers<bigint>;
-  /** Gives up the transaction that it is in, when all in it do; null: it is in none yet. */
+  /**
+   * Withdraws this addition from its batch. The transaction is aborted once all of its additions are withdrawn. Null
+   * until the addition is in a batch.
+   */
   withdraw: (() => void) | null;
 }
 
@@ -70,7 +75,7 @@ export class HighRateCounter {
 
   async #flush(): Promise<void> {
     this.#isFlushing = true;
-    // Those of the same turn go together.
+    // Yield once, so that additions made synchronously after this one join the same batch.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const adds = this.#waiting;

@@ -13,7 +13,10 @@ export type HoldEvent = "acquired" | "lost" | "released";
 export interface HoldSource {
   readonly what: string;
   readonly clock: Clock;
-  /** The hold ends with it. `check` compares its deadline with the clock. */
+  /**
+   * The hold ends when this lease ends. `check` compares the lease's deadline with the clock, and returns true if it is
+   * still valid.
+   */
   readonly lease: EndSignal & { check(): boolean };
   /** Releases the resource on the server. Called at most once, after `signal` was aborted. */
   drop(): Promise<void>;
@@ -29,7 +32,7 @@ export class HoldState {
   /** The controller and the error are created on demand, because most holders never ask for them. */
   #controller: AbortController | null = null;
   #reason: QuorateError | null = null;
-  /** Creates the reason. Null while the resource is held. */
+  /** Creates the error that explains why the hold ended. Null while the resource is held. */
   #createReason: (() => QuorateError) | null = null;
   #deletion: Promise<void> | null = null;
 
@@ -79,7 +82,7 @@ export class HoldState {
   giveUp(createReason: () => QuorateError): Promise<void> {
     if (this.#createReason === null) {
       this.#unsubscribe();
-      // An abort listener may call `release` from in here.
+      // An abort listener may call `release` reentrantly during this call.
       this.#markEnded(createReason);
       this.#source.report("released", this);
     }

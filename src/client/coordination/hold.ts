@@ -1,15 +1,17 @@
 /**
- * Something that is held: a lock, a place among a semaphore's, an office. It lives as long as its key at the store, which
- * hangs on the session's lease.
+ * A held resource, such as a lock, a semaphore permit or a leadership. It is held as long as its key exists in the
+ * store. The key is attached to the session's lease.
  *
- *     held ──(session lost or closed)──▶ over: signal aborted            the key ends with the lease
- *       └────(release)────▶ over: signal aborted ──▶ key deleted
+ *     held ──(session lost or closed)──▶ ended: signal aborted            the key is deleted with the lease
+ *       └────(release)────▶ ended: signal aborted ──▶ key deleted
  *
- * `signal` is aborted before anybody else can hold it: a release deletes the key afterwards, and a session ends on this
- * side before it does at the store. `fence` grows from holder to holder: a resource that refuses what comes with a
- * smaller one than it has seen is safe also from a process that was paused in the middle of a write.
+ * `signal` is aborted before another client can acquire the resource: a release deletes the key only after aborting it,
+ * and a session expires on the client before it expires on the server. `fence`, the fencing token, increases with each
+ * holder. An external resource that rejects tokens lower than the highest it has seen is safe even from a process that
+ * was paused in the middle of a write.
  *
- * Not promised: that it is noticed at once when somebody deletes the key by hand. Guarded writes are refused then.
+ * Not guaranteed: the holder may not notice immediately if its key is deleted manually. Guarded writes are rejected in
+ * that case.
  */
 
 import { assert, type QuorateError } from "../../errors.ts";
@@ -21,7 +23,7 @@ import type { Session } from "../session/session.ts";
 import type { HeldLock } from "./held-lock.ts";
 import { dispose, HoldState } from "./hold-state.ts";
 
-/** A key of the session's own, and the revision at which it was created. */
+/** The key of a holder or waiter, with the session that owns it and its create revision. */
 export interface WaiterKey {
   readonly session: Session;
   readonly key: ByteString;
@@ -104,13 +106,13 @@ export class Hold implements HeldLock {
     return dispose(this);
   }
 
-  /** For recipes: ends it on this side for a reason, and then lets others have it. */
+  /** Ends the hold locally with the given reason, then releases the resource on the server. For use by subclasses. */
   protected giveUp(createReason: () => QuorateError): Promise<void> {
     return this.#state.giveUp(createReason);
   }
 }
 
-/** Runs `use` while something is held. @throws QuorateError also if it was lost before `use` was done */
+/** Runs `use`, then releases `hold`. @throws QuorateError if the hold was lost before `use` finished */
 export async function whileHeld<H extends HeldLock, T>(hold: H, use: (hold: H) => Promise<T>): Promise<T> {
   try {
     const result = await use(hold);

@@ -5,7 +5,7 @@ import { RateLimiter } from "./rate-limiter.ts";
 import { SnowflakeIds } from "./snowflake-ids.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
-test("ids of blocks are given once, and grow", async () => {
+test("block IDs are unique across generators and increase within each", async () => {
   const world = new Participants();
   const issued: bigint[] = [];
   const clients = [1, 2, 3].map(async () => {
@@ -25,14 +25,14 @@ test("ids of blocks are given once, and grow", async () => {
   assert.ok(issued.every((id) => id >= 1n && id <= 36n));
 });
 
-test("snowflakes are given once, whatever the clocks and however many workers came before", async () => {
+test("snowflake IDs are unique when successive processes reuse a worker ID with earlier clocks", async () => {
   const world = new Participants();
   const issued: bigint[] = [];
   for (let incarnation = 0; incarnation < 5; incarnation++) {
     const { source, store, rate, process } = world.join();
     rate.wallShiftMs = -1_000_000 * incarnation;
     const ids = new SnowflakeIds(source, "i");
-    // Nobody takes more than one of 1024 by chance: all begin at the same one.
+    // Fix the random choice among the 1024 worker IDs, so that every process tries the same one first.
     store.random.uint32 = () => 7;
     let last = 0n;
     for (let n = 0; n < 3_000; n++) {
@@ -50,7 +50,7 @@ test("snowflakes are given once, whatever the clocks and however many workers ca
   assert.deepEqual(world.keys("snowflake/i//until/"), ["snowflake/i//until/7"]);
 });
 
-test("workers that live at once have different numbers, and a lost one is replaced", async () => {
+test("concurrent generators get different worker IDs, and a generator recovers after losing its session", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   for (const { store } of [one, two]) store.random.uint32 = () => 1_023;
@@ -64,7 +64,7 @@ test("workers that live at once have different numbers, and a lost one is replac
   assert.ok(id > 0n);
 });
 
-test("one program's snowflakes grow, also when the clock goes back and another worker gives them", async () => {
+test("a generator's snowflake IDs increase even if its clock goes back and its worker ID changes", async () => {
   const world = new Participants();
   const { source, store, rate } = world.join();
   const ids = new SnowflakeIds(source, "i");
@@ -83,7 +83,7 @@ test("one program's snowflakes grow, also when the clock goes back and another w
   }
 });
 
-test("who gives up waiting for ids takes them from nobody else, and waits no longer than it wants", async () => {
+test("a caller of next() that aborts or times out is rejected promptly and does not affect other callers", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   for (const ids of [new BlockIds(source, "i"), new SnowflakeIds(source, "i")]) {
@@ -99,12 +99,12 @@ test("who gives up waiting for ids takes them from nobody else, and waits no lon
   }
 });
 
-test("a worker's number that cannot be used after all is given back", async () => {
+test("a worker ID is released if its initialization fails", async () => {
   const world = new Participants();
   const { source, store } = world.join(60_000);
   await world.runUntil(source.current());
   const ids = new SnowflakeIds(source, "i");
-  // It has the number, and cannot read from when on it may be used.
+  // The generator claims a worker ID, but then cannot read the time from which that ID may be used.
   store.faults.nextWrites("applied");
   const first = new Outcome(ids.next());
   await world.advance(2.5);
@@ -116,7 +116,7 @@ test("a worker's number that cannot be used after all is given back", async () =
   assert.equal(world.keys("snowflake/i//worker/").length, 1);
 });
 
-test("so many in a window, all programs together", async () => {
+test("a rate limiter admits at most `limit` calls per window across all clients", async () => {
   const world = new Participants();
   const limiter = () => new RateLimiter(world.client().store, "r", { limit: 3, windowMs: 2_000 });
   const results = await world.runUntil(Promise.all(Array.from({ length: 6 }, () => limiter().tryAcquire())));
@@ -137,7 +137,7 @@ test("so many in a window, all programs together", async () => {
   });
 });
 
-test("a window lasts as long as it says, however long its first call took", async () => {
+test("a rate limiter's window lasts at least windowMs, even if its first call is slow", async () => {
   const world = new Participants();
   const { store } = world.client();
   store.faults.latencyMs = () => 100;

@@ -111,7 +111,7 @@ export interface DistributedSemaphoreOptions extends Pick<DistributedLockOptions
 
 /** A client of any backend. To require more primitives, write for example `CoordinationClient & CounterProvider`. */
 export interface CoordinationClient extends AsyncDisposable {
-  /** What the backend offers and guarantees. */
+  /** The features and guarantees of the backend. */
   readonly capabilities: Capabilities;
   /** Returns a distributed lock. */
   lock(name: string, options?: DistributedLockOptions): DistributedLock;

@@ -8,7 +8,10 @@ import type { CallOptions } from "../connection/store.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import type { HeldLock } from "./held-lock.ts";
 
-/** The work of a leader. It must return soon after `signal` aborts: leadership is ending, or the caller is stopping. */
+/**
+ * The function that a leader runs. It must return soon after `signal` aborts, which means that the leadership is ending
+ * or the caller is stopping.
+ */
 export type LeaderWork<L> = (leadership: L, signal: AbortSignal) => Promise<unknown>;
 
 type Term = HeldLock & { readonly challenged?: AbortSignal };
@@ -51,7 +54,10 @@ async function campaignLoop<L extends Term>(
   }
 }
 
-/** A campaign reports `SESSION_LOST` only for a session that is never replaced. */
+/**
+ * Returns true if the campaign should be retried after `error`. `SESSION_LOST` is final, because a campaign reports it
+ * only for a session that is never replaced.
+ */
 function canCampaignAfter(error: unknown): boolean {
   return !hasCode(error, "SESSION_LOST") && (isRetryable(error) || hasCode(error, "EVICTED", "OUTCOME_UNKNOWN"));
 }

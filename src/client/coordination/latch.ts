@@ -1,14 +1,15 @@
 /**
- * A latch: opens when it was counted down to zero, and stays open.
+ * A countdown latch. It opens when its count reaches zero, and stays open.
  *
- *     latch/<name>//count                what is left, in decimal; none: it was not set
+ *     latch/<name>//count                the remaining count, in decimal; absent until the latch is set
  *     latch/<name>//writer/<lease>       see `exactly-once-key.ts`
  *
  *     not set ──(set n)──▶ closed: n ──(count down)──▶ … ──▶ 0: open
  *
- * Promises: each count-down counts exactly once, also when its answer is lost, and however often its program was paused.
+ * Guarantees: each decrement is applied exactly once, even if its response is lost or its process is paused.
  *
- * Does not promise: that one who dies is counted: then it stays closed. Waits have a signal and a time.
+ * Not guaranteed: if a participant dies before it counts down, the latch stays closed. Bound `wait` with a signal or a
+ * timeout.
  */
 
 import { checkOptions } from "../../shared/arguments/check.ts";
@@ -54,10 +55,10 @@ export class Latch {
       if (created !== null) return;
       const { kvs } = await ctx.race(this.#source.store.range(rangeRequest(this.#countKey.key), ctx.callOptions()));
       const [found] = kvs;
-      // Deleted just now.
+      // The key was deleted after the compare-and-set, so try again.
       if (found === undefined) continue;
       const remaining = Number(parseCounterValue(found.value, this.#description));
-      // Each count-down has made a version, also those of one that was open.
+      // Every `countDown` increments the key's version, even if the latch is already open.
       const decrements = found.version - 1;
       const isSame = remaining > 0 ? remaining + decrements === count : decrements >= count;
       if (isSame) return;
@@ -78,7 +79,7 @@ export class Latch {
   }
 
   /**
-   * Decrements the count and returns the remainder. An open latch stays open.
+   * Decrements the count and returns the remaining count. An open latch stays open.
    * @throws QuorateError `NOT_CREATED` if the latch has not been set
    */
   async countDown(options?: CallOptions): Promise<number> {

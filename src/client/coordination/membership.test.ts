@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { Group } from "./membership.ts";
 import { Participants } from "./testing/participants.ts";
 
-test("members come, change, leave and die, and who watches sees it", async () => {
+test("a watcher sees members join, update their value, leave and die", async () => {
   const world = new Participants();
   const [one, two, watcher] = [world.join(), world.join(), world.join()];
   const seen: string[] = [];
@@ -27,7 +27,7 @@ test("members come, change, leave and die, and who watches sees it", async () =>
   await assert.rejects(a.update("3"), { code: "RELEASED" });
 });
 
-test("a name is one member's at most", async () => {
+test("joining with a name that is in use fails with TAKEN until that member leaves", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const group = new Group(one.source, "g");
@@ -40,7 +40,7 @@ test("a name is one member's at most", async () => {
   await assert.rejects(group.join(""), { code: "INVALID_ARGUMENT" });
 });
 
-test("a join whose answer is lost is there once, and is no stranger to itself", async () => {
+test("a join whose response is lost creates one key and does not conflict with itself", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 300 }] as const) {
     const world = new Participants();
     const { source, store } = world.join();
@@ -53,7 +53,7 @@ test("a join whose answer is lost is there once, and is no stranger to itself", 
   }
 });
 
-test("a join whose answer is lost does not take a name that somebody has, whoever said the same of himself", async () => {
+test("a join whose response is lost fails with TAKEN if the name is in use, even with the same value", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 300 }] as const) {
     const world = new Participants();
     const [one, two] = [world.join(), world.join()];

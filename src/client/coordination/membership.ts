@@ -1,15 +1,14 @@
 /**
- * A group: who is there now.
+ * Group membership: tracks the members that are currently alive.
  *
- *     group/<name>//<member>    one key for each member, on its session's lease; value: what it says of itself
+ *     group/<name>//<member>    one key for each member, on its session's lease; value: the value that it publishes
  *
- *     join ──▶ member: Membership ──(leave, or its session ends)──▶ gone
+ *     join ──▶ member: Membership ──(leave, or its session ends)──▶ removed
  *
- * Promises: each name is one member's at most; a member that dies is gone after its session's time to live. Who watches
- * sees the members as they were at one revision, and each change; states that were over before they could be told may be
- * left out.
+ * Guarantees: at most one member has a given name. A member that dies is removed after its session's TTL. A watcher
+ * receives the members as of a single revision, and again after each change, but may skip short-lived states.
  *
- * Does not promise: that a member that is seen still lives when it is called.
+ * Not guaranteed: a listed member may already be dead when a client calls it.
  */
 
 import { checkOptions } from "../../shared/arguments/check.ts";

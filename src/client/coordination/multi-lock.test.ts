@@ -4,7 +4,7 @@ import { MultiLock } from "./multi-lock.ts";
 import { Mutex } from "./mutex.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
-test("two who want the same locks in opposite orders do not wait for each other", async () => {
+test("clients that request the same locks in different orders do not deadlock", async () => {
   const world = new Participants();
   const clients = [
     ["a", "b"],
@@ -24,7 +24,7 @@ test("two who want the same locks in opposite orders do not wait for each other"
   assert.deepEqual(world.keys("lock/"), []);
 });
 
-test("all or none: what was taken is released when one cannot be had", async () => {
+test("a multi-lock releases the locks that it acquired if another one is unavailable", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const b = await world.runUntil(new Mutex(one.source, "b").acquire());
@@ -40,7 +40,7 @@ test("all or none: what was taken is released when one cannot be had", async () 
   assert.equal(locks?.fences.size, 3);
 });
 
-test("it excludes who wants one of them, and is lost as a whole", async () => {
+test("a multi-lock blocks a client that requests one of its locks, and is lost with its session", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const locks = await world.runUntil(new MultiLock(one.source, ["a", "b"]).acquire());

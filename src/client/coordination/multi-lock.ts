@@ -1,16 +1,16 @@
 /**
- * Several locks at once: all or none.
+ * Acquires several locks, all or none.
  *
- *     lock/<name>//…    the keys of the locks themselves (`mutex.ts`): who holds one of them alone excludes who wants all
+ *     lock/<name>//…    the ordinary lock keys (`mutex.ts`), so a holder of any one of the locks blocks the multi-lock
  *
- * Promises: it never waits for ever because of an order: the locks are taken one after the other in the order of their
- * names, the same for everybody, so that nobody who holds a later one waits for an earlier one. When it is given up or
- * one cannot be had, those that were taken are released. They hang on one session: all are held, or none.
+ * Guarantees: multi-locks cannot deadlock with each other. Every client acquires the locks one at a time, sorted by
+ * name, so none holds a later lock while it waits for an earlier one. If the call is cancelled or a lock cannot be
+ * acquired, the locks acquired so far are released. All locks are attached to one session, so they expire together.
  *
- * Does not promise: fairness across locks; at each lock it stands in line like all others. That no deadlock comes from
- * locks of these names which a program holds beside, taken in another order.
+ * Not guaranteed: fairness across locks; a multi-lock queues at each lock like any other waiter. A deadlock is still
+ * possible if a client also acquires these locks individually in a different order.
  *
- * Source: Havender 1968, ordering resources.
+ * Source: Havender 1968 (resource ordering).
  */
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
@@ -90,7 +90,7 @@ export class MultiLock {
     names = is.listOf(is.nameOf("lock"), 1)(names, "multiLock", "names");
     const { session, label = "" } = checkOptions("multiLock", options, MULTI_LOCK);
     this.#source = session ?? source;
-    // By their keys, which are bytes: the same order in every language and locale.
+    // Sort by the bytes of the key prefix, so that the order is the same in every language and locale.
     const prefixes = new Map(names.map((name) => [namePrefix("lock", name), name]));
     const sorted = [...prefixes].sort(([a], [b]) => (a < b ? -1 : 1));
     this.names = sorted.map(([, name]) => name);

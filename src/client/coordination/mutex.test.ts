@@ -7,7 +7,7 @@ import { Election } from "./election.ts";
 import { Mutex } from "./mutex.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
-test("one at a time holds it, in the order in which they came, with growing fences", async () => {
+test("clients hold the lock one at a time, in order of arrival, with increasing fencing tokens", async () => {
   const world = new Participants();
   const order: string[] = [];
   const fences: bigint[] = [];
@@ -30,7 +30,7 @@ test("one at a time holds it, in the order in which they came, with growing fenc
   assert.deepEqual(world.keys("lock/"), []);
 });
 
-test("callers of one process exclude each other too", async () => {
+test("callers in the same process also exclude each other", async () => {
   const world = new Participants();
   const { source } = world.join();
   const first = await world.runUntil(new Mutex(source, "a").acquire());
@@ -42,7 +42,7 @@ test("callers of one process exclude each other too", async () => {
   assert.ok(second.value?.held);
 });
 
-test("nothing waits in an uncontended lock: one transaction", async () => {
+test("acquiring an uncontended lock takes one round trip", async () => {
   const world = new Participants();
   const { source } = world.join();
   await world.runUntil(source.current());
@@ -53,7 +53,7 @@ test("nothing waits in an uncontended lock: one transaction", async () => {
   assert.equal(world.timeline.now - before, 2, "releasing takes one more round trip");
 });
 
-test("names that contain each other are different locks", async () => {
+test("names that are prefixes of each other identify different locks", async () => {
   const world = new Participants();
   const { source } = world.join();
   for (const name of ["invoice", "invoice/42", "invoice/42/x", "/invoice"]) {
@@ -62,7 +62,7 @@ test("names that contain each other are different locks", async () => {
   for (const name of ["", "a/", "a//b"]) assert.throws(() => new Mutex(source, name), { code: "INVALID_ARGUMENT" });
 });
 
-test("it is shared with etcd's own lock, which makes keys of the lease alone", async () => {
+test("a lock with a custom prefix waits for etcd's own lock, whose key is named after the lease ID alone", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const { id } = await world.runUntil(store.grantLease(60));
@@ -77,14 +77,14 @@ test("it is shared with etcd's own lock, which makes keys of the lease alone", a
   assert.ok(waiting.value?.held);
 });
 
-test("a prefix of its own that is empty would make it wait for all keys, and is refused", () => {
+test("an empty custom prefix, which would match every key, is rejected", () => {
   const { source } = new Participants().join();
   const prefix = { prefix: "" };
   assert.throws(() => new Mutex(source, "jobs", prefix), { code: "INVALID_ARGUMENT", message: /^lock: prefix is ""/ });
   assert.throws(() => new Election(source, "jobs", prefix), { code: "INVALID_ARGUMENT" });
 });
 
-test("tryAcquire takes what is free and leaves no trace of what is not", async () => {
+test("tryAcquire acquires a free lock, and returns null without leaving a key if the lock is held", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const lock = await world.runUntil(new Mutex(one.source, "a").tryAcquire());
@@ -93,7 +93,7 @@ test("tryAcquire takes what is free and leaves no trace of what is not", async (
   assert.equal(world.keys("lock/a").length, 1);
 });
 
-test("who gives up while waiting leaves the line, and those behind come up", async () => {
+test("a waiter that aborts or times out leaves the wait queue, and later waiters move up", async () => {
   const world = new Participants();
   const [one, two, three] = [world.join(), world.join(), world.join()];
   const lock = await world.runUntil(new Mutex(one.source, "a").acquire());
@@ -113,7 +113,7 @@ test("who gives up while waiting leaves the line, and those behind come up", asy
   assert.ok(third.value?.held);
 });
 
-test("a holder that is paused beyond its lease is not alone, and sees it before it does anything", async () => {
+test("a holder that is paused beyond its TTL is replaced, and its next assertHeld throws", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const first = await world.runUntil(new Mutex(one.source, "a").acquire());
@@ -127,7 +127,7 @@ test("a holder that is paused beyond its lease is not alone, and sees it before 
   assert.ok(second.value.fence > first.fence);
 });
 
-test("the signal is aborted before the next holder is let in", async () => {
+test("the holder's signal is aborted before the next holder acquires the lock", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const first = await world.runUntil(new Mutex(one.source, "a").acquire());
@@ -146,7 +146,7 @@ test("the signal is aborted before the next holder is let in", async () => {
   assert.ok(abortedAt > 0 && abortedAt < grantedAt, `aborted at ${abortedAt}, granted at ${grantedAt}`);
 });
 
-test("a waiter that dies holds up nobody for longer than its lease", async () => {
+test("a dead waiter blocks later waiters only until its lease expires", async () => {
   const world = new Participants();
   const [one, two, three] = [world.join(), world.join(), world.join()];
   const first = await world.runUntil(new Mutex(one.source, "a").acquire());
@@ -162,7 +162,7 @@ test("a waiter that dies holds up nobody for longer than its lease", async () =>
   assert.ok(third.value?.held);
 });
 
-test("a place lost with the session while waiting is taken anew, or told where the session is one's own", async () => {
+test("a waiter that loses the shared session rejoins the queue; one with a dedicated session fails with SESSION_LOST", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const first = await world.runUntil(new Mutex(one.source, "a").acquire());
@@ -182,7 +182,7 @@ test("a place lost with the session while waiting is taken anew, or told where t
   assert.ok(shared.value?.held);
 });
 
-test("a grant looks at its lease: a waiter whose lease ended is not let in, however late it learns of that", async () => {
+test("a waiter whose lease has expired is not granted the lock, even before it has noticed the expiry", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const first = await world.runUntil(new Mutex(one.source, "a").acquire());
@@ -196,7 +196,7 @@ test("a grant looks at its lease: a waiter whose lease ended is not let in, howe
   assert.equal(waiting.code, "SESSION_LOST");
 });
 
-test("a waiter whose key somebody deletes is told", async () => {
+test("a waiter whose key is deleted fails with EVICTED", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const first = await world.runUntil(new Mutex(one.source, "a").acquire());
@@ -209,7 +209,7 @@ test("a waiter whose key somebody deletes is told", async () => {
   assert.equal(waiting.code, "EVICTED");
 });
 
-test("an acquire whose answer is lost gets it once, or leaves nothing behind", async () => {
+test("an acquire whose response is lost acquires the lock with exactly one key", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 500 }, { lateMs: 0.7 }] as const) {
     const world = new Participants();
     const { source, store } = world.join();
@@ -222,7 +222,7 @@ test("an acquire whose answer is lost gets it once, or leaves nothing behind", a
   }
 });
 
-test("an acquire that is given up while its outcome is unknown leaves nothing behind", async () => {
+test("an acquire that times out while its outcome is unknown leaves no key", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   await world.runUntil(source.current());
@@ -232,7 +232,7 @@ test("an acquire that is given up while its outcome is unknown leaves nothing be
   assert.deepEqual(world.keys("lock/a"), []);
 });
 
-test("a release that fails is tried again until the key is gone", async () => {
+test("a failed release is retried until the key is deleted", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const lock = await world.runUntil(new Mutex(source, "a").acquire());
@@ -246,7 +246,7 @@ test("a release that fails is tried again until the key is gone", async () => {
   assert.deepEqual(world.keys("lock/a"), []);
 });
 
-test("a release ends when the store was closed before, however long its session would live", async () => {
+test("a release after the store was closed resolves without waiting for the session's TTL", async () => {
   const world = new Participants();
   const { source, store } = world.join(600_000);
   const lock = await world.runUntil(new Mutex(source, "a").acquire());
@@ -257,7 +257,7 @@ test("a release ends when the store was closed before, however long its session 
   assert.equal(lock.session.check(), false);
 });
 
-test("who uses a lock that he has released is told so, and where", async () => {
+test("assertHeld on a released lock throws RELEASED with the caller's stack trace", async () => {
   const world = new Participants();
   const { source } = world.join();
   const lock = await world.runUntil(new Mutex(source, "a").acquire());
@@ -269,7 +269,7 @@ test("who uses a lock that he has released is told so, and where", async () => {
   });
 });
 
-test("a holder whose session is closed lets go at once", async () => {
+test("closing the holder's session releases the lock immediately", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const first = await world.runUntil(new Mutex(one.source, "a").acquire());
@@ -281,7 +281,7 @@ test("a holder whose session is closed lets go at once", async () => {
   assert.ok(second.value?.held);
 });
 
-test("watches that are cut cost a waiter nothing but a look", async () => {
+test("a waiter still acquires the lock after its watches are interrupted and the history is compacted", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const first = await world.runUntil(new Mutex(one.source, "a").acquire());
@@ -299,7 +299,7 @@ test("watches that are cut cost a waiter nothing but a look", async () => {
   assert.ok(second.value?.held);
 });
 
-test("run holds it for as long as the function takes, and tells when it was lost meanwhile", async () => {
+test("run releases the lock when the callback returns or throws, and rejects if the lock was lost meanwhile", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const mutex = new Mutex(source, "a");
@@ -317,7 +317,7 @@ test("run holds it for as long as the function takes, and tells when it was lost
   await assert.rejects(world.runUntil(slow), { code: "SESSION_LOST" });
 });
 
-test("a reentrant lock lets its owner in again, and others when all is released", async () => {
+test("the owner can acquire a reentrant lock again, and other clients wait until every acquisition is released", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const mutex = new Mutex(one.source, "a", { reentrant: true });
@@ -336,7 +336,7 @@ test("a reentrant lock lets its owner in again, and others when all is released"
   assert.ok(other.value?.held);
 });
 
-test("the owner of a reentrant lock does not wait for himself, however he comes in", async () => {
+test("concurrent tryAcquire and acquire calls on a reentrant lock share one key", async () => {
   const world = new Participants();
   const { source } = world.join();
   await world.runUntil(source.current());
@@ -349,7 +349,7 @@ test("the owner of a reentrant lock does not wait for himself, however he comes 
   assert.deepEqual(world.keys("lock/"), []);
 });
 
-test("a reentrant lock that was lost with its session is acquired anew", async () => {
+test("a reentrant lock that was lost with its session is acquired again with a new fencing token", async () => {
   const world = new Participants();
   const { source, server } = { ...world.join(), server: world.server };
   const mutex = new Mutex(source, "a", { reentrant: true });
@@ -362,7 +362,7 @@ test("a reentrant lock that was lost with its session is acquired anew", async (
   assert.equal(world.keys("lock/a").length, 1);
 });
 
-test("who holds and who waits can be seen", async () => {
+test("standing() returns the holder and the waiters with their labels", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const mutex = new Mutex(one.source, "a", { label: "first" });
@@ -378,7 +378,7 @@ test("who holds and who waits can be seen", async () => {
   );
 });
 
-test("without a store the first acquire says so, and a waiter outlasts an outage", async () => {
+test("the first acquire fails with UNAVAILABLE during an outage, but an existing waiter survives one", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   one.store.faults.refuse(1_000);
@@ -395,7 +395,7 @@ test("without a store the first acquire says so, and a waiter outlasts an outage
   assert.ok(waiting.value?.held);
 });
 
-test("a cluster that has no leader yet is waited for", async ({ mock }) => {
+test("acquire waits for the cluster to elect a leader", async ({ mock }) => {
   const world = new Participants();
   const { source, store } = world.join();
   const grant = store.grantLease.bind(store);

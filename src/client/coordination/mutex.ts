@@ -1,24 +1,25 @@
 /**
- * A lock that one at a time holds: fair, first come, first served.
+ * A fair (first come, first served) distributed lock with one holder at a time.
  *
- *     lock/<name>//<lease>.<n>   one key for the holder and each who waits; value: its label
+ *     lock/<name>//<lease>.<n>   one key for the holder and each waiter; value: its label
  *
- *     acquire ──▶ in line ──(nobody before)──▶ held: Lock ──▶ released, or lost with its session
- *                   └─(signal, time over)──▶ out of the line
+ *     acquire ──▶ queued ──(no earlier key)──▶ held: Lock ──▶ released, or lost with its session
+ *                   └─(abort or timeout)──▶ removed from the wait queue
  *
- * Promises: no two hold it at the same time by their own clocks, whoever dies, is paused, or loses the store; those who
- * wait get it in the order in which they came; each waits for the one before it only, so that a release wakes one. An
- * acquire whose answer was lost neither gets it twice nor leaves a place behind. A lock whose holder dies is free after
- * the session's time to live.
+ * Guarantees: no two clients consider themselves the holder at the same time, each judging by its own clock, even if
+ * clients die, are paused or are disconnected. Waiters acquire the lock in order of arrival. Each waiter watches only
+ * its predecessor, so a release wakes one waiter. An acquisition whose response is lost neither acquires the lock twice
+ * nor leaves a waiter key behind. If the holder dies, the lock is freed after its session's TTL.
  *
- * Does not promise: that a paused holder's writes elsewhere come before the next holder's: check `fence` there, or write
- * with `q.guard(lock)`. Its place to one whose session is lost while it waits: with the shared session it stands in line
- * again, at the end.
+ * Not guaranteed: a paused holder's writes may arrive after those of the next holder. Check the fencing token (`fence`)
+ * at the external resource, or write with `q.guard(lock)`. A waiter that loses its session loses its position; with the
+ * shared session it rejoins at the end of the queue.
  *
- * How it fails: `TIMEOUT`, `ABORTED`: given up; the line is left. `SESSION_LOST`, `EVICTED`: the place is lost.
+ * Failure modes: `TIMEOUT` and `ABORTED` if the caller stopped waiting, which removes it from the queue. `SESSION_LOST`
+ * and `EVICTED` if the waiter key was lost.
  *
- * Sources: etcd's `concurrency.Mutex` (the layout); Burrows 2006 (sequencers); Jepsen, etcd 3.4.3 (grant without a look
- * at the lease); etcd 19597 (waits on though its session is over).
+ * Sources: etcd's `concurrency.Mutex` (the key layout); Burrows 2006 (sequencers); Jepsen, etcd 3.4.3 (a lock granted
+ * without checking the lease); etcd 19597 (a waiter that keeps waiting after its session has expired).
  */
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";

@@ -7,7 +7,9 @@ const LIFETIME_ADVICE =
   "it is held as long as its session lives; set sessionTtlMs on the client, or use q.session({ ttlMs })";
 const RETRIES_ADVICE = "waiters are queued and do not poll; bound the wait with timeoutMs in the call that waits";
 
-/** Redlock and similar libraries take a lifetime and a retry policy with each lock. */
+/**
+ * Maps the lifetime and retry options of Redlock and similar libraries to the advice shown when a caller passes them.
+ */
 export function adviceForLockOptions(lifetime: string, retries: string): Record<string, string> {
   return {
     ttl: lifetime,
@@ -25,11 +27,11 @@ export function adviceForLockOptions(lifetime: string, retries: string): Record<
 
 const FOREIGN_OPTION_ADVICE = adviceForLockOptions(LIFETIME_ADVICE, RETRIES_ADVICE);
 
-/** For primitives whose keys are attached to a session. */
+/** Options of primitives whose keys are attached to a session. */
 export const IN_SESSION: Spec<{ session: unknown }> = {
   session: is.session,
   [MISPLACED]: { ...FOREIGN_OPTION_ADVICE, timeout: "pass timeoutMs to the call that waits, such as acquire()" },
 };
 
-/** For calls that acquire something. */
+/** Options of calls that acquire a resource. */
 export const ACQUIRE: Spec<CallOptions> = { ...is.CALL, [MISPLACED]: FOREIGN_OPTION_ADVICE, [NO_INDEX]: true };

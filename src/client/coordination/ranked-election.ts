@@ -1,23 +1,27 @@
 /**
- * A leader among candidates: who has the highest number leads, and hands over when a higher one comes.
+ * Leader election by rank. The highest-ranked candidate leads, and yields when a higher-ranked one joins.
  *
- *     election/<name>//candidate/<lease>.<n>    one who wants to lead; value: its number
- *     election/<name>//office                   the leader's; value: its number, <lease>.<n>, what it proclaims
+ *     election/<name>//candidate/<lease>.<n>    a candidate; value: its rank
+ *     election/<name>//office                   the leader key; value: rank, <lease>.<n> and the published value
  *
- *     candidate ──(the office is free, and no other candidate is higher)──▶ leader ──▶ resigned, or lost
- *                                                                             │
- *             a higher candidate comes: `challenged` is aborted ◀─────────────┤
- *             `handOverMs` later, or as soon as it resigns: `signal` is aborted, then the office is free
+ *     candidate ──(no leader, and no candidate has a higher rank)──▶ leader ──▶ resigned, or lost
+ *                                                                      │
+ *         a higher-ranked candidate joins: `challenged` is aborted ◀───┘
+ *         after `handOverMs`, or when the leader resigns: `signal` is aborted, then the leader key is deleted
  *
- * Promises: never two leaders by their own clocks; fences grow from leader to leader, whatever their numbers; who takes the
- * office was, in one transaction, a candidate and the highest of all (of those with equal numbers the first who came).
- * When no fault lasts, the highest candidate leads in the end.
+ * Guarantees: no two candidates consider themselves leader at the same time, each judging by its own clock. Fencing
+ * tokens increase with each leader, regardless of rank. The transaction that creates the leader key verifies that the
+ * new leader is still a candidate and has the highest rank; ties go to the earliest candidate. Once faults stop, the
+ * highest-ranked candidate eventually leads.
  *
- * Does not promise: that a lower one never leads: it does until a higher one comes, and until it has handed over.
+ * Not guaranteed: the leader does not always have the highest rank. After a higher-ranked candidate joins, the leader
+ * continues until it has yielded.
  *
- * How it fails: as a mutex. `HANDED_OVER` is the reason of `signal` after a hand-over: campaign again to lead again.
+ * Failure modes: the same as for a mutex. After a leader has yielded, the reason of its `signal` is `HANDED_OVER`, and
+ * it must campaign again to lead again.
  *
- * Source: Garcia-Molina 1982, the bully election, for what is wanted; it is made of transactions instead of timeouts.
+ * Source: the goal is that of the bully algorithm (Garcia-Molina 1982), but this implementation uses transactions
+ * instead of timeouts.
  */
 
 import { checkOptions, nested, required, type Spec } from "../../shared/arguments/check.ts";
@@ -111,7 +115,10 @@ export class RankedElection {
   readonly #candidates: WaitQueue;
   readonly #leaderKey: ByteString;
   readonly #handOverMs: number;
-  /** Nobody stands without a number (`election.ts`), who would not be asked for one. */
+  /**
+   * Holds if no unranked election (`election.ts`) uses this name. Ranked candidates ignore unranked ones, so both could
+   * lead.
+   */
   readonly #noUnrankedCandidates: readonly Compare[];
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name or `handOverMs` is invalid */
@@ -195,12 +202,14 @@ export class RankedElection {
       if (waiter !== null) return waiter;
     }
     ctx.throwIfDone();
-    // Looks again whether it is gone, and whose fault that is.
+    // The candidate key appears to be deleted. Check it again, to distinguish an expired session from an eviction.
     await this.#candidates.readAsWaiter(candidate, [], ctx);
     throw evicted(this.#description);
   }
 
-  /** Takes the office if it is free and no candidate came since `revision`. */
+  /**
+   * Creates the leader key if there is no leader and no candidate has joined since `revision`. Otherwise returns null.
+   */
   async #tryClaimLeadership(
     candidate: WaiterKey,
     leaderValue: ByteString,
@@ -219,12 +228,15 @@ export class RankedElection {
       failure: [],
     };
     const settled = await session.writes.take(request, { key: this.#leaderKey, value: leaderValue }, ctx);
-    // What did not hold is a change that is told soon.
+    // If a comparison failed, the caller's watch will soon deliver the change that caused it.
     return settled.applied ? { session, key: this.#leaderKey, revision: settled.revision } : null;
   }
 }
 
-/** Of those with the highest number the first who came; keys of others that have no number are passed over. */
+/**
+ * Returns the earliest candidate with the highest rank, or null if there is none. Ignores keys whose value is not an
+ * integer.
+ */
 function highestRanked(candidates: Iterable<KeyValue>): { readonly kv: KeyValue; readonly number: number } | null {
   const ranked = [...candidates]
     .map((kv) => ({ kv, number: kv.value === "" ? Number.NaN : Number(kv.value) }))

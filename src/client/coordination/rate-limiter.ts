@@ -1,18 +1,20 @@
 /**
- * So many in a window of time, all programs together.
+ * A fixed-window rate limiter, shared by all clients.
  *
- *     rate/<name>//window     on a lease as long as a window: how many came in it, in decimal; gone when it is over
+ *     rate/<name>//window     the number of calls admitted in the window, in decimal; its lease expires with the window
  *
- *     no window ──(first comes: grants a lease)──▶ 1 ──▶ 2 ──▶ … ──▶ limit: no more ──(the lease ends)──▶ no window
+ *     no window ──(first call grants a lease)──▶ 1 ──▶ 2 ──▶ … ──▶ limit: full ──(the lease expires)──▶ no window
  *
- * Time is the store's alone: no clock of a program counts. Promises: never more than `limit` in one window, which is at
- * least as long as asked for.
+ * Guarantees: at most `limit` calls are admitted per window, and a window lasts at least `windowMs`. Only the store
+ * measures time, so the clients' clocks do not matter.
  *
- * Does not promise: that a window is not longer: the store grants whole seconds and may raise short ones, and a change of
- * leader begins leases anew. Its length where the first who came lost the store just then. Evenness: twice the limit may
- * come around the border of two windows. What was let in and whose answer was lost counts: never too many, perhaps too few.
+ * Not guaranteed: a window may last longer, because the store grants leases in whole seconds, may raise short TTLs, and
+ * restarts leases after a leader change. It may be shorter if its first caller is disconnected just after creating it.
+ * The rate is not smooth: up to twice the limit may be admitted around a window boundary. A call whose response is lost
+ * may still use a slot, so the limiter may admit too few calls, but never too many.
  *
- * How it fails: `OUTCOME_UNKNOWN` when an answer is lost: it may have been counted; do not go on.
+ * Failure modes: `OUTCOME_UNKNOWN` if a response is lost. The call may have been counted, but the caller must not
+ * proceed.
  */
 
 import { checkOptions, required, type Spec } from "../../shared/arguments/check.ts";
@@ -81,7 +83,7 @@ export class RateLimiter {
     }
   }
 
-  /** @returns the revision at which the window was full */
+  /** Takes a slot if the window has one. If it is full, `revision` is the revision at which it was read. */
   async #tryOnce(ctx: OperationContext): Promise<{ readonly admitted: boolean; readonly revision: number }> {
     const backoff = new Backoff(this.#store.random);
     for (;;) {
@@ -94,7 +96,10 @@ export class RateLimiter {
     }
   }
 
-  /** Counts one in a window that is as it was seen, or in a new one. Returns whether it was so still. */
+  /**
+   * Writes the new count if the window is unchanged, or creates a window if `window` is null. Returns false if the
+   * window has changed or expired.
+   */
   async #tryIncrement(window: KeyValue | null, count: bigint, ctx: OperationContext): Promise<boolean> {
     const store = this.#store;
     const lease = window?.lease ?? (await ctx.race(store.grantLease(this.#ttlSeconds, 0n, ctx.callOptions()))).id;
@@ -102,29 +107,30 @@ export class RateLimiter {
     try {
       const compare = [comparison(this.#key, { modRevision: window?.modRevision ?? 0 })];
       const request = { compare, success: [putOp(this.#key, `${count}`, lease)], failure: [] };
-      // Its signal goes with the call, so that what has left and is given up is told as of unknown outcome.
+      // Pass the signal instead of racing the call, so that a request aborted after it was sent fails with
+      // `OUTCOME_UNKNOWN`.
       counted = (await store.txn(request, ctx.callOptions())).succeeded;
       if (counted && window === null) await this.#startWindow(lease, ctx);
       return counted;
     } catch (error) {
       counted = hasCode(error, "OUTCOME_UNKNOWN");
-      // The window is over.
+      // The window has expired.
       if (hasCode(error, "LEASE_NOT_FOUND")) return false;
-      // It never left: then its end is that of the wait.
+      // The request was never sent, so throw the operation's own timeout or abort error.
       if (hasCode(error, "ABORTED")) ctx.throwIfDone();
       throw error;
     } finally {
-      // A lease on which nothing hangs would end by itself.
+      // Revoke the unused lease. A failure is harmless, because the lease expires anyway.
       if (!counted && window === null) store.revokeLease(lease).catch(() => undefined);
     }
   }
 
-  /** The lease has run since it was granted, the window begins only now. */
+  /** Renews the lease, whose TTL has been running since the grant, so that the new window gets its full length. */
   async #startWindow(lease: LeaseId, ctx: OperationContext): Promise<void> {
     try {
       await this.#store.keepLeaseAlive(lease, ctx.callOptions());
     } catch {
-      // Whoever was counted is let in.
+      // The call has been counted, so it is admitted even if the renewal fails.
     }
   }
 }

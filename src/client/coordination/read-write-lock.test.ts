@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { ReadWriteLock } from "./read-write-lock.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
-test("readers together, a writer alone, all in the order in which they came", async () => {
+test("readers share the lock, a writer holds it alone, and both acquire it in order of arrival", async () => {
   const world = new Participants();
   const lock = () => new ReadWriteLock(world.join().source, "a");
   const r1 = await world.runUntil(lock().read.acquire());
@@ -36,7 +36,7 @@ test("readers together, a writer alone, all in the order in which they came", as
   assert.ok(w6.value?.held);
 });
 
-test("a waiting writer whose lease ends lets the next one wait on, not in (etcd 16221)", async () => {
+test("when a waiting writer's lease expires, the next writer keeps waiting for the holder (etcd 16221)", async () => {
   const world = new Participants();
   const [holder, middle, last] = [world.join(), world.join(), world.join()];
   const first = await world.runUntil(new ReadWriteLock(holder.source, "a").write.acquire());
@@ -53,7 +53,7 @@ test("a waiting writer whose lease ends lets the next one wait on, not in (etcd 
   assert.ok(third.value?.held);
 });
 
-test("trying takes what is free", async () => {
+test("tryAcquire succeeds for a second reader, and returns null for a writer while readers hold the lock", async () => {
   const world = new Participants();
   const lock = () => new ReadWriteLock(world.join().source, "a");
   const reader = await world.runUntil(lock().read.tryAcquire());

@@ -1,19 +1,20 @@
 /**
- * A lock that many readers or one writer hold: fair, so that readers who come later do not keep a writer waiting.
+ * A lock for many readers or one writer. It is fair, so later readers cannot starve a writer.
  *
- *     rw/<name>//read/<lease>.<n>     a reader, holding or waiting      waits for the nearest writer before it
- *     rw/<name>//write/<lease>.<n>    a writer, holding or waiting      waits for whoever is before it
+ *     rw/<name>//read/<lease>.<n>     a reader, holding or waiting      waits for the nearest earlier writer
+ *     rw/<name>//write/<lease>.<n>    a writer, holding or waiting      waits for the nearest earlier reader or writer
  *
  *     create revision ──▶   r1  r2 │ w3 │ r4  r5 │ w6        r1, r2 hold; then w3; then r4 and r5; then w6
  *
- * Promises: never two writers, never a writer beside a reader, by their own clocks; all come in in the order in which
- * they came, readers together. What `mutex.ts` says of leases, lost answers and fences holds here too; the fence of a
- * reader is only good for guarding: it does not tell readers from each other.
+ * Guarantees: a writer never holds the lock together with another writer or a reader, each judging by its own clock.
+ * Clients acquire the lock in order of arrival, and consecutive readers hold it together. The guarantees of `mutex.ts`
+ * about leases, lost responses and fencing tokens also apply. A reader's fencing token is useful only for guarded
+ * writes, because readers hold the lock concurrently.
  *
- * Does not promise: that a reader may become a writer (two who want that would wait for each other for ever).
+ * Not supported: upgrading a read lock to a write lock. Two readers that tried to upgrade would deadlock.
  *
- * Sources: etcd's recipe `RWMutex`, and etcd 16221: there a waiter whose predecessor lost its lease took that for its
- * turn. Here nobody is let in without a look at all who came before.
+ * Sources: etcd's `RWMutex` recipe, and etcd 16221, in which a waiter took the lock when its predecessor's lease
+ * expired. This implementation checks all earlier conflicting keys again before it grants the lock.
  */
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";

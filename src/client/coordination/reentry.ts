@@ -1,20 +1,20 @@
 import { assert } from "../../errors.ts";
 import type { OperationContext } from "../context/operation-context.ts";
 
-/** One of the times that a place was entered. */
+/** One acquisition of a reentrant resource. */
 export interface Entry<Resource> {
   readonly resource: Resource;
-  /** Once, when it is left; the last one lets others have the place. */
+  /** Releases this acquisition, and must be called only once. The last release frees the resource. */
   readonly drop: () => Promise<void>;
 }
 
-/** A place that its owner may enter any number of times: free when it was left as often. */
+/** Counts the acquisitions of a reentrant resource. The resource is freed when all of them have been released. */
 export class Reentry<Resource> {
   readonly #isHeld: (resource: Resource) => boolean;
   readonly #release: (resource: Resource) => Promise<void>;
   #resource: Resource | null = null;
   #entryCount = 0;
-  /** The owner is on the way in. */
+  /** The acquisition that is in flight, or null. */
   #pendingAcquire: Promise<unknown> | null = null;
 
   constructor(isHeld: (resource: Resource) => boolean, release: (resource: Resource) => Promise<void>) {
@@ -22,25 +22,31 @@ export class Reentry<Resource> {
     this.#release = release;
   }
 
-  /** Enters at once if the owner is in already; else null. */
+  /** Adds an acquisition if the resource is already held. Otherwise returns null. */
   entry(): Entry<Resource> | null {
     if (this.#resource === null || !this.#isHeld(this.#resource)) return null;
     return this.#addEntry(this.#resource);
   }
 
-  /** Enters again, or gets the place by `get`, one at a time: who comes meanwhile waits for that, and then is in too. */
+  /**
+   * Reenters the resource if it is held, and otherwise calls `acquire`. Concurrent callers wait for that call and then
+   * reenter.
+   */
   async enter(ctx: OperationContext, acquire: () => Promise<Resource>): Promise<Entry<Resource>> {
     for (;;) {
       const entry = this.entry();
       if (entry !== null) return entry;
       if (this.#pendingAcquire === null) break;
-      // If it fails, the next in turn tries for itself.
+      // If the pending acquisition fails, the next caller makes its own attempt.
       await ctx.race(this.#pendingAcquire.catch(() => undefined));
     }
     return await this.#trackPending(async () => this.#onAcquired(await acquire()));
   }
 
-  /** Enters again, or gets the place by `get` if that can be had at once; null: it cannot, or is waited for already. */
+  /**
+   * Like `enter`, but does not wait for the resource. Returns null if `acquire` returns null or another acquisition is
+   * in flight.
+   */
   async tryEnter(acquire: () => Promise<Resource | null>): Promise<Entry<Resource> | null> {
     const entry = this.entry();
     if (entry !== null || this.#pendingAcquire !== null) return entry;
@@ -58,7 +64,7 @@ export class Reentry<Resource> {
     return pending;
   }
 
-  /** The place was got. */
+  /** Records a newly acquired resource and returns its first entry. */
   #onAcquired(resource: Resource): Entry<Resource> {
     this.#resource = resource;
     this.#entryCount = 0;
@@ -68,7 +74,7 @@ export class Reentry<Resource> {
   #addEntry(resource: Resource): Entry<Resource> {
     this.#entryCount += 1;
     const drop = async (): Promise<void> => {
-      // One that was lost is gone with its session; the entries are those of another place now.
+      // This resource was lost with its session, and the count belongs to a later acquisition.
       if (this.#resource !== resource) return;
       this.#entryCount -= 1;
       assert(this.#entryCount >= 0, "a resource was released more often than it was acquired");

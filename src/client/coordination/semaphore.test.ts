@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { Semaphore } from "./semaphore.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
-test("no more permits are held than there are, and who came first gets them first", async () => {
+test("never grants more permits than the limit, and grants them in arrival order", async () => {
   const world = new Participants();
   const semaphore = () => new Semaphore(world.join().source, "a", { permits: 4 });
   const two = await world.runUntil(semaphore().acquire({ permits: 2 }));
@@ -31,7 +31,7 @@ test("no more permits are held than there are, and who came first gets them firs
   assert.ok(three.value?.held && last.value?.held);
 });
 
-test("a waiter in the middle that dies makes room for those behind it", async () => {
+test("when a waiter in the middle of the queue crashes, the waiter behind it acquires the free permit", async () => {
   const world = new Participants();
   const semaphore = (source = world.join().source) => new Semaphore(source, "a", { permits: 2 });
   const first = await world.runUntil(semaphore().acquire());
@@ -46,7 +46,9 @@ test("a waiter in the middle that dies makes room for those behind it", async ()
   assert.ok(last.value?.held && first.held);
 });
 
-test("a long line costs each who waits in it no more than there are permits", async ({ mock }) => {
+test("in a long wait queue, the keys read and events received per waiter are bounded by the number of permits", async ({
+  mock,
+}) => {
   const world = new Participants();
   const { source, store } = world.join();
   const semaphore = new Semaphore(source, "a", { permits: 3 });
@@ -69,7 +71,7 @@ test("a long line costs each who waits in it no more than there are permits", as
   assert.ok(events <= 50 * 2 * 3, `the waiters received ${events} watch events`);
 });
 
-test("all who use a name must agree on the number", async () => {
+test("rejects a limit that differs from the one in use, and invalid permit counts", async () => {
   const world = new Participants();
   const { source } = world.join();
   await world.runUntil(new Semaphore(source, "a", { permits: 2 }).acquire());
@@ -84,7 +86,7 @@ test("all who use a name must agree on the number", async () => {
   );
 });
 
-test("lost answers take no permit twice and leave none behind", async () => {
+test("lost responses neither acquire a permit twice nor leave an orphaned key", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 500 }] as const) {
     const world = new Participants();
     const { source, store } = world.join();
@@ -98,7 +100,7 @@ test("lost answers take no permit twice and leave none behind", async () => {
   }
 });
 
-test("run holds a permit for as long as the function takes", async () => {
+test("run() holds a permit while the callback runs, then releases it", async () => {
   const world = new Participants();
   const { source } = world.join();
   const semaphore = new Semaphore(source, "a", { permits: 1 });

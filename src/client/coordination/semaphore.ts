@@ -1,5 +1,5 @@
 /**
- * A number of permits, of which each holder has some: fair, first come, first served.
+ * A fair (FIFO) counting semaphore. Each holder has one or more of its permits.
  *
  *     semaphore/<name>//limit                        the limit in decimal, on the lease of the client that set it
  *     semaphore/<name>//line/of<limit>-<lease>.<n>   a holder or waiter; value: its permits, then a space and its label
@@ -7,17 +7,18 @@
  * The limit key can expire while other clients hold permits, so their keys repeat the limit. Older clients write the limit
  * without a lease, and omit `of<limit>-`.
  *
- *     create revision ──▶   2   1 │ 3   1          limit 4: the first two hold (3 taken); the next waits for 2 to come free,
- *                                                  and the last behind it, although one is free
+ *     create revision ──▶   2   1 │ 3   1          limit 4: the first two hold 3 permits. The third waits until 3 are free,
+ *                                                  and the last waits behind it although one permit is free.
  *
- * Promises: never are more permits held than there are, by the holders' own clocks; who came first gets them first, so that
- * one who wants many is not starved by those who want few. What `mutex.ts` says of leases and lost answers holds here.
+ * Guarantees: the permits held never exceed the limit, as judged by the holders' own clocks. Permits are granted in
+ * arrival order, so small requests cannot starve a large one. The notes on leases and lost responses in `mutex.ts` also
+ * apply.
  *
- * Does not promise: an order among those who hold at the same time. Fences grow with each holder, but a smaller one may
- * still be good: guard a write with `q.guard(permit)`, and do not compare fences.
+ * Not guaranteed: an order among concurrent holders. Fencing tokens increase with each holder, but a smaller token may
+ * still be valid. Protect writes with `q.guard(permit)` instead of comparing tokens.
  *
- * How it fails: `MISMATCH` if another number of permits is in use under this name. To change it, release all, and delete
- * the key of the limit.
+ * Errors: `MISMATCH` if the name is in use with a different limit. To change the limit, release all permits and delete
+ * the limit key.
  */
 
 import { checkOptions, required, type Spec } from "../../shared/arguments/check.ts";
@@ -199,7 +200,7 @@ export class Semaphore {
     } catch (error) {
       if (hasCode(error, "LEASE_NOT_FOUND")) session.gone(error);
       ctx.throwIfDone();
-      // Whoever set it, the same is found in it when it is looked at again.
+      // A retry after a lost response is safe: it finds the limit in the key, whichever client set it.
       if (!isResponseLost(error) && !isRetryable(error)) throw noSpaceOf(error) ?? error;
       await ctx.sleep(new Backoff(this.#store.random, 100).next());
     }
@@ -239,14 +240,15 @@ export class Semaphore {
   }
 
   /**
-   * Reads as many of those who came before a revision (default: now) as are enough to know whether there is room: each
-   * wants one permit at least. A long line would cost each who waits in it all the others.
+   * Builds a read of the nearest keys created before revision `before` (default: now). Each of them needs at least one
+   * permit, so `permits - wanted + 1` keys are enough to decide whether the request fits. This keeps the cost per
+   * waiter independent of the queue's length.
    */
   #predecessorsOp(wanted: number, before?: number): RequestOp {
     return predecessorsOp(this.#queue.prefix, before, this.permits - wanted + 1);
   }
 
-  /** How many permits each of those read wants. */
+  /** Returns the number of permits that each key in `view` holds or is waiting for. */
   #permitsAhead(view: QueueView): Map<ByteString, number> {
     return new Map(rangeAt(view.responses, 0).kvs.map((kv) => [kv.key, this.#parse(kv.key, kv.value).permits]));
   }
@@ -259,7 +261,10 @@ export class Semaphore {
   }
 }
 
-/** The smallest range that has all of these keys: who watched the whole line would be told of everybody who leaves it. */
+/**
+ * Returns the smallest range that contains all of `keys`. Watching the whole queue instead would notify every waiter of
+ * every deletion.
+ */
 function rangeAround(keys: readonly ByteString[]): { readonly key: ByteString; readonly rangeEnd: ByteString } {
   const sorted = keys.toSorted();
   return { key: sorted[0] ?? "", rangeEnd: `${sorted.at(-1)}\0` };

@@ -1,15 +1,16 @@
 /**
- * A counter for many programs that add at once: each add goes to one of several keys, so that few get in each other's
- * way; the counter is their sum.
+ * A counter for many concurrent writers. Each addition goes to one of several shards, which reduces contention. The
+ * counter's value is the sum of the shards.
  *
- *     sharded/<name>//<shard>            a part of the number, in decimal; <shard> from 0 on
+ *     sharded/<name>//<shard>            the shard's value in decimal; shards are numbered from 0
  *     sharded/<name>//writer/<lease>     see `exactly-once-key.ts`
  *
- * Promises: each add counts exactly once. `get` is the sum at one revision: what was added before it began is in it.
+ * Guarantees: each addition is applied exactly once. `get` returns the sum at one revision, which includes every
+ * addition that completed before the call.
  *
- * Does not promise: what the counter was just after an add: `add` does not say. An order of adds.
+ * Not guaranteed: an order among additions. `add` does not return the resulting total.
  *
- * How it fails: as `counter.ts`.
+ * Errors: the same as in `counter.ts`.
  */
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";

@@ -1,18 +1,19 @@
 /**
- * Numbers that nobody else gets, nearly in the order of time, without a call for most of them: 64 bits, 41 of time (ms
- * since 2024), 10 of a worker, 12 of a sequence.
+ * Generates unique, roughly time-ordered 64-bit IDs, most of them without a request to the cluster. An ID consists of
+ * 41 bits of time (ms since 2024), a 10-bit worker number and a 12-bit sequence number.
  *
- *     snowflake/<name>//worker/<0…1023>     on the session's lease: the number of one program; value: as below
- *     snowflake/<name>//until/<0…1023>      stays: no id with a time from here on was given out by this worker, ms
+ *     snowflake/<name>//worker/<0…1023>     a client's claim on a worker number, on its session's lease; value: as below
+ *     snowflake/<name>//until/<0…1023>      permanent; all IDs of this worker have an earlier timestamp (ms)
  *
- * Promises: each id is given once, whatever clocks do: a worker gives out only times that it has reserved, and begins
- * behind what was reserved before. One program's ids grow.
+ * Guarantees: IDs are unique regardless of clock behaviour, because a worker uses only timestamps that it has reserved,
+ * and starts after all earlier reservations. The IDs of one generator increase.
  *
- * Does not promise: that ids of different programs are in the order of time: nearly so, where clocks are right.
+ * Not guaranteed: time order across clients. Their IDs are only roughly ordered, and only if their clocks are accurate.
  *
- * How it fails: `EXHAUSTED` when all 1024 workers are taken. Whose session is lost finds another worker with the next id.
+ * Errors: `EXHAUSTED` if all 1024 worker numbers are taken. After a session is lost, the next call claims a worker
+ * number again.
  *
- * Sources: Twitter's snowflake and Hazelcast's Flake ids for the shape.
+ * Sources: the ID layout follows Twitter's Snowflake and Hazelcast's Flake IDs.
  */
 
 import { assert } from "../../errors.ts";
@@ -35,16 +36,16 @@ const WORKERS = 1_024;
 const WORKER_BITS = 10n;
 const SEQUENCE_BITS = 12n;
 const SEQUENCES = 4_096;
-/** How far ahead times are reserved, ms. */
+/** How far ahead timestamps are reserved, in ms. */
 const RESERVE_MS = 10_000;
 
-/** A worker's number, held, and the times that it may use. */
+/** A claimed worker number and the timestamps reserved for it. */
 interface ClaimedWorker {
   readonly hold: Hold;
   readonly number: bigint;
-  /** Not from here on, ms since the epoch. */
+  /** The exclusive end of the reserved timestamps, in ms since `EPOCH_MS`. */
   until: number;
-  /** The last id's. */
+  /** The timestamp of the last ID issued. */
   time: number;
   sequence: number;
 }
@@ -73,7 +74,7 @@ export class SnowflakeIds {
     if (first !== null) return first;
     using ctx = new OperationContext(this.#source.store.clock, { ...options, label: this.#description });
     for (;;) {
-      // Whoever asks waits for as long as it wants, the preparing goes on for all.
+      // Concurrent callers share one preparation. It continues even if a caller times out or aborts.
       this.#preparing ??= this.#prepare().finally(() => {
         this.#preparing = null;
       });
@@ -83,11 +84,13 @@ export class SnowflakeIds {
     }
   }
 
-  /** Null: there is no worker, or its reserve is used up. */
+  /**
+   * Returns the next ID without a request, or null if no worker number is held or its reserved timestamps are used up.
+   */
   #tryNext(): bigint | null {
     const worker = this.#worker;
     if (worker === null || !worker.hold.held) return null;
-    // The wall clock gives ids their order in time and nothing else: that none comes twice rests on `time` and `until`.
+    // The wall clock only orders the IDs. Uniqueness depends on `time` and `until` alone.
     const now = this.#source.store.clock.wallClock() - EPOCH_MS;
     let { time, sequence } = worker;
     if (now > time) {
@@ -114,7 +117,9 @@ export class SnowflakeIds {
     });
   }
 
-  /** Takes a number that nobody has, beginning anywhere, so that few try the same. */
+  /**
+   * Claims a free worker number. The search starts at a random number, so that clients rarely contend for the same one.
+   */
   async #claimWorker(session: Session, ctx: OperationContext): Promise<void> {
     const first = this.#source.store.random.uint32() % WORKERS;
     for (let offset = 0; offset < WORKERS; offset++) {
@@ -129,7 +134,7 @@ export class SnowflakeIds {
         await this.#startWorker(hold, number, found ?? (await this.#readUntil(number, ctx)), ctx);
         return;
       } catch (error) {
-        // There are not so many that each attempt could keep one.
+        // Worker numbers are limited, so a failed attempt must release its number.
         hold.release().catch(() => undefined);
         throw error;
       }
@@ -137,10 +142,10 @@ export class SnowflakeIds {
     throw exhausted(this.#description, WORKERS);
   }
 
-  /** Gives out ids behind those that a worker with this number may have given before. */
+  /** Activates a claimed worker number. Its IDs start after all that previous holders of the number may have issued. */
   async #startWorker(hold: Hold, number: number, { kvs }: RangeResult, ctx: OperationContext): Promise<void> {
     const until = Number(parseCounterValue(kvs[0]?.value ?? null, this.#description));
-    // Behind this program's own ids, too: the wall clock may have gone back since the last of them.
+    // Also start after this generator's own last ID, because the wall clock may have gone back since then.
     const time = Math.max(until - 1, this.#worker?.time ?? 0);
     const worker = { hold, number: BigInt(number), until, time, sequence: SEQUENCES - 1 };
     await this.#reserve(worker, ctx);
@@ -151,7 +156,10 @@ export class SnowflakeIds {
     return ctx.race(this.#source.store.range(rangeRequest(this.#untilKey(number)), ctx.callOptions()));
   }
 
-  /** May be made twice: it only ever grows, and only this worker's holder makes it. */
+  /**
+   * Extends the worker's reservation of timestamps. Safe to repeat, because the bound only increases and only the
+   * holder of the worker number writes it.
+   */
   async #reserve(worker: ClaimedWorker, ctx: OperationContext): Promise<void> {
     const now = this.#source.store.clock.wallClock() - EPOCH_MS;
     const until = Math.max(now, worker.time) + RESERVE_MS;

@@ -1,9 +1,10 @@
 /**
- * Random lives of programs that use all recipes at once. A fixed set of seeds runs with the unit tests; more with
+ * Randomized simulations of clients that use all recipes concurrently. A fixed set of seeds runs with the unit tests.
+ * To run more:
  *
- *     QUORATE_SEEDS=1000:500 node --test src/client/coordination/swarm.test.ts      500 seeds from 1000 on
+ *     QUORATE_SEEDS=1000:500 node --test src/client/coordination/swarm.test.ts      500 seeds, starting at 1000
  *
- * A failure names its seed, which alone brings the same run back.
+ * A failure reports its seed, which is enough to reproduce the run.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -11,15 +12,15 @@ import { runSwarm } from "./testing/swarm.ts";
 
 const [first = 1, count = 4] = (process.env.QUORATE_SEEDS ?? "1:4").split(":").map(Number);
 
-test("the same seed is the same run", async () => {
+test("the same seed produces the same result", async () => {
   assert.deepEqual(await runSwarm(7), await runSwarm(7));
 });
 
-test(`recipes keep their promises with seeds ${first} to ${first + count - 1}`, async () => {
+test(`recipes keep their guarantees under faults with seeds ${first} to ${first + count - 1}`, async () => {
   assert.ok(Number.isInteger(first) && Number.isInteger(count) && count > 0, "QUORATE_SEEDS is start:count");
   for (let seed = first; seed < first + count; seed++) {
     const { grants, adds } = await runSwarm(seed);
-    // A swarm in which nothing happens proves nothing.
+    // Check that the run did enough work to be meaningful.
     for (const [recipe, granted] of Object.entries(grants)) {
       assert.ok(granted > 30, `seed ${seed}: ${recipe} was granted ${granted} times`);
     }

@@ -1,19 +1,21 @@
 /**
- * A line of those who want something, in the order in which they came: the heart of all fair recipes.
+ * A FIFO wait queue, on which all fair recipes are built.
  *
- *     <prefix><lease in hex>.<n>      one key a place, on the session's lease; its create revision is the place's number
- *     <prefix><lease in hex>          the same, made by another etcd client
+ *     <prefix><lease in hex>.<n>      a waiter's key, on its session's lease; the create revision orders the queue
+ *     <prefix><lease in hex>          the same, created by another etcd client
  *
- *         join            turn                       leave, or the lease ends
- *     ───────▶ waiting ─────────▶ at the head ──────────▶ gone
- *                 └── waits for one key only: the nearest before it that stands in its way
+ *      join            no blocking key              leave, or the lease expires
+ *     ──────▶ waiting ─────────────────▶ at the head ────────────────────────────▶ deleted
+ *                └── watches only one key: its nearest blocking predecessor
  *
- * Promises: nobody overtakes. Who is told that it is its turn was, in one transaction, found to be in the line still (so
- * that its lease lived; etcd's lock once granted without that: Jepsen, etcd 3.4.3) and behind nobody who stands in
- * its way (the whole rule again, not only "the one I waited for is gone": that one may have left without ever having had
- * its turn, which gave etcd's read-write lock two writers, etcd 16221).
+ * Guarantees: no waiter overtakes another. A waiter proceeds only after a single transaction has confirmed two things:
  *
- * The layout is that of etcd's own locks and elections (`concurrency.Mutex`), so that they wait for each other.
+ * - Its key still exists, so its lease was alive. etcd's lock once omitted this check (Jepsen, etcd 3.4.3).
+ * - No blocking key precedes it. The deletion of the watched key is not enough, because that waiter may have left
+ *   without reaching the head. That mistake gave etcd's read-write lock two writers (etcd issue 16221).
+ *
+ * The key layout is that of etcd's own locks and elections (`concurrency.Mutex`), so both kinds of client can share a
+ * queue.
  */
 
 import { assert } from "../../errors.ts";
@@ -46,31 +48,31 @@ export interface Contender {
 }
 
 export interface JoinOptions {
-  /** The part of the line to stand in: keys begin with this. */
+  /** The prefix of the new waiter's key. It selects a section of the queue. */
   readonly prefix: ByteString;
   readonly value?: ByteString;
-  /** Join only if all of this holds. */
+  /** Conditions that must all hold for the waiter to join. */
   readonly compare?: readonly Compare[];
-  /** Read in the same transaction, before the place is taken. */
+  /** Reads to run in the same transaction, before the waiter's key is created. */
   readonly reads?: readonly RequestOp[];
 }
 
-/** What one who waits sees of the line at a revision. */
+/** The results of a waiter's reads of the queue, at one revision. */
 export interface QueueView {
   readonly responses: readonly ResponseOp[];
   readonly revision: number;
 }
 
-/** A place that was just taken; `view`: what `reads` gave; null: that answer was lost. */
+/** A newly created waiter key. `view` holds the results of `JoinOptions.reads`, or null if the response was lost. */
 export interface JoinedWaiter extends WaiterKey {
   readonly view: QueueView | null;
 }
 
 export class WaitQueue {
   readonly store: Store;
-  /** Of all keys in the line. */
+  /** The prefix of all keys in the queue. */
   readonly prefix: ByteString;
-  /** For people: `lock "a"`. */
+  /** Describes the resource in error messages, such as `lock "a"`. */
   readonly description: string;
 
   constructor(store: Store, prefix: ByteString, description: string) {
@@ -79,7 +81,7 @@ export class WaitQueue {
     this.description = description;
   }
 
-  /** Takes a place. When the caller does not wait for it, the place is left as soon as it was got. */
+  /** Adds a waiter to the queue. If `ctx` ends first, the waiter's key is deleted as soon as it has been created. */
   async join(session: Session, ctx: OperationContext, options: Omit<JoinOptions, "compare">): Promise<JoinedWaiter> {
     for (;;) {
       const waiter = await this.tryJoin(session, ctx, options);
@@ -87,10 +89,10 @@ export class WaitQueue {
     }
   }
 
-  /** `join`; null: `compare` did not hold. */
+  /** Like `join`, but makes one attempt. Returns null if a condition in `compare` failed. */
   async tryJoin(session: Session, ctx: OperationContext, options: JoinOptions): Promise<JoinedWaiter | null> {
     const { prefix, value = "", compare = [], reads = [] } = options;
-    // A key of its own for each attempt: what is found there later can only be this one's.
+    // Each attempt uses a unique key, so a key found after a lost response must come from this attempt.
     const key = `${prefix}${session.id.toString(16)}.${session.nextNumber()}`;
     const request = { compare: [isAbsent(key), ...compare], success: reads, failure: [] };
     const settled = await session.writes.take(request, { key, value }, ctx);
@@ -99,23 +101,23 @@ export class WaitQueue {
     return { session, key, revision, view: responses === null ? null : { responses, revision } };
   }
 
-  /** Gives a place up, for as long as that takes, in the background. */
+  /** Deletes a waiter's key in the background, retrying until it is gone. */
   leave(waiter: WaiterKey): void {
     waiter.session.writes.discard(waiter.key, waiter.revision).catch(() => undefined);
   }
 
   /**
-   * Waits until nobody who came before stands in the way. A place whose turn is not waited for is left.
-   * @param place joined with `reads: [nearest(blocking)]`
-   * @param blocking prefix of the keys that do: all of the line, or a part of it
-   * @throws QuorateError `EVICTED`, or what ended the wait
+   * Waits until no blocking key precedes the waiter. Leaves the queue if the wait fails or is cancelled.
+   * @param waiter must have joined with `reads: [predecessorsOp(blockingPrefix)]`
+   * @param blockingPrefix the prefix of the keys that block this waiter: the whole queue, or a section of it
+   * @throws QuorateError `EVICTED`, or the error that ended `ctx`
    */
   async waitForHead(waiter: JoinedWaiter, blockingPrefix: ByteString, ctx: OperationContext): Promise<WaiterKey> {
     if (waiter.view !== null && rangeAt(waiter.view.responses, 0).kvs.length === 0) return waiter;
     return await this.leaveOnError(waiter, this.#waitForHead(waiter, blockingPrefix, ctx));
   }
 
-  /** What `promise` gives; leaves the place when it is rejected. */
+  /** Returns the result of `promise`. If it rejects, leaves the queue and rethrows the error. */
   async leaveOnError<T>(waiter: WaiterKey, promise: Promise<T>): Promise<T> {
     try {
       return await promise;
@@ -149,7 +151,10 @@ export class WaitQueue {
     }
   }
 
-  /** Reads in one transaction with the proof that the place is in the line still. @throws QuorateError `EVICTED` */
+  /**
+   * Runs `reads` in a transaction that also checks that the waiter's key still exists.
+   * @throws QuorateError `EVICTED` or `SESSION_LOST` if it does not
+   */
   async readAsWaiter(waiter: WaiterKey, reads: readonly RequestOp[], ctx: OperationContext): Promise<QueueView> {
     const request = { compare: [isCreatedAt(waiter.key, waiter.revision)], success: reads, failure: [] };
     const reply = await ctx.race(this.store.txn(request, ctx.callOptions()));
@@ -157,14 +162,17 @@ export class WaitQueue {
     return { responses: reply.responses, revision: reply.header.revision };
   }
 
-  /** Resolves when a key that existed at a revision is deleted, or when that has to be looked at again. */
+  /**
+   * Waits until a key that existed at `revision` is deleted. Also resolves after a compaction, so the caller must read
+   * the queue again.
+   */
   async waitForDeletion(key: ByteString, revision: number, ctx: OperationContext): Promise<void> {
     await this.watchDeletions({ key, rangeEnd: "" }, revision, () => true, ctx);
   }
 
   /**
-   * Tells of each key that is deleted after a revision until `isEnough` says so, or until one has to look again because
-   * what happened is forgotten.
+   * Calls `isEnough` for each key in `range` that is deleted after `revision`, until it returns true. Also resolves if
+   * the history was compacted, so the caller must read the queue again.
    */
   async watchDeletions(
     range: { readonly key: ByteString; readonly rangeEnd: ByteString },
@@ -192,7 +200,7 @@ export class WaitQueue {
     }
   }
 
-  /** All who are in it, in their order. */
+  /** Returns all holders and waiters, in queue order. */
   async contenders(options?: ReadOptions): Promise<readonly Contender[]> {
     const { key, rangeEnd } = prefixRange(this.prefix);
     const order = { sortOrder: SortOrder.ascend, sortTarget: SortTarget.create };
@@ -205,7 +213,9 @@ export function contender(kv: KeyValue): Contender {
   return { lease: kv.lease, fence: BigInt(kv.createRevision), label: textOf(kv.value) };
 }
 
-/** Reads the latest, or so many, who came before a revision (default: now), of those whose keys begin with `prefix`. */
+/**
+ * Builds a read of the `limit` newest keys under `prefix` that were created before revision `before` (default: now).
+ */
 export function predecessorsOp(prefix: ByteString, before?: number, limit = 1): RequestOp {
   const { key, rangeEnd } = prefixRange(prefix);
   return getOp(key, {

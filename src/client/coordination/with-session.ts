@@ -9,10 +9,10 @@ import {
 import type { Session, SessionSource } from "../session/session.ts";
 
 /**
- * Gets into something in the name of a session. When the session is lost meanwhile, the place is lost with it: `enter`
- * is begun anew, at the end of the line, where there is a new session to do it with.
+ * Runs `acquire` with a session from `source`. Losing the session also deletes the waiter's key. If `source` replaces
+ * lost sessions, `acquire` then runs again with the new session, and rejoins at the back of the wait queue.
  *
- * @param enter works within the wait it is given, which ends with the session too
+ * @param acquire receives a context that also ends when the session does
  */
 export async function withSession<T>(
   source: SessionSource,
@@ -36,7 +36,10 @@ export async function withSession<T>(
   }
 }
 
-/** Its error tells a wrong address from an outage. */
+/**
+ * Obtains the first session. Errors other than `NO_LEADER` are not retried, so that the caller can distinguish a wrong
+ * address from an outage.
+ */
 async function firstSession(
   source: SessionSource,
   options: ContextOptions | undefined,
@@ -46,13 +49,13 @@ async function firstSession(
   try {
     return await source.current(options);
   } catch (error) {
-    // The address was right: the cluster's other members have not started yet, or it elects.
+    // With `NO_LEADER` the address is correct: the other members have not started yet, or an election is in progress.
     if (!hasCode(error, "NO_LEADER")) throw error;
     return await nextSession(source, outerCtx, backoff);
   }
 }
 
-/** Later ones are waited for, whatever passes. */
+/** Obtains another session, retrying transient errors with backoff until `outerCtx` ends. */
 async function nextSession(source: SessionSource, outerCtx: OperationContext, backoff: Backoff): Promise<Session> {
   for (;;) {
     await outerCtx.sleep(backoff.next());

@@ -32,7 +32,7 @@ export async function contend<C extends Claim>(
   ctx: OperationContext,
 ): Promise<Granted<C> | null> {
   const { description, blocking } = demand;
-  // An "untilAcquired" queue can be busy while permits are free, so it cannot answer a non-blocking call.
+  // An "untilAcquired" queue can be busy while permits are free, so a non-blocking call bypasses it.
   const queueing = blocking || driver.localQueue === "untilReleased" ? driver.localQueue : undefined;
   let backoff: Backoff | undefined;
   for (;;) {
@@ -125,7 +125,9 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
     if (!this.check() && this.#lifetime.reason !== null) throw this.#lifetime.reason;
   }
 
-  /** Notifies of a loss or of `close`, but not of a release. */
+  /**
+   * Calls `handle` if the claim is lost or the client closes, but not on release. Returns a function that unsubscribes.
+   */
   onEnd(handle: (reason: QuorateError) => void): () => void {
     return this.#lifetime.onEnd(handle);
   }
@@ -146,7 +148,7 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
     const runtime = this.#runtime;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
     if (this.#ownsLease) this.#lease?.stop();
-    // Not `using`, which is slow in Node 24.
+    // Avoids `using`, which is slow in Node 24.
     const ctx = new OperationContext(runtime.clock, {}, runtime.connected);
     let lastAlive = runtime.clock.now();
     const mayExist = (): boolean => {

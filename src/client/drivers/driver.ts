@@ -1,5 +1,5 @@
 /**
- * What a backend implements. This module builds the public primitives on it: validation, retries, renewal, deadlines,
+ * The interfaces that a backend implements. This module builds the public primitives on them: validation, retries, renewal, deadlines,
  * reentrancy, cleanup and diagnostics. It knows no particular backend.
  *
  * Drivers throw `QuorateError`. A `retryable` one is retried with backoff; any other reaches the caller. Each request
@@ -15,7 +15,7 @@ import type { Lease, LeaseTerms } from "./lease.ts";
 export interface ClaimRequest {
   /** A unique ID of this claim: 32 hexadecimal digits. */
   readonly id: string;
-  /** For messages: `lock "invoice/42"`. */
+  /** Describes the resource in error messages, such as `lock "invoice/42"`. */
   readonly description: string;
   /** The label of a lock or permit, or a candidate's initial value. */
   readonly value: string;
@@ -48,7 +48,10 @@ export interface Claim {
 }
 
 export interface LeaderClaim extends Claim {
-  /** Returns false if the claim no longer leads. Calls do not overlap each other, but may overlap renewal and release. */
+  /**
+   * Updates the leader's value. Returns false if the claim has lost leadership. Calls do not overlap each other, but
+   * may overlap renewal and release.
+   */
   proclaim(value: string, ctx: OperationContext): Promise<boolean>;
 }
 
@@ -58,7 +61,7 @@ export interface LockDriver<C extends Claim = Claim> {
    * starts when its predecessor has acquired the resource, or has released it. Default: no queue.
    */
   readonly localQueue?: "untilAcquired" | "untilReleased";
-  /** Does no I/O. */
+  /** Creates a claim without doing any I/O. */
   claim(request: ClaimRequest): C;
 }
 
@@ -68,7 +71,10 @@ export interface ElectionDriver extends LockDriver<LeaderClaim> {
   watch(ctx: OperationContext): AsyncIterable<ElectedLeader | null>;
 }
 
-/** A retryable error of a write must mean that it had no effect. If the driver cannot tell, it throws `OUTCOME_UNKNOWN`. */
+/**
+ * A write may throw a retryable error only if it had no effect. If the driver cannot determine that, it throws
+ * `OUTCOME_UNKNOWN`.
+ */
 export interface CounterDriver {
   get(ctx: OperationContext): Promise<bigint>;
   /** Returns the new value. */
@@ -78,7 +84,10 @@ export interface CounterDriver {
 }
 
 export interface RateLimiterDriver {
-  /** Takes a slot and returns null, or returns the ms until the full window ends. Retried like a counter's writes. */
+  /**
+   * Takes a slot and returns null. If the window is full, returns the time until it ends, in ms. Retried like a
+   * counter's writes.
+   */
   take(ctx: OperationContext): Promise<number | null>;
 }
 

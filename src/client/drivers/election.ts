@@ -19,7 +19,7 @@ import { bounded, isTransient, type Runtime } from "./runtime.ts";
 class BackendLeadership extends BackendHold implements HeldLeadership {
   readonly #runtime: Runtime;
   readonly #acquisition: Acquisition<LeaderClaim>;
-  /** Settles when all earlier `proclaim` calls and their requests have, so that the last value wins. */
+  /** Settles when all earlier `proclaim` calls and their requests have settled, so that the last value wins. */
   #proclaimed: Promise<unknown> = Promise.resolve();
 
   constructor(runtime: Runtime, granted: Granted<LeaderClaim>) {
@@ -98,7 +98,7 @@ export class BackendElection implements DistributedElection {
     return stoppable(options.signal, (signal) => this.#changes(signal));
   }
 
-  /** Ends without an error on abort and on `close`. */
+  /** Yields leader changes. Ends without an error on abort and on `close`. */
   async *#changes(signal: AbortSignal): AsyncGenerator<ElectedLeader | null, void, undefined> {
     const runtime = this.#runtime;
     if (runtime.open.reason !== null) throw runtime.open.reason;

@@ -1,7 +1,7 @@
 /** Errors that all backends share. `docs/errors.md` describes the codes. */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 
-/** Retryable. */
+/** Creates an `UNAVAILABLE` error, which is retryable. */
 export function unavailable(message: string, cause?: unknown): QuorateError {
   return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, message, { cause });
 }

@@ -89,7 +89,7 @@ export class Lease implements EndSignal {
       this,
     );
     const validity = { sentAt: this.#clock.now(), ttlMs: this.ttlMs };
-    // A response that outlasts `ctx` still counts.
+    // A response that arrives after `ctx` has ended still renews the lease.
     const response = terms.renew(ctx).then((exists) => {
       if (!exists) this.lose("it expired or was removed on the server");
       if (!this.check()) return null;

@@ -1,4 +1,4 @@
-/** What the entry point of every backend exports besides its own `connect`. */
+/** The exports shared by every backend's entry point, in addition to its own `connect`. */
 export type { ErrorCode, KnownErrorCode } from "../../error-codes.ts";
 export { QuorateError } from "../../errors.ts";
 export type { CallOptions } from "../connection/store.ts";

@@ -64,7 +64,10 @@ export class Runtime {
     this.#keepAlive ??= this.clock.after(Number.MAX_SAFE_INTEGER, () => undefined, true);
   }
 
-  /** Consecutive calls share the timer, which is expensive to create. */
+  /**
+   * Ends a call. The keep-alive timer is cancelled after a delay, so that consecutive calls share it: it is expensive
+   * to create.
+   */
   #exit(): void {
     if (--this.#pending > 0) return;
     this.clock.soon(() => {
@@ -74,9 +77,9 @@ export class Runtime {
     });
   }
 
-  /** Runs a public call. `work` must reject when its wait ends. */
+  /** Runs a public call. `work` must reject when its context ends. */
   async call<T>(description: string, options: CallOptions, work: (ctx: OperationContext) => Promise<T>): Promise<T> {
-    // Not `using`, which is slow in Node 24.
+    // Avoids `using`, which is slow in Node 24.
     const ctx = new OperationContext(this.clock, tryOnceIfZeroTimeout({ label: description, ...options }), this.open);
     this.#enter();
     try {
@@ -154,9 +157,9 @@ export class Runtime {
     return release;
   }
 
-  /** Never rejects: whatever cannot be released in time expires. */
+  /** Closes the client. Never rejects: claims that cannot be released in time expire on the server. */
   close(options: CallOptions): Promise<void> {
-    // An abort listener may call `close` from in here.
+    // This runs abort listeners, which may call `close` reentrantly.
     this.open.end(clientClosed());
     this.#closing ??= this.awaited(this.#disconnect(options));
     return this.#closing;

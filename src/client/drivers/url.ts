@@ -6,7 +6,7 @@ import { backendOfUrl } from "../connection/backend-schemes.ts";
 
 /** The URLs that a backend accepts. Parts that are not enabled are rejected. */
 export interface UrlSyntax {
-  /** The function that errors name. Default `connect`. */
+  /** The function name to show in errors. Default `connect`. */
   readonly call?: string;
   /** The default port of each scheme. */
   readonly schemes: Readonly<Record<string, number>>;
@@ -35,7 +35,7 @@ export interface ParsedUrl {
   /** Starts with a slash and does not end with one. */
   readonly path: string;
   readonly parameters: Readonly<Record<string, string>>;
-  /** The URL for messages. */
+  /** The URL without secrets, for error messages. */
   readonly redacted: string;
 }
 
@@ -50,9 +50,9 @@ export function redactUrl(url: string): string {
   const scheme = /^[a-z][a-z\d+.-]*:\/\//i.exec(url)?.[0] ?? "";
   const rest = url.slice(scheme.length);
   const start = rest.lastIndexOf("@") + 1;
-  // If "?" precedes "@", either side may be a secret, and nothing is left.
+  // If "?" precedes "@", either side may be a secret, so both are hidden.
   const visible = rest.slice(start, rest.search(/[?#=]|$/));
-  // Text that is no port may be the password of a URL whose host is missing.
+  // Text after a colon that is not a port may be the password of a URL whose host is missing.
   const safe = visible.replace(/\[[\da-f:.]*\]|:\d{1,5}(?=[,/]|$)|(:.+)/gis, (all, other) => (other ? ":***" : all));
   return `${scheme}${start > 0 ? "***@" : ""}${safe}`;
 }

@@ -37,7 +37,7 @@ export interface Snapshot {
   readonly files: readonly (FileVersion | null)[];
   /** This cluster's folder in the storages, or null before the first put. */
   readonly folder: string | null;
-  /** True while the files are unchanged and the caller's locks are held. */
+  /** Comparisons that succeed while the files are unchanged and the caller's locks are held. */
   readonly unchanged: readonly Compare[];
 }
 
@@ -130,7 +130,10 @@ export class Catalog {
     return file ? [putOp(this.layout.state(file.object), unreferencedAt(this.store.clock.wallClock()))] : [];
   }
 
-  /** Returns the revision of the change, or null if a comparison failed. Resolves a lost response. */
+  /**
+   * Commits a change. Returns its revision, or null if a comparison failed. If the response is lost, determines whether
+   * the change was applied.
+   */
   async commit(
     session: Session,
     compare: readonly Compare[],
@@ -171,7 +174,10 @@ export class Catalog {
     }
   }
 
-  /** Cluster IDs are not unique, so a foreign lock is recognized by being held on its own store and not on this one. */
+  /**
+   * Returns the error for a failed lock check. Cluster IDs are not unique, so a lock from another cluster is recognized
+   * by being held on its own store but not on this one.
+   */
   async #lockError(locks: readonly FileLock[], ctx: OperationContext): Promise<Error> {
     const what = locks.map((lock) => lock.what).join(" and ");
     const home = locks[0]?.session.store ?? this.store;

@@ -18,7 +18,7 @@ const DEFAULT_GRACE_MS = 7 * DAY_MS;
 const CONCURRENT_DELETES = 8;
 
 interface Candidate extends StoredObject {
-  /** The contents that it belongs to. */
+  /** The name of the contents that this stored object belongs to. */
   readonly object: string;
 }
 
@@ -146,7 +146,10 @@ export class Collector {
     return (await this.#catalog.snapshot([], {}, this.#ctx)).folder;
   }
 
-  /** If another collector changed one of the keys first, the next run catches up. */
+  /**
+   * Runs a conditional write, except in a dry run. If another collector changed one of the keys first, the work is left
+   * to the next run.
+   */
   async #write(compare: readonly Compare[], operations: readonly RequestOp[]): Promise<void> {
     if (operations.length > 0 && this.#options.dryRun !== true)
       await this.#catalog.writeIdempotent(compare, operations, this.#ctx);

@@ -38,7 +38,10 @@ export function randomId(random: Random): string {
   return ((random.uint64() << 64n) | random.uint64()).toString(16).padStart(32, "0");
 }
 
-/** A restore changes the ID key's create revision or the cluster ID, so a restored copy writes to a folder of its own. */
+/**
+ * Returns this cluster's folder in the storages. A restore changes the ID key's create revision or the cluster ID, so a
+ * restored cluster writes to its own folder.
+ */
 export function folderOf(id: KeyValue, clusterId: bigint): string {
   const folder = `${id.value}-${BigInt.asUintN(64, clusterId).toString(16)}-${id.createRevision.toString(16)}`;
   if (!isFolder(folder)) throw malformed(id.key);
@@ -67,7 +70,7 @@ export function infoOf({ path, size, checksum, revision, modifiedAt, object }: F
 }
 
 export class Layout {
-  /** For messages: `file set "reports"`. */
+  /** Describes the file set in error messages, such as `file set "reports"`. */
   readonly description: string;
   readonly id: ByteString;
   readonly files: ByteString;

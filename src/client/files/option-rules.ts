@@ -92,7 +92,10 @@ export const LIST: Spec<types.FileListOptions> = {
   pageSize: is.integer(1),
 };
 
-/** `checkOptions` accepts a lock in place of the options, for its signal. Here that would look fenced and not be. */
+/**
+ * Validates write options. `checkOptions` accepts a lock in place of the options and uses only its signal. That is
+ * rejected here, because the write would appear to be fenced but would not be.
+ */
 export function checkWrite<T extends types.FileWriteOptions>(
   call: string,
   options: T | undefined,

@@ -55,7 +55,7 @@ export class Reader {
           }
         } catch (error) {
           ctx.throwIfDone();
-          // After progress every storage is eligible again, so a broken connection resumes.
+          // After any progress, every storage may be tried again, so that a read resumes after a broken connection.
           if (offset > from) failures.clear();
           else failures.set(storage, error);
         }
@@ -131,7 +131,10 @@ export class Reader {
     if (offset < range.end) throw corrupt(`no data at byte ${offset}`);
   }
 
-  /** An outage is not reported as data loss: the storage that is down may have a good copy. */
+  /**
+   * Returns the error for a read that failed on every storage. An outage is not reported as data loss, because the
+   * storage that is down may have a good copy.
+   */
   #unreadable(failures: ReadonlyMap<FileStorage, unknown>): QuorateError {
     const reasons = [...failures].map(([storage, error]) => `${storage.name}: ${messageOf(error)}`).join("; ");
     const cause = [...failures.values()].find((error) => problemKind(error) === "unreadable");

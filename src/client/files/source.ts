@@ -19,7 +19,7 @@ interface NodeStream extends AsyncIterable<unknown> {
 
 const CALL = "files.put";
 
-/** A consumed stream yields nothing, so a retry with it would replace the file with an empty or truncated one. */
+/** Streams that have already been read. A retry with one would replace the file with an empty or truncated file. */
 const used = new WeakSet<object>();
 
 export function sourceOf(contents: FileContents): Source {

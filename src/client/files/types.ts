@@ -118,7 +118,7 @@ export interface FileProblem {
   readonly storage: string;
   readonly kind: "missing" | "damaged" | "unreadable";
   readonly repaired: boolean;
-  /** What is wrong, and why a repair failed. */
+  /** Describes the problem and, if a repair failed, the reason. */
   readonly message: string;
 }
 
@@ -137,7 +137,10 @@ export interface FileGcOptions extends CallOptions {
   readonly graceMs?: number;
   /** Reports what would be deleted, and changes nothing. */
   readonly dryRun?: boolean;
-  /** After a restore: also collects what the original cluster wrote. Set it only if that cluster is gone for good. */
+  /**
+   * Also collects the contents that the original cluster wrote before this one was restored from it. Set it only if the
+   * original cluster is permanently gone.
+   */
   readonly inherited?: boolean;
 }
 

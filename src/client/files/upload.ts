@@ -122,7 +122,7 @@ async function commit(upload: Upload, record: FileRecord, first: Snapshot): Prom
 async function abandon({ catalog, storages, session }: Upload, object: string): Promise<void> {
   const { layout, store } = catalog;
   using ctx = new OperationContext(store.clock, { timeoutMs: CLEANUP_MS });
-  // Continues after the timeout: gc spares the contents for as long as the key exists.
+  // The deletion continues after the timeout, because garbage collection keeps the contents as long as the key exists.
   await ctx.race(session.writes.deleteIf(layout.state(object), isUploading(catalog, object)));
   const [state] = await catalog.states([object], ctx);
   // The session also ends when the cluster is replaced, and then a missing key proves nothing.

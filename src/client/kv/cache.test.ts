@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { MemoryWorld } from "../connection/testing/memory-world.ts";
 import { Kv } from "./kv.ts";
 
-test("a cache follows its range, and is as new as the store after a refresh", async () => {
+test("a cache tracks its range, and includes all earlier writes after refresh()", async () => {
   const world = new MemoryWorld();
   const [writer, reader] = [Kv.on(world.client().store), world.client()];
   await world.runUntil(writer.put("c/a", "1"));
@@ -17,7 +17,8 @@ test("a cache follows its range, and is as new as the store after a refresh", as
     cache.entries().map(({ key, value }) => `${key}=${value}`),
     ["a=1", "b=2"],
   );
-  // A deletion of which the watch tells late: nothing that is there says that it happened, but how much there is.
+  // The watch reports this deletion late. No remaining key shows that it happened, so `refresh` must detect it from the
+  // key count.
   await world.runUntil(writer.delete("c/a"));
   reader.store.faults.latencyMs = () => 0.5;
   assert.equal(cache.get("a")?.value, "1");
@@ -29,7 +30,7 @@ test("a cache follows its range, and is as new as the store after a refresh", as
   assert.throws(() => cache.get("a"), { code: "CLOSED" });
 });
 
-test("it goes on through cut watches and compacted pasts", async () => {
+test("a cache recovers from broken watches and compactions", async () => {
   const world = new MemoryWorld();
   const [writer, reader] = [Kv.on(world.client().store), world.client()];
   const cache = await world.runUntil(Kv.on(reader.store).cache({ prefix: "c/" }));
@@ -48,7 +49,7 @@ test("it goes on through cut watches and compacted pasts", async () => {
   }
 });
 
-test("a cache of a store that is closed says so instead of growing old", async () => {
+test("a cache fails with CLOSED when its store is closed", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const cache = await world.runUntil(Kv.on(store).cache({ prefix: "" }));
@@ -58,7 +59,7 @@ test("a cache of a store that is closed says so instead of growing old", async (
   await assert.rejects(cache.refresh(), { code: "CLOSED" });
 });
 
-test("opening one ends with its time, or for what cannot be kept", async () => {
+test("opening a cache rejects an empty key, and times out if the store is unavailable", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   await assert.rejects(Kv.on(store).cache(""), { code: "INVALID_ARGUMENT" });

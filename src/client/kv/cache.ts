@@ -1,14 +1,13 @@
 /**
- * A local map of a range, kept fresh by a watch.
+ * A local copy of a key range, kept up to date by a watch. Reads return immediately with the state at `revision`, which
+ * may be stale. `refresh` waits until the cache has caught up with the store.
  *
- *     read: at once, as of `revision`, which may be old          refresh: waits until it is as new as the store is now
+ * Guarantees: the cache is always a consistent snapshot of the range at `revision`. That revision decreases only if the
+ * cluster's does, such as after a restore from backup. After `await cache.refresh()`, the cache includes every write
+ * acknowledged to any client before the call.
  *
- * Promises: it is always what the range was at `revision`, never a mixture; `revision` goes back only where the
- * cluster's does, as after a restored backup. After `await cache.refresh()` it has everything that was acknowledged to
- * anybody before that was called.
- *
- * How it fails: when its watch cannot go on (closed, permission denied) `failed` says why, and `refresh` and reads throw it:
- * it is never old without saying so for good. In an outage it is old, and `refresh` waits.
+ * Errors: if the watch fails permanently (store closed, permission denied), `failed` holds the error, and `refresh` and
+ * reads throw it instead of serving stale data indefinitely. During an outage, reads are stale and `refresh` waits.
  */
 
 import type { QuorateError } from "../../errors.ts";
@@ -106,8 +105,9 @@ export class Cache<Out> implements AsyncDisposable {
     const { header, responses } = await ctx.race(this.#store.txn(request, ctx.callOptions()));
     const lastPut = rangeAt(responses, 0).kvs[0]?.modRevision ?? 0;
     const { count } = rangeAt(responses, 1);
-    // A watch does not tell of revisions that change nothing here. As new as the store is also what lacks no put, and no
-    // deletion: if there was none but deletions since, it has too many keys until they are told.
+    // The watch does not report revisions that change nothing in this range, so the cache may never reach
+    // `header.revision`. It is also current if it has the latest put and the same number of keys: a missed deletion
+    // would leave it with too many.
     const isCurrent = (): boolean =>
       this.#revision >= header.revision ||
       (this.#revision >= lastPut && this.#kvs.size === count && this.#lastPut() === lastPut);

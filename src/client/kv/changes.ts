@@ -1,4 +1,4 @@
-/** A watch as a stream of changes that goes on by itself, from where it was, through all that passes. */
+/** Exposes a watch as a stream of changes. After a transient error, it resumes from the last delivered revision. */
 
 import type { WatchEvent } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";

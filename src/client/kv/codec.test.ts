@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { decodeWith, json } from "./codec.ts";
 
-test("stored JSON is decoded and validated alike whether it is short, long or not ASCII", () => {
+test("stored JSON is decoded and validated the same way whether it is short, long or non-ASCII", () => {
   const rejectingCodec = json({
     "~standard": { version: 1, vendor: "test", validate: () => ({ issues: [{ message: "no" }] }) },
   });

@@ -1,5 +1,5 @@
 /**
- * How values become bytes: bytes, text, JSON, and JSON that a schema has checked.
+ * Codecs that convert values to and from bytes: raw bytes, text, JSON, and JSON validated by a schema.
  *
  * @example
  * ```ts
@@ -52,7 +52,10 @@ export interface SchemaIssue {
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** For the `decode` function of a JSON codec, its equivalent for text. It saves converting ASCII to bytes and back. */
+/**
+ * Maps a JSON codec's `decode` function to an equivalent that takes a string, which avoids converting ASCII to bytes
+ * and back.
+ */
 const textDecoders = new WeakMap<object, (value: string) => unknown>();
 
 /** A codec for raw bytes. */
@@ -125,7 +128,7 @@ function validate<Out>(schema: Schema<unknown, Out>, value: unknown, where: stri
   );
 }
 
-/** What the store takes. @throws QuorateError `INVALID_ARGUMENT` for what is neither text nor bytes */
+/** Converts text or bytes to the store's byte string. @throws QuorateError `INVALID_ARGUMENT` for any other value */
 export function byteStringOf(value: Encoded, description: string): ByteString {
   if (typeof value === "string") return byteStringOfText(is.text(value, "text encoding", description));
   if (value instanceof Uint8Array) return byteString(value);
@@ -134,7 +137,7 @@ export function byteStringOf(value: Encoded, description: string): ByteString {
   );
 }
 
-/** A codec's value as the store takes it. */
+/** Encodes a value with a codec, and returns it as a byte string for the store. */
 export function encodeWith<In>(codec: Codec<In, unknown>, value: In): ByteString {
   return byteStringOf(codec.encode(value), "a value");
 }

@@ -1,4 +1,7 @@
-/** What a transaction depends on, and what it does: plain data, made into etcd's requests with a namespace and a codec. */
+/**
+ * The conditions and operations of a transaction. They are plain data, which a namespace and a codec convert to etcd
+ * requests.
+ */
 
 import {
   checkOptions,
@@ -20,7 +23,7 @@ import { badResponse } from "./errors.ts";
 import { type Key, type Keys, keyIn, keysIn, keysToDelete } from "./key-range.ts";
 import { comparison, deleteRequest, putRequest, type Relation, rangeRequest } from "./requests.ts";
 
-/** Where keys and values of a transaction belong. */
+/** The store, namespace and codec that a transaction's keys and values use. */
 export interface Scope<In, Out> {
   readonly store: Store;
   readonly prefix: ByteString;
@@ -120,7 +123,7 @@ export function remove(keys: Keys): Operation<never> {
 export function compareOf<In>(scope: Scope<In, unknown>, condition: Condition<In>): Compare {
   // An entry has every field that can be compared, and its revision determines the others.
   if (condition instanceof Entry) condition = { key: condition.keyBytes, revision: condition.revision };
-  // `{ key, exists: entry?.isLive }` of a missing entry.
+  // Treat an undefined `exists` as false. It results from `{ key, exists: entry?.isLive }` when the entry is missing.
   else if (
     Object.keys(condition ?? {})
       .sort()

@@ -1,13 +1,13 @@
-/** One version of a key, and one change of it, as a program reads them. */
+/** `Entry` (one version of a key) and `Change` (one watch event), as returned to the application. */
 
 import { warnOnce } from "../../shared/arguments/warning.ts";
 import { byteStringOfText, bytesOf, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, LeaseId, WatchEvent } from "../../shared/wire/kv.ts";
 import { type Codec, decodeWith, parseJson, text } from "./codec.ts";
 
-/** How keys and values are read: of which namespace, with which codec. */
+/** The namespace and codec used to decode keys and values. */
 export interface DecodeOptions<Out> {
-  /** Keys are told without it. */
+  /** The namespace prefix, which is removed from returned keys. */
   readonly prefix: ByteString;
   readonly codec: Codec<never, Out>;
 }
@@ -25,7 +25,7 @@ export interface EntryView {
 /** One version of a key. */
 export class Entry<Out = string> {
   static {
-    // What Node's console shows; elsewhere nobody asks for it.
+    // Controls how Node's `console.log` prints an entry. Other runtimes ignore this symbol.
     const value = function (this: Entry): EntryView {
       return this.toJSON();
     };
@@ -102,7 +102,7 @@ export class Entry<Out = string> {
     return { key, value: this.#displayValue(), revision, createRevision, version };
   }
 
-  /** Somebody looks at what cannot be read: that is no time to throw. */
+  /** Returns the decoded value, or its text if decoding fails, so that logging an entry never throws. */
   #displayValue(): unknown {
     try {
       return this.value;

@@ -1,10 +1,11 @@
 /**
- * Errors of typed keys and values, beside those of the store.
+ * Errors of the key-value API, in addition to those of the store.
  *
- * - `INVALID_ARGUMENT`: a key, range, value or option that cannot be used; the message names it.
- * - `NOT_TEXT`, `NOT_JSON`: a value at the store that is not what the codec reads.
- * - `INVALID_VALUE`: a value that the schema refuses, to be written or read; `cause` has its issues.
- * - `CONFLICT`: a transaction met changes by others in each of its attempts. It had no effect. Retryable.
+ * - `INVALID_ARGUMENT`: a key, range, value or option is invalid. The message identifies it.
+ * - `NOT_TEXT`, `NOT_JSON`: the codec cannot decode a stored value.
+ * - `INVALID_VALUE`: the schema rejected a value on write or read. `cause` holds the validation issues.
+ * - `CONFLICT`: every attempt of a transaction conflicted with another write. The transaction had no effect, and can be
+ *   retried.
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";

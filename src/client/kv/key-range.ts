@@ -1,4 +1,4 @@
-/** Which keys are meant. */
+/** Types that select keys, and their conversion to key ranges within a namespace. */
 
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
@@ -18,7 +18,10 @@ export type Keys =
   /** Keys from `from` (inclusive) to `to` (exclusive). An omitted bound is unlimited. */
   | { readonly from?: Key; readonly to?: Key };
 
-/** A key of a namespace. @throws QuorateError `INVALID_ARGUMENT` if it is empty, or neither text nor bytes */
+/**
+ * Returns the full key within a namespace. @throws QuorateError `INVALID_ARGUMENT` if that is empty, or `key` is
+ * neither text nor bytes
+ */
 export function keyIn(namespace: ByteString, key: Key): ByteString {
   const relativeKey = byteStringOf(key, "a key");
   if (relativeKey === "" && namespace === "")
@@ -26,7 +29,7 @@ export function keyIn(namespace: ByteString, key: Key): ByteString {
   return namespace + relativeKey;
 }
 
-/** Keys of a namespace. @throws QuorateError `INVALID_ARGUMENT` */
+/** Returns the key range that `keys` selects within a namespace. @throws QuorateError `INVALID_ARGUMENT` */
 export function keysIn(namespace: ByteString, keys: Keys): KeyRange {
   if (typeof keys === "string" || keys instanceof Uint8Array) return { key: keyIn(namespace, keys), rangeEnd: "" };
   if (typeof keys !== "object" || keys === null || !isRange(keys)) {
@@ -42,15 +45,16 @@ export function keysIn(namespace: ByteString, keys: Keys): KeyRange {
   return { key: from === "" ? NO_END : from, rangeEnd: to };
 }
 
-/** Whether a key is in a range of keys. */
+/** Returns true if `candidate` is in the key range. */
 export function isWithin({ key, rangeEnd }: KeyRange, candidate: ByteString): boolean {
   if (rangeEnd === "") return candidate === key;
   return candidate >= key && (rangeEnd === NO_END || candidate < rangeEnd);
 }
 
 /**
- * As `keysIn`. All keys are deleted only by who says so with a prefix: ends that are both missing may be variables that were
- * not set. @throws QuorateError `INVALID_ARGUMENT`
+ * Like `keysIn`, but rejects a range with neither bound, because the bounds may be variables that are accidentally
+ * undefined. Deleting all keys requires an explicit `{ prefix: "" }`.
+ * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function keysToDelete(namespace: ByteString, keys: Keys): KeyRange {
   const range = keysIn(namespace, keys);
@@ -61,7 +65,10 @@ export function keysToDelete(namespace: ByteString, keys: Keys): KeyRange {
   return range;
 }
 
-/** All else says of no key that it is not meant: a name that is misspelt, a list, or an entry would delete all there are. */
+/**
+ * Returns true for a plain object that has only `prefix`, or only `from` and `to`. Any other object, such as an array,
+ * an entry or one with a misspelt property, would be read as an unbounded range and could delete every key.
+ */
 function isRange(keys: object): boolean {
   const base: unknown = Object.getPrototypeOf(keys);
   const isPlain = base === null || Object.getPrototypeOf(base) === null;

@@ -15,14 +15,14 @@ function connected(): { readonly world: MemoryWorld; readonly kv: Kv } & MemoryC
   return { world, ...client, kv: Kv.on(client.store) };
 }
 
-/** All that an iterable gives, or its error's code at the end. */
+/** Collects all items of an async iterable into an array. */
 async function collect<T>(iterable: AsyncIterable<T>): Promise<T[]> {
   const found: T[] = [];
   for await (const item of iterable) found.push(item);
   return found;
 }
 
-/** A number, as a schema library would say it. */
+/** A Standard Schema that accepts only numbers. */
 const numberSchema: Schema<number> = {
   "~standard": {
     version: 1,
@@ -32,7 +32,7 @@ const numberSchema: Schema<number> = {
   },
 };
 
-test("values are text unless a codec says otherwise", async () => {
+test("values are decoded as text by default, or with the chosen codec", async () => {
   const { world, kv } = connected();
   await world.runUntil(kv.put("a", "grüße"));
   const entry = await world.runUntil(kv.get("a"));
@@ -53,7 +53,7 @@ test("values are text unless a codec says otherwise", async () => {
   assert.throws(() => entry.json(), { code: "NOT_JSON" });
 });
 
-test("an entry can be looked at, on the console and as JSON", async () => {
+test("an entry can be printed with inspect() and JSON.stringify()", async () => {
   const { world, kv } = connected();
   await world.runUntil(kv.put("a", "1"));
   const entry = await world.runUntil(kv.get("a"));
@@ -68,7 +68,7 @@ test("an entry can be looked at, on the console and as JSON", async () => {
   );
 });
 
-test("a schema checks what is written and what is read, and says where it is wrong", async () => {
+test("a schema validates values on write and read, reports the path of an issue, and must be synchronous", async () => {
   const { world, kv } = connected();
   const numbers = kv.of(json(numberSchema));
   await world.runUntil(numbers.put("n", 7));
@@ -86,7 +86,7 @@ test("a schema checks what is written and what is read, and says where it is wro
   });
 });
 
-test("what cannot be a key or a value is refused with what to do", async () => {
+test("rejects invalid keys, values and ranges with a helpful message", async () => {
   const { kv } = connected();
   await assert.rejects(kv.put("", "x"), { code: "INVALID_ARGUMENT" });
   await assert.rejects(kv.put("a", 1 as unknown as string), /a value is of type number: pass a string or a Uint8Array/);
@@ -104,7 +104,7 @@ test("what cannot be a key or a value is refused with what to do", async () => {
   }
 });
 
-test("what is no lease is refused, and not taken for none", async () => {
+test("rejects an invalid lease instead of writing the key without one", async () => {
   const { world, kv } = connected();
   for (const lease of [123, "7587", { lease: 1n }, 2n ** 70n, null]) {
     const options = { lease: lease as unknown as bigint };
@@ -114,7 +114,7 @@ test("what is no lease is refused, and not taken for none", async () => {
   assert.equal(await world.runUntil(kv.count({})), 0);
 });
 
-test("what names no keys is refused, and not taken for all of them", async () => {
+test("rejects a malformed key range instead of deleting all keys", async () => {
   const { world, kv } = connected();
   await world.runUntil(kv.put("a", "1"));
   const entry = await world.runUntil(kv.get("a"));
@@ -132,7 +132,7 @@ test("what names no keys is refused, and not taken for all of them", async () =>
   assert.equal(await world.runUntil(kv.count({})), 1);
 });
 
-test("a limit that is no number of entries is refused", async () => {
+test("rejects a range limit that is not a non-negative integer", async () => {
   const { kv } = connected();
   for (const limit of [Number.NaN, -1, 1.5]) {
     await assert.rejects(kv.range({ prefix: "" }, { limit }).next(), {
@@ -142,7 +142,7 @@ test("a limit that is no number of entries is refused", async () => {
   }
 });
 
-test("a page that is more than the store takes is asked for in halves", async () => {
+test("halves the page size when a response is too large", async () => {
   const { world, kv, store } = connected();
   for (let n = 0; n < 10; n++) await world.runUntil(kv.put(`p/${n}`, `${n}`));
   const requestedLimits: number[] = [];
@@ -163,7 +163,7 @@ test("a page that is more than the store takes is asked for in halves", async ()
   await assert.rejects(world.runUntil(collect(kv.range({ prefix: "p/" }))), { code: "RESPONSE_TOO_LARGE" });
 });
 
-test("a range that may be old goes on when its next member has not come as far as its first", async () => {
+test("a serializable range switches to linearizable reads if a later page reaches a lagging member", async () => {
   const { world, kv, store } = connected();
   for (let n = 0; n < 6; n++) await world.runUntil(kv.put(`p/${n}`, `${n}`));
   const consistencies: unknown[] = [];
@@ -180,7 +180,7 @@ test("a range that may be old goes on when its next member has not come as far a
   await assert.rejects(world.runUntil(ahead), { code: "FUTURE_REVISION" });
 });
 
-test("a range comes in pages of one revision, in either order", async () => {
+test("a range is read in pages at one revision, in ascending or descending order", async () => {
   const { world, kv } = connected();
   for (let n = 0; n < 10; n++) await world.runUntil(kv.put(`p/${n}`, `${n}`));
   await world.runUntil(kv.put("q", "x"));
@@ -201,7 +201,7 @@ test("a range comes in pages of one revision, in either order", async () => {
   assert.equal(await keys(pages), "123456789", "later pages are read at the revision of the first page");
 });
 
-test("a namespace is a keyspace of its own", async () => {
+test("a namespace prefixes its keys, and limits ranges and deletes to them", async () => {
   const { world, kv } = connected();
   const inner = kv.namespace("app/").namespace("x/");
   await world.runUntil(inner.put("a", "1"));
@@ -220,7 +220,7 @@ test("a namespace is a keyspace of its own", async () => {
   assert.equal(await world.runUntil(kv.count({ prefix: "app/" })), 1);
 });
 
-test("puts and deletes tell what was there, and hang on leases", async () => {
+test("put and delete return the previous entry, and a key expires with its lease", async () => {
   const { world, kv, store } = connected();
   const { id } = await world.runUntil(store.grantLease(5));
   await world.runUntil(kv.put("a", "1", { lease: { id } }));
@@ -234,7 +234,7 @@ test("puts and deletes tell what was there, and hang on leases", async () => {
   assert.equal((await world.runUntil(kv.get("a", { revision })))?.value, "2");
 });
 
-test("a watch tells every change once and in order, through whatever passes", async () => {
+test("a watch delivers every change once and in order, even if its stream is repeatedly broken", async () => {
   const { world, kv, store } = connected();
   const received: string[] = [];
   const end = new AbortController();
@@ -256,7 +256,7 @@ test("a watch tells every change once and in order, through whatever passes", as
   assert.deepEqual(received, ["put a 0 -", "put a 1 0", "put a 2 1", "put a 3 2", "delete a null 3"]);
 });
 
-test("closing the store ends a watch and who follows a range without an error, at whatever moment", async () => {
+test("closing the store at any time ends a watch and listAndWatch() without an error", async () => {
   for (let ms = 0; ms < 4; ms += 0.25) {
     const { world, kv, store } = connected();
     const watching = collect(kv.watch("a"));
@@ -268,14 +268,14 @@ test("closing the store ends a watch and who follows a range without an error, a
   }
 });
 
-test("a watch whose past is compacted says so, and is not silently deaf", async () => {
+test("a watch from a compacted revision fails with COMPACTED", async () => {
   const { world, kv } = connected();
   for (const value of ["1", "2", "3"]) await world.runUntil(kv.put("a", value));
   world.server.compact();
   await assert.rejects(world.runUntil(collect(kv.watch("a", { from: 2 }))), { code: "COMPACTED" });
 });
 
-test("if … then … else does all at once, or the other", async () => {
+test("if/then/else runs the then branch if all conditions hold, and the else branch otherwise", async () => {
   const { world, kv } = connected();
   const create = kv
     .if({ key: "a", exists: false })
@@ -307,7 +307,7 @@ test("if … then … else does all at once, or the other", async () => {
   assert.deepEqual(results, [{ did: "delete", deleted: 2 }]);
 });
 
-test("who awaits a transaction that was not committed is told", async () => {
+test("awaiting a transaction without commit() rejects with a hint", async () => {
   const { kv } = connected();
   const forgotten = async (): Promise<void> => {
     await (kv.if({ key: "a", exists: false }).then(put("a", "1")) as unknown as Promise<void>);

@@ -1,15 +1,16 @@
 /**
- * Typed keys and values on a store.
+ * The typed key-value API on top of a `Store`: text, bytes, JSON and validated values, paged ranges, watches and
+ * transactions.
  *
- * For: what a program says to the keyspace: text, bytes, JSON and checked values; ranges in pages; watches; transactions.
- * Promises: nothing that is not said is done: a write is sent once, and one with an unknown outcome is rejected with
- * `OUTCOME_UNKNOWN`. Must not know: recipes, how a store reaches its members, what time it is other than by `Store.clock`.
+ * Writes are not repeated implicitly. A write is sent once, and fails with `OUTCOME_UNKNOWN` if its outcome is unknown.
+ * This module must not depend on the recipes, on how a store reaches its members, or on any clock other than
+ * `Store.clock`.
  *
  *     kv.ts ─┬─ codec.ts  entry.ts  key-range.ts     values, keys
  *            ├─ pages.ts  changes.ts                 ranges, watches
- *            ├─ txn-builder.ts  conditions.ts        if … then … else
- *            ├─ transaction.ts                       read, decide, write: optimistic
- *            └─ cache.ts  list-and-watch.ts                  a local map kept fresh
+ *            ├─ txn-builder.ts  conditions.ts        if/then/else transactions
+ *            ├─ transaction.ts                       optimistic transactions
+ *            └─ cache.ts  list-and-watch.ts          a local cache, updated by a watch
  */
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";

@@ -1,13 +1,13 @@
 /**
- * A range of keys and every change of it: what is there now, then each revision that changed it, without end.
+ * Lists a key range and then watches it. Yields the current state, followed by a new state for each batch of changes.
  *
  *     range (linearizable, revision r) ──▶ state ──▶ watch from r + 1 ──▶ state ──▶ …
  *        ▲                                               │
- *        └──────(the watch ended with an error: read anew, and tell the difference)
+ *        └──────(the watch failed: list again, and report the difference)
  *
- * Promises: each state was the true one at its revision; states come in order; it goes on through all that passes, and
- * ends with an error for what does not (closed, permission denied). When the past was compacted, changes in between are
- * told as one. The same holds when the cluster is replaced or restored, and the revision may then go back.
+ * Guarantees: each state is the range's true content at its revision, and states are yielded in order. Transient errors
+ * are retried; permanent ones (closed, permission denied) are thrown. After a compaction, the missed changes are merged
+ * into one update. The same happens when the cluster is replaced or restored, and the revision may then decrease.
  */
 
 import type { ByteString, KeyValue, WatchEvent } from "../../shared/wire/kv.ts";
@@ -17,24 +17,30 @@ import type { Store, WatchCall } from "../connection/store.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { rangeRequest } from "./requests.ts";
 
-/** `key` and `rangeEnd` of a request. */
+/** A range of keys, as the `key` and `rangeEnd` of an etcd request. */
 export interface KeyRange {
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
 }
 
-/** What a range holds at a revision. */
+/** The content of a key range at one revision. */
 export interface RangeState {
   readonly revision: number;
   /** The `clusterGeneration` that the revision belongs to. */
   readonly generation: number;
-  /** In the order in which they were created or found; the same object each time, brought forward. */
+  /**
+   * The keys, in the order in which they were listed or created. Every state shares this map, which is updated in
+   * place.
+   */
   readonly kvs: ReadonlyMap<ByteString, KeyValue>;
-  /** What was changed since the state before; at first: a put for each key. */
+  /** The changes since the previous state. The first state has a put for each key. */
   readonly events: readonly WatchEvent[];
 }
 
-/** States of a range until `signal` is aborted, which is no error. @param options as for the watch that is in it */
+/**
+ * Yields the states of a range until `signal` is aborted, which ends the iteration without an error. `background` is
+ * passed to the underlying watch.
+ */
 export async function* listAndWatch(
   store: Store,
   range: KeyRange,
@@ -78,14 +84,15 @@ export async function* listAndWatch(
 }
 
 /**
- * Tells whether a store was closed since, as it was told: whoever is told of changes hears no error then, at whatever moment.
+ * Returns a predicate that is true if the store has been closed deliberately (without an error) since this call.
+ * Watches use it to end without an error, regardless of when the store is closed.
  */
 export function closedSince(store: Store): () => boolean {
   const before = store.state;
   return () => before.is !== "closed" && store.state.is === "closed" && store.state.error === null;
 }
 
-/** Brings a map forward by one event. */
+/** Applies one watch event to a map of keys. */
 export function applyEvent(kvs: Map<ByteString, KeyValue>, { type, kv }: WatchEvent): void {
   if (type === "put") kvs.set(kv.key, kv);
   else kvs.delete(kv.key);
@@ -102,7 +109,7 @@ function isSame(a: KeyValue, b: KeyValue): boolean {
   );
 }
 
-/** Brings `kvs` to what was found, and says what that changed. */
+/** Updates `kvs` to match `found`, and returns the differences as watch events. */
 function reconcile(kvs: Map<ByteString, KeyValue>, found: readonly KeyValue[], revision: number): WatchEvent[] {
   const events: WatchEvent[] = [];
   const foundKeys = new Set(found.map(({ key }) => key));

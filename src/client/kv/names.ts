@@ -15,12 +15,15 @@ export function namePrefix(kind: string, name: string): ByteString {
   return byteStringOfText(`${kind}/${name}//`);
 }
 
-/** What a program calls something, as one part of a key: without slashes, ASCII. @throws QuorateError `INVALID_ARGUMENT` */
+/**
+ * Percent-encodes a user-supplied name or ID as one key segment, which is ASCII and has no slashes. @throws
+ * QuorateError `INVALID_ARGUMENT`
+ */
 export function keyPart(text: string, description: string): ByteString {
   return encodeURIComponent(identifier(text, "key encoding", description));
 }
 
-/** `keyPart` undone. */
+/** Decodes a key segment that `keyPart` encoded. */
 export function textOfPart(part: ByteString): string {
   return decodeURIComponent(part);
 }
@@ -35,12 +38,12 @@ export const identifier: Rule = (value, call, name) => {
   return is.text(value, call, name);
 };
 
-/** Something with a name, for people: `queue "mail"`. */
+/** Describes a named object for error messages, such as `queue "mail"`. */
 export function describeNamed(kind: string, name: string): string {
   return `${kind} ${JSON.stringify(is.string(name, kind, "name"))}`;
 }
 
-/** The prefix that the caller gave, or else the one derived from the name. */
+/** Returns the explicit prefix if there is one, and otherwise the prefix derived from the name. */
 export function prefixOf(kind: string, name: string, explicitPrefix: string | undefined): ByteString {
   if (explicitPrefix === undefined) return namePrefix(kind, name);
   return byteStringOfText(explicitPrefix);

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { Clock } from "../../environment.ts";
 import { ORDERED_ID_LENGTH, OrderedIds, STAMP_LENGTH } from "./ordered-ids.ts";
 
-/** A program whose chance is counted on. */
+/** Creates a generator with a fixed clock and a fixed random value, and counts its calls to `uint64`. */
 function createGenerator(randomValue: bigint) {
   let randomCalls = 0;
   const clock = { wallClock: () => 1_700_000_000_000 } as Clock;
@@ -17,7 +17,7 @@ function createGenerator(randomValue: bigint) {
   return { orderedIds: new OrderedIds({ clock, random }), randomCalls: () => randomCalls };
 }
 
-test("tokens of programs that send in the same millisecond differ by 64 bits, which each draws once", () => {
+test("IDs from two generators in the same millisecond differ in a 64-bit random suffix, which is generated once", () => {
   const [one, two] = [createGenerator(7n), createGenerator(7n + 2n ** 40n)];
   for (let i = 0; i < 1_000; i++) {
     const [a, b] = [one.orderedIds.next(), two.orderedIds.next()];

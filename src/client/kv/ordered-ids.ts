@@ -1,24 +1,25 @@
 /**
- * Stamps order what a program sends: they grow, sort as text, and are close to the time.
+ * Generates time-ordered IDs for the messages that a client sends. They increase, sort as text, and approximate the
+ * wall clock.
  *
- *     stamp = max(last + 1, wall clock in ms · 2048)      14 hexadecimal digits
- *     token = stamp + 13 digits that this object drew     unique among all programs
+ *     stamp = max(last + 1, wall clock in ms · 2048)      a logical timestamp of 14 hexadecimal digits
+ *     ID    = stamp + this generator's random suffix      13 more digits; unique among all clients
  *
- * Two programs that send in the same millisecond give the same stamps, so all depends on the digits behind: 64 random bits,
- * drawn once. Of a million objects that give tokens for one queue at the same time, two have the same with a chance of
- * (10^6)^2 / 2^65, one in 37 million; bits drawn for each message would be as many chances as there are messages. So no write
- * needs to compare that a token is new.
+ * Two clients that send in the same millisecond produce the same stamps, so uniqueness depends on the suffix: 64 random
+ * bits, generated once. With a million generators active on one queue, the probability that two share a suffix is
+ * (10^6)^2 / 2^65, or one in 37 million. New random bits for each message would instead risk a collision with every
+ * message. Writes therefore need not check that an ID is unused.
  *
- * Clocks of machines differ, so stamps of two programs say who was first only roughly. Where that matters (the line of a
- * key) the transaction compares that nothing later is there, and `seen` lets the next stamp be greater.
+ * Clocks differ between machines, so stamps from different clients are only roughly ordered. Where the order matters
+ * (in a message group), the transaction checks that no later stamp exists, and `seen` makes the next stamp greater.
  */
 import type { Clock, Random } from "../../environment.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 
 const STAMPS_PER_MS = 2_048;
-/** Digits of a stamp. */
+/** The number of hexadecimal digits in a stamp. */
 export const STAMP_LENGTH = 14;
-/** 64 bits to the base of 36. */
+/** The length of the random suffix: 64 bits in base 36. */
 const SUFFIX_LENGTH = 13;
 export const ORDERED_ID_LENGTH: number = STAMP_LENGTH + SUFFIX_LENGTH;
 
@@ -32,35 +33,35 @@ export class OrderedIds {
     this.#suffix = random.uint64().toString(36).padStart(SUFFIX_LENGTH, "0");
   }
 
-  /** A token that is greater than all that this object gave or has seen. */
+  /** Returns an ID greater than any that this generator has returned or that was passed to `seen`. */
   next(): ByteString {
     return `${this.nextStamp()}${this.#suffix}`;
   }
 
-  /** A stamp alone: others may give the same. */
+  /** Returns the next stamp without the suffix. Other generators may return the same stamp. */
   nextStamp(): ByteString {
     this.#last = Math.max(this.#last + 1, Math.floor(this.#clock.wallClock()) * STAMPS_PER_MS);
     return hex(this.#last, STAMP_LENGTH);
   }
 
-  /** The next token is greater than this one, too. */
+  /** Ensures that all later IDs are greater than `id`. */
   seen(id: ByteString): void {
     const stamp = Number.parseInt(id.slice(0, STAMP_LENGTH), 16);
     if (Number.isSafeInteger(stamp)) this.#last = Math.max(this.#last, stamp);
   }
 }
 
-/** The first stamp of a moment; ms of Unix time. */
+/** Returns the smallest stamp for a Unix time in ms. */
 export function stampOfTime(ms: number): ByteString {
   return hex(Math.max(0, Math.ceil(ms)) * STAMPS_PER_MS, STAMP_LENGTH);
 }
 
-/** When a stamp was given, ms of Unix time. */
+/** Returns the Unix time in ms at which a stamp was generated. */
 export function timeOfStamp(stamp: ByteString): number {
   return Math.floor(Number.parseInt(stamp.slice(0, STAMP_LENGTH), 16) / STAMPS_PER_MS);
 }
 
-/** A moment as part of a key; ms of Unix time. */
+/** Encodes a Unix time in ms as a key segment that sorts chronologically. */
 export function encodeKeyTime(ms: number): ByteString {
   return hex(Math.max(0, Math.ceil(ms)), 12);
 }

@@ -1,4 +1,7 @@
-/** A range in pages, all of one revision, so that neither side ever holds all of a large one. */
+/**
+ * Reads a range in pages, all at the same revision, so that neither client nor server holds a whole large range in
+ * memory.
+ */
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
@@ -34,7 +37,10 @@ const RANGE: Spec<RangeOptions> = {
 
 const DEFAULT_PAGE_SIZE = 500;
 
-/** @throws QuorateError `COMPACTED` if its revision is compacted while it goes on */
+/**
+ * Yields the entries of a range, one page at a time. @throws QuorateError `COMPACTED` if the revision is compacted
+ * during the iteration
+ */
 export async function* entries<Out>(
   store: Store,
   range: KeyRange,
@@ -47,7 +53,7 @@ export async function* entries<Out>(
   let { consistency } = options;
   let { key, rangeEnd } = range;
   let revision = options.revision ?? 0;
-  /** Of the first page, and not asked for. */
+  /** True if the caller requested no revision, so that the first page determines it. */
   const isImplicitRevision = revision === 0;
   let remaining = limit ?? Number.POSITIVE_INFINITY;
   let size = Math.min(remaining, pageSize);
@@ -57,7 +63,8 @@ export async function* entries<Out>(
     const call = consistency === undefined ? ctx.callOptions() : { ...ctx.callOptions(), consistency };
     const page = await ctx.race(store.range(request, call)).catch((error: unknown) => {
       if (hasCode(error, "RESPONSE_TOO_LARGE") && size > 1) size = Math.ceil(size / 2);
-      // Another member than before, which has not come so far yet: the cluster has.
+      // This page reached a member that lags behind the one that served the first page. A linearizable read waits for
+      // it to catch up.
       else if (hasCode(error, "FUTURE_REVISION") && isImplicitRevision && consistency === "serializable")
         consistency = "linearizable";
       else throw error;

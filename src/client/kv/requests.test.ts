@@ -8,7 +8,7 @@ const bytes = fc.string({
   minLength: 1,
 });
 
-test("a prefix's range holds exactly the keys that begin with it", () => {
+test("a prefix range contains exactly the keys that start with the prefix", () => {
   fc.assert(
     fc.property(bytes, bytes, (prefix, key) => {
       const end = prefixEnd(prefix);

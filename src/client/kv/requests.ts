@@ -1,4 +1,4 @@
-/** Requests and comparisons of etcd's KV service, with everything left out that is not said. Keys are byte strings. */
+/** Builds requests and comparisons for etcd's KV service, with defaults for omitted fields. Keys are byte strings. */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import {
   type ByteString,
@@ -16,19 +16,19 @@ import { rangeRequest } from "../../shared/wire/range-request.ts";
 
 export { rangeRequest };
 
-/** All keys from `from` on, as a range's end. */
+/** The `rangeEnd` of a range that has no upper bound. */
 export const NO_END: ByteString = "\0";
 
-/** The end of the range of all keys that begin with `prefix`; of "": all keys. */
+/** Returns the exclusive end of the range of keys with this prefix. For an empty prefix, the range is unbounded. */
 export function prefixEnd(prefix: ByteString): ByteString {
-  // The last byte that can be one higher; those behind it are 0xff.
+  // Find the last byte that can be incremented, skipping trailing 0xff bytes.
   let at = prefix.length - 1;
   while (at >= 0 && prefix.charCodeAt(at) === 0xff) at--;
   if (at < 0) return NO_END;
   return prefix.slice(0, at) + String.fromCharCode(prefix.charCodeAt(at) + 1);
 }
 
-/** `key` and `rangeEnd` of all keys that begin with a prefix. */
+/** Returns the `key` and `rangeEnd` that select all keys with this prefix. */
 export function prefixRange(prefix: ByteString): { readonly key: ByteString; readonly rangeEnd: ByteString } {
   return { key: prefix === "" ? NO_END : prefix, rangeEnd: prefixEnd(prefix) };
 }
@@ -63,7 +63,7 @@ const RELATIONS: Readonly<Record<Relation, CompareResult>> = {
   ">": CompareResult.greater,
 };
 
-/** What of a key is compared, with what: exactly one. */
+/** The field of a key to compare, and the value to compare it with. Exactly one field is set. */
 export type Compared =
   | { readonly version: number }
   | { readonly createRevision: number }
@@ -71,7 +71,10 @@ export type Compared =
   | { readonly value: ByteString }
   | { readonly lease: LeaseId };
 
-/** A key that does not exist has 0 for all numbers, and no value: every comparison of a value is false then. */
+/**
+ * Builds a transaction condition. For a missing key, all numeric fields are 0, and every comparison of the value is
+ * false.
+ */
 export function comparison(
   key: ByteString,
   compared: Compared,
@@ -90,17 +93,17 @@ function targetOf(compared: Compared): CompareTarget {
   return "value" in compared ? CompareTarget.value : CompareTarget.lease;
 }
 
-/** No key of the range exists. */
+/** Builds a condition that holds if the key, or every key in the range, does not exist. */
 export function isAbsent(key: ByteString, rangeEnd: ByteString = ""): Compare {
   return comparison(key, { createRevision: 0 }, "=", rangeEnd);
 }
 
-/** The key is the one that was created at this revision, whatever was written to it since. */
+/** Builds a condition that holds if the key was created at this revision, regardless of later updates. */
 export function isCreatedAt(key: ByteString, createRevision: number): Compare {
   return comparison(key, { createRevision });
 }
 
-/** What the range at this place of a transaction answered. */
+/** Returns the range result at `index` in a transaction's responses. A negative index counts from the end. */
 export function rangeAt(
   responses: readonly ResponseOp[],
   index: number,

@@ -5,7 +5,7 @@ import { json } from "./codec.ts";
 import { put } from "./conditions.ts";
 import { Kv } from "./kv.ts";
 
-test("transfers of many clients keep the sum, whoever is quicker", async () => {
+test("concurrent transfers from several clients preserve the total balance", async () => {
   const world = new MemoryWorld();
   const accounts = ["a", "b", "c"];
   const bank = (): Kv<number, number> => Kv.on(world.client().store).of(json<number>());
@@ -30,7 +30,7 @@ test("transfers of many clients keep the sum, whoever is quicker", async () => {
   assert.ok(revision > 4);
 });
 
-test("all reads are of one revision, also of work that will be run again", async () => {
+test("all reads of an attempt see one revision, even if the attempt is later retried", async () => {
   const world = new MemoryWorld();
   const kv = Kv.on(world.client().store);
   const writeBoth = async (value: string): Promise<void> => {
@@ -54,12 +54,12 @@ test("all reads are of one revision, also of work that will be run again", async
   assert.deepEqual(seen, ["11", "22"]);
 });
 
-test("reads that are begun together are of one revision, too", async () => {
+test("concurrent reads in a transaction see the same revision", async () => {
   const world = new MemoryWorld();
   const [kv, other] = [Kv.on(world.client().store), world.client()];
   const writeBoth = (value: string): Promise<unknown> => kv.if().then(put("x", value), put("y", value)).commit();
   await world.runUntil(writeBoth("1"));
-  // The first question comes at once, the second one late.
+  // The first request arrives immediately, and the second is delayed.
   const latencies = [0.5, 20];
   other.store.faults.latencyMs = () => latencies.shift() ?? 0.5;
   const reading = Kv.on(other.store).transaction(async (tx) => {
@@ -71,10 +71,10 @@ test("reads that are begun together are of one revision, too", async () => {
   assert.equal(await world.runUntil(reading), "11");
 });
 
-test("a key that comes into a range that was read together with others is a conflict", async () => {
+test("adding a key to a range that was read concurrently with another key causes a conflict", async () => {
   const world = new MemoryWorld();
   const [kv, other] = [Kv.on(world.client().store), world.client()];
-  // The range is read first, and its answer comes last.
+  // The range is read first, but its response arrives last.
   const latencies = [0.5, 8, 30, 0.5];
   other.store.faults.latencyMs = () => latencies.shift() ?? 0.5;
   const counted = Kv.on(other.store).transaction(async (tx) => {
@@ -87,7 +87,7 @@ test("a key that comes into a range that was read together with others is a conf
   assert.equal((await world.runUntil(kv.get("count")))?.value, "1");
 });
 
-test("a key that comes into a range that was read, or leaves it, is a conflict", async () => {
+test("adding or deleting a key in a range that was read causes a conflict", async () => {
   for (const concurrentWrite of ["put", "delete"] as const) {
     const world = new MemoryWorld();
     const kv = Kv.on(world.client().store);
@@ -104,7 +104,7 @@ test("a key that comes into a range that was read, or leaves it, is a conflict",
   }
 });
 
-test("it reads what it has written, and writes nothing when its work fails", async () => {
+test("a transaction reads its own writes, and writes nothing if its callback throws", async () => {
   const world = new MemoryWorld();
   const kv = Kv.on(world.client().store);
   await world.runUntil(kv.put("a/1", "old"));
@@ -127,7 +127,7 @@ test("it reads what it has written, and writes nothing when its work fails", asy
   assert.equal(await world.runUntil(kv.count({ prefix: "a/" })), 1);
 });
 
-test("it gives up after so many attempts, and tells an unknown outcome", async () => {
+test("a transaction fails with CONFLICT after its last attempt, reports an unknown outcome, and rejects zero attempts", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const kv = Kv.on(store);
@@ -149,14 +149,14 @@ test("it gives up after so many attempts, and tells an unknown outcome", async (
   );
 });
 
-test("a transaction that is used after its end says so", async () => {
+test("using a transaction after it has finished throws", async () => {
   const world = new MemoryWorld();
   const kv = Kv.on(world.client().store);
   const escaped = await world.runUntil(kv.transaction(async (tx) => tx));
   assert.throws(() => escaped.put("a", "1"), /this transaction has finished/);
 });
 
-test("a function that does not wait for what it reads changes nothing, and is told", async () => {
+test("a callback that returns with reads in flight is rejected and writes nothing", async () => {
   const world = new MemoryWorld();
   const kv = Kv.on(world.client().store);
   const late: Promise<string>[] = [];
@@ -166,7 +166,7 @@ test("a function that does not wait for what it reads changes nothing, and is to
       await tx.get(account);
       tx.put(account, "paid");
     };
-    // As `forEach` would.
+    // Start the calls without awaiting them, as `forEach` would.
     for (const account of ["ada", "bob"]) late.push(pay(account).then(String, String));
   });
   await assert.rejects(world.runUntil(run), { code: "INVALID_ARGUMENT", message: /of its reads in flight/ });

@@ -1,17 +1,18 @@
 /**
- * Read, decide, write: as if nobody else were there. Optimistic: reads are recorded, writes are kept back, and all is
- * done at once at the end, if what was read is still so.
+ * Optimistic transactions. Reads are recorded and writes are buffered. The writes are then committed atomically,
+ * provided that nothing that was read has changed.
  *
- *     work(tx) ──▶ reads at one revision r, writes kept ──▶ txn: all that was read unchanged since r? ─▶ writes
- *        ▲                                                                │ no
- *        └────────────────────(after a little while)──────────────────────┘
+ *     work(tx) ──▶ read at revision r, buffer writes ──▶ txn: reads unchanged since r? ──yes──▶ apply writes
+ *        ▲                                                               │ no
+ *        └──────────────────────(retry with backoff)─────────────────────┘
  *
- * Promises: serializable, and linearizable with all else: a transaction that succeeds has read and written at one moment.
- * Also work that is run again sees a state that was true at one revision. A range that was read is compared as a range:
- * a key that came into it, or left it, is a conflict.
+ * Guarantees: transactions are serializable, and linearizable with all other operations. A successful transaction's
+ * reads and writes take effect at a single point in time. Even an attempt that is later retried sees a consistent
+ * snapshot. A range read is validated as a whole, so adding a key to the range or deleting one from it is a conflict.
  *
- * Does not promise: to get through where others always are quicker: `CONFLICT` after `attempts`. More than the store
- * takes in one transaction (etcd: 128 comparisons, and as many writes): each key read counts, also of a range.
+ * Not guaranteed: progress under constant contention. The transaction fails with `CONFLICT` after `attempts` tries. Its
+ * size is limited by the store (etcd: 128 comparisons and 128 writes), and every key read counts, including each key of
+ * a range.
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -39,22 +40,21 @@ export const TRANSACTION: Spec<TransactionOptions> = { ...is.CALL, attempts: is.
 
 const DEFAULT_ATTEMPTS = 50;
 
-/** A write that is kept back; null: the key is deleted. */
+/** A buffered put, or null for a buffered deletion. */
 type BufferedWrite = { readonly value: ByteString; readonly lease: LeaseId } | null;
 
 /** The handle passed to a `Kv.transaction` callback. It is valid only until the callback finishes. */
 export class Transaction<In, Out> {
   readonly #scope: Scope<In, Out>;
   readonly #ctx: OperationContext;
-  /** What was read; null: there was none. */
+  /** The keys read so far. Null means that the key did not exist. */
   readonly #reads = new Map<ByteString, KeyValue | null>();
   readonly #ranges: KeyRange[] = [];
   readonly #writes = new Map<ByteString, BufferedWrite>();
-  /** Of all that is read; 0: not known before the first answer. */
+  /** The revision of all reads, or 0 until the first response arrives. */
   #revision = 0;
-  /** Settled with the read whose answer says it. */
+  /** Resolves when the first read, which determines `#revision`, has finished. Null unless that read is in flight. */
   #firstRead: Promise<void> | null = null;
-  /** Reads that were not answered yet. */
   #readsInFlight = 0;
   #finished = false;
 
@@ -117,7 +117,7 @@ export class Transaction<In, Out> {
         `the transaction callback returned with ${this.#readsInFlight} of its reads in flight: await every read`,
       );
     }
-    // What was read was true at one revision: nothing is left to be done.
+    // A read-only transaction needs no commit, because all of its reads were at one revision.
     if (this.#writes.size === 0) return true;
     const compare: Compare[] = [];
     for (const [key, kv] of this.#reads) compare.push(comparison(key, { modRevision: kv?.modRevision ?? 0 }));
@@ -128,11 +128,12 @@ export class Transaction<In, Out> {
       ([key, write]): RequestOp => (write === null ? deleteOp(key) : putOp(key, write.value, write.lease)),
     );
     try {
-      // Not raced with the wait: its signal goes with the call, and a write that has left is told as such.
+      // This is not raced against the context. The call receives the context's signal, so the store can report a write
+      // that was already sent as `OUTCOME_UNKNOWN`.
       const call = this.#ctx.callOptions();
       return (await this.#scope.store.txn({ compare, success, failure: [] }, call)).succeeded;
     } catch (error) {
-      // It never left: then its end is that of the wait.
+      // `ABORTED` means that the write was never sent, so report the reason why the context ended.
       if (hasCode(error, "ABORTED")) this.#ctx.throwIfDone();
       if (!hasCode(error, "TOO_MANY_OPS")) throw error;
       throw new QuorateError(
@@ -145,7 +146,10 @@ export class Transaction<In, Out> {
     }
   }
 
-  /** Reads that are begun together wait for the answer of the first, or each would be of a revision of its own. */
+  /**
+   * Reads a range at the transaction's revision. Concurrent initial reads wait for the first response; otherwise each
+   * could see a different revision.
+   */
   async #fetch(range: KeyRange): Promise<readonly KeyValue[]> {
     while (this.#revision === 0 && this.#firstRead !== null) await this.#firstRead;
     if (this.#revision > 0) return (await this.#readRange(range)).kvs;
@@ -171,7 +175,10 @@ export class Transaction<In, Out> {
     }
   }
 
-  /** What a key will be, as far as that can be said before it is: of no revision. */
+  /**
+   * Converts a buffered write to a key-value record, or null for a deletion. The revisions and version are 0, because
+   * the write is uncommitted.
+   */
   #toKeyValue(key: ByteString, write: BufferedWrite): KeyValue | null {
     if (write === null) return null;
     return { key, value: write.value, lease: write.lease, createRevision: 0, modRevision: 0, version: 0 };
@@ -203,7 +210,7 @@ export async function runTransaction<In, Out, T>(
       const result = await work(tx);
       if (await tx.commit()) return result;
     } catch (error) {
-      // The revision that it began to read at is forgotten meanwhile.
+      // Retry if the attempt's read revision has been compacted.
       if (!hasCode(error, "COMPACTED")) throw error;
     }
     await ctx.sleep(backoff.next());

@@ -1,4 +1,7 @@
-/** A transaction in the making: `kv.if(…).then(…).else(…).commit()`. The only builder of this library. */
+/**
+ * The builder for conditional transactions: `kv.if(…).then(…).else(…).commit()`. It is the only builder in this
+ * library.
+ */
 
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
@@ -46,7 +49,7 @@ export class TxnBuilder<In, Out> {
   }
 
   /** Specifies the operations to run if all conditions hold. */
-  // oxlint-disable-next-line unicorn/no-thenable -- the word is the sentence; who awaits the builder is told
+  // oxlint-disable-next-line unicorn/no-thenable -- the API reads as if/then/else; awaiting the builder throws
   then(...operations: readonly Operation<In>[]): TxnBuilder<In, Out> {
     // `await` calls `then` with two functions.
     if (operations.some((operation) => typeof operation === "function")) throw awaitedBuilder();

@@ -1,6 +1,7 @@
 /**
- * Consistent hashing with bounded loads: a key goes to its node unless that has its fill already; then to the next in the
- * key's order. No node has more than `factor` times its fair share, and few keys are away from home.
+ * Consistent hashing with bounded loads. A key goes to its owner unless that node is at capacity, and otherwise to the
+ * next node in the key's preference order. No node gets more than `factor` times its fair share (rounded up), and most
+ * keys stay on their owner.
  *
  * V. Mirrokni, M. Thorup, M. Zadimoghaddam, "Consistent hashing with bounded loads" (SODA 2018).
  */
@@ -48,7 +49,7 @@ export function locateBounded(
   }
   for (const node of placement.preference(key)) {
     if (isExcluded(node)) continue;
-    // Together the nodes have room for `factor` times all there is, rounded up: one of them has some.
+    // The capacities add up to at least `factor` times the total load, so some node always has spare capacity.
     if (load(node) + 1 <= Math.ceil((factor * loads * weightOf(node)) / weights)) return node;
   }
   return null;

@@ -1,6 +1,7 @@
 /**
- * Jump hashing: for numbered buckets of which only the last comes or goes. Perfectly even, without memory, and quick; but
- * a node that leaves from the middle renumbers those behind it, so it is for shards, not for servers.
+ * Jump consistent hashing, for numbered buckets that are added and removed only at the end. It is fast, evenly balanced
+ * and needs no lookup table. Removing a node from the middle renumbers all later nodes, so it suits shards rather than
+ * servers.
  *
  * J. Lamping, E. Veach, "A fast, minimal memory, consistent hash algorithm" (2014).
  */
@@ -42,7 +43,7 @@ class Jump implements Placement {
     return this.nodes[bucketOf(murmur3(key, LOW_SEED), murmur3(key, HIGH_SEED), this.nodes.length)] ?? null;
   }
 
-  /** Behind the key's own bucket those of its hash's hashes; what is left at last, in the nodes' order. */
+  /** Yields the key's own bucket, then the buckets found by rehashing repeatedly, then any remaining nodes in order. */
   *preference(key: PlacementKey): Iterable<PlacementNode> {
     let low = murmur3(key, LOW_SEED);
     let high = murmur3(key, HIGH_SEED);
@@ -60,13 +61,13 @@ class Jump implements Placement {
 /** Seeds of the two halves of a key's hash. */
 const LOW_SEED = 0x10_2030;
 const HIGH_SEED = 0x40_5060;
-/** 2862933555777941757. */
+/** The halves of the paper's 64-bit multiplier, 2862933555777941757. */
 const FACTOR_LOW = 0x87b0_b0fd;
 const FACTOR_HIGH = 0x27bb_2ee6;
 
 /**
- * @param low and `high`: the halves of a 64-bit hash, unsigned 32-bit each
- * @returns from 0 to `buckets` - 1; -1 if there are none
+ * Maps a 64-bit hash, given as the unsigned 32-bit halves `low` and `high`, to a bucket.
+ * @returns a number from 0 to `buckets` - 1, or -1 if there are no buckets
  */
 export function bucketOf(low: number, high: number, buckets: number): number {
   let bucket = -1;
@@ -75,7 +76,7 @@ export function bucketOf(low: number, high: number, buckets: number): number {
   let highHalf = high;
   while (next < buckets) {
     bucket = next;
-    // state × 2862933555777941757 + 1 in 64 bits, in halves of 32.
+    // Compute state × 2862933555777941757 + 1 modulo 2^64, using 32-bit halves.
     const product = Math.imul(lowHalf, FACTOR_LOW) >>> 0;
     const cross = Math.imul(highHalf, FACTOR_LOW) + Math.imul(lowHalf, FACTOR_HIGH);
     const carried = product === 0xffff_ffff ? 1 : 0;

@@ -1,16 +1,19 @@
 /**
- * MurmurHash3, the 32-bit variant (Austin Appleby, public domain): quick, well spread, the same everywhere. It protects
- * against nobody who chooses keys with intent.
+ * MurmurHash3, the 32-bit variant (Austin Appleby, public domain). It is fast, well distributed and
+ * platform-independent. It is not cryptographic, and does not resist deliberately chosen collisions.
  */
 
 import * as is from "../../shared/arguments/rules.ts";
 import type { PlacementKey } from "./placement.ts";
 
 const encoder = new TextEncoder();
-/** Keys up to a third of this many characters need no memory of their own. */
+/** A reusable buffer for the UTF-8 encoding of non-ASCII keys. It grows as needed. */
 let scratch: Uint8Array = new Uint8Array(1_024);
 
-/** @param seed unsigned 32-bit; another one gives an independent hash @returns unsigned 32-bit */
+/**
+ * Returns an unsigned 32-bit hash of the key.
+ * @param seed an unsigned 32-bit integer; different seeds give independent hashes
+ */
 export function murmur3(key: PlacementKey, seed: number): number {
   if (typeof key !== "string") return hash(is.textOrBytes(key, "placement", "key"), key.length, seed);
   const asciiHash = hashOfAscii(key, seed);
@@ -25,7 +28,7 @@ export function murmur53(key: PlacementKey, seed: number): number {
   return (murmur3(key, seed) >>> 11) * 2 ** 32 + murmur3(key, ~seed >>> 0);
 }
 
-/** The hash of a hash: what a number of 32 bits would have as its four bytes, lowest first, without the bytes. */
+/** Hashes a 32-bit integer. Equivalent to `murmur3` of its four little-endian bytes, without allocating them. */
 export function hashUint32(value: number, seed: number): number {
   return finalize(mixWord(seed, value) ^ 4);
 }
@@ -49,7 +52,7 @@ function hash(bytes: Uint8Array, length: number, seed: number): number {
 
 const NOT_ASCII = -1;
 
-/** `hash` of a text whose characters are a byte each, without the bytes; NOT_ASCII of any other. */
+/** Hashes an ASCII string without encoding it first. Returns `NOT_ASCII` for any other string. */
 function hashOfAscii(text: string, seed: number): number {
   const { length } = text;
   const alignedLength = length & ~3;

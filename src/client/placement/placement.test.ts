@@ -23,7 +23,7 @@ function countKeysByNode(placement: Placement, keys: readonly string[] = KEYS): 
 }
 
 describe("MurmurHash3", () => {
-  test("the published values (SMHasher and its users)", () => {
+  test("matches the published test vectors (SMHasher and its users)", () => {
     const known: readonly (readonly [string, number, number])[] = [
       ["", 0, 0],
       ["", 1, 0x514e28b7],
@@ -42,7 +42,7 @@ describe("MurmurHash3", () => {
     }
   });
 
-  test("a mixed number has the hash of its four bytes", () => {
+  test("hashUint32 equals the hash of the number's four bytes", () => {
     fc.assert(
       fc.property(fc.nat(0xffffffff), fc.nat(0xffffffff), (value, seed) => {
         const bytes = new Uint8Array(new Uint32Array([value]).buffer);
@@ -51,7 +51,7 @@ describe("MurmurHash3", () => {
     );
   });
 
-  test("53 bits are a whole number below 2^53, for keys of any length", () => {
+  test("murmur53 returns a non-negative integer below 2^53 for keys of any length", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 3_000 }), fc.nat(), (key, seed) => {
         const value = murmur53(key, seed);
@@ -73,7 +73,7 @@ for (const [name, createPlacement] of Object.entries(ALGORITHMS)) {
       }
     });
 
-    test("the last node that leaves takes at most its share and 5 % with it, and no key moves between those that stay", () => {
+    test("removing the last node moves only its own keys, at most its fair share plus 5% of all keys", () => {
       for (const count of [2, 3, 10, 50]) {
         const before = createPlacement(makeNodes(count));
         const after = createPlacement(makeNodes(count - 1));
@@ -93,7 +93,7 @@ for (const [name, createPlacement] of Object.entries(ALGORITHMS)) {
       }
     });
 
-    test("the order of preference begins with the key's node and has each node once", () => {
+    test("the preference order starts with the key's owner and lists each node once", () => {
       for (const count of [0, 1, 2, 7]) {
         const placement = createPlacement(makeNodes(count));
         for (const key of KEYS.slice(0, 200)) {
@@ -104,14 +104,14 @@ for (const [name, createPlacement] of Object.entries(ALGORITHMS)) {
       }
     });
 
-    test("bytes are placed as the text they spell", () => {
+    test("a string and its UTF-8 bytes map to the same node", () => {
       const placement = createPlacement(makeNodes(9));
       for (const key of KEYS.slice(0, 100)) {
         assert.equal(placement.locate(new TextEncoder().encode(key)), placement.locate(key));
       }
     });
 
-    test("nobody has a key where there is nobody", () => {
+    test("an empty placement returns no node for a key", () => {
       assert.equal(createPlacement([]).locate("a"), null);
       assert.deepEqual(replicas(createPlacement([]), "a", 3), []);
       assert.equal(
@@ -120,7 +120,7 @@ for (const [name, createPlacement] of Object.entries(ALGORITHMS)) {
       );
     });
 
-    test("what cannot be placed on is refused by name", () => {
+    test("rejects invalid nodes with an error that names the problem", () => {
       const assertRejected = (nodes: PlacementNode[], text: RegExp): void =>
         assert.throws(
           () => createPlacement(nodes),
@@ -137,8 +137,8 @@ for (const [name, createPlacement] of Object.entries(ALGORITHMS)) {
 
 const ORDER_INDEPENDENT = { ring: (nodes: readonly PlacementNode[]) => ring(nodes, { points: 2_048 }), rendezvous };
 for (const [name, createPlacement] of Object.entries(ORDER_INDEPENDENT)) {
-  describe(`${name}, nodes of any order`, () => {
-    test("the order of joins makes no difference", () => {
+  describe(`${name}, with nodes in any order`, () => {
+    test("the order of the nodes does not affect placement", () => {
       fc.assert(
         fc.property(fc.shuffledSubarray(makeNodes(8), { minLength: 1 }), (nodes) => {
           const sorted = [...nodes].sort((a, b) => (a.id < b.id ? -1 : 1));
@@ -149,7 +149,7 @@ for (const [name, createPlacement] of Object.entries(ORDER_INDEPENDENT)) {
       );
     });
 
-    test("any node that leaves moves its own keys only, each to the next in its order", () => {
+    test("removing any node leaves the preference order of the other nodes unchanged", () => {
       const nodes = makeNodes(10);
       const before = createPlacement(nodes);
       for (const { id: removed } of nodes) {
@@ -164,7 +164,7 @@ for (const [name, createPlacement] of Object.entries(ORDER_INDEPENDENT)) {
       }
     });
 
-    test("shares are as the weights", () => {
+    test("each node's share of the keys is proportional to its weight", () => {
       const nodes = [1, 2, 3, 0.5].map((weight, n) => ({ id: `n${n}`, weight }));
       const counts = countKeysByNode(createPlacement(nodes));
       for (const { id, weight } of nodes) {
@@ -176,7 +176,7 @@ for (const [name, createPlacement] of Object.entries(ORDER_INDEPENDENT)) {
       }
     });
 
-    test("a weight that grows draws keys from the others, and moves none between them", () => {
+    test("increasing a node's weight moves keys only to that node", () => {
       const before = createPlacement(makeNodes(6));
       const after = createPlacement(makeNodes(6).map((node) => (node.id === "node-2" ? { ...node, weight: 2 } : node)));
       for (const key of KEYS) {
@@ -187,17 +187,17 @@ for (const [name, createPlacement] of Object.entries(ORDER_INDEPENDENT)) {
   });
 }
 
-describe("a node more or less, of any number, weights and order", () => {
+describe("clusters of random size and weights", () => {
   const SAMPLE_KEYS = KEYS.slice(0, 4_000);
-  /** Weights up to 4, and the number of the one that leaves. */
+  /** Generates node weights from 1 to 4, and the index of the node to remove. */
   const settings = fc
     .array(fc.integer({ min: 1, max: 4 }), { minLength: 2, maxLength: 40 })
     .chain((weights) => fc.tuple(fc.constant(weights), fc.nat({ max: weights.length - 1 })));
 
-  // Two nodes of 256 points each are now and then more uneven than 5 % of all keys.
+  // With the default of 256 points, the imbalance between two nodes occasionally exceeds 5% of all keys.
   const algorithms = { ring: (nodes: readonly PlacementNode[]) => ring(nodes, { points: 1_024 }), rendezvous };
   for (const [name, createPlacement] of Object.entries(algorithms)) {
-    test(`${name}: at most its share and 5 % of the keys move, and none between nodes that stay`, () => {
+    test(`${name}: removing a node moves only its own keys, at most its fair share plus 5% of all keys`, () => {
       fc.assert(
         fc.property(settings, ([weights, leaving]) => {
           const nodes = weights.map((weight, n) => ({ id: `10.0.0.${n}:8080`, weight }));
@@ -208,7 +208,7 @@ describe("a node more or less, of any number, weights and order", () => {
           for (const key of SAMPLE_KEYS) {
             const [owner, other] = [all.locate(key), fewer.locate(key)];
             if (owner?.id === other?.id) continue;
-            // Read from the other side it is the node that joins: keys move to it alone.
+            // By symmetry, this also shows that adding a node moves keys only to that node.
             assert.equal(owner?.id, removed?.id, `${key} moved from ${owner?.id} to ${other?.id}`);
             moved++;
           }
@@ -223,7 +223,7 @@ describe("a node more or less, of any number, weights and order", () => {
     });
   }
 
-  test("ring: each has its share of the keys, by weight", () => {
+  test("ring: each node's share of the keys is proportional to its weight", () => {
     fc.assert(
       fc.property(settings, ([weights]) => {
         const nodes = weights.map((weight, n) => ({ id: `10.0.0.${n}:8080`, weight }));
@@ -232,7 +232,7 @@ describe("a node more or less, of any number, weights and order", () => {
         for (const { id, weight } of nodes) {
           const fair = (SAMPLE_KEYS.length * weight) / sum;
           const deviation = Math.abs((counts.get(id) ?? 0) - fair);
-          // Of few keys chance alone takes or gives a handful.
+          // Allow for sampling noise, which dominates when a node's share is small.
           assert(
             deviation <= Math.max(fair / 3, 5 * Math.sqrt(fair)),
             `${id} has ${counts.get(id)} keys instead of ${fair}`,
@@ -244,8 +244,8 @@ describe("a node more or less, of any number, weights and order", () => {
   });
 });
 
-describe("jump's buckets", () => {
-  test("as the paper's function in 64 bits", () => {
+describe("jump hash buckets", () => {
+  test("match the paper's 64-bit reference implementation", () => {
     const paper = (key: bigint, buckets: number): number => {
       let [b, j, state] = [-1, 0, key];
       while (j < buckets) {
@@ -262,13 +262,13 @@ describe("jump's buckets", () => {
     );
   });
 
-  test("weights are refused", () => {
+  test("weighted nodes are rejected", () => {
     assert.throws(() => jump([{ id: "a", weight: 2 }]), /jump hashing does not support weights: use ring/);
   });
 });
 
 describe("ring", () => {
-  test("options that cannot be used are refused by name", () => {
+  test("rejects invalid options with an error that names the problem", () => {
     for (const points of [0, -1, 1.5, 10_001])
       assert.throws(() => ring(makeNodes(1), { points }), /^QuorateError: ring: points is/);
     for (const seed of [-1, 0.5, 2 ** 32])
@@ -277,7 +277,7 @@ describe("ring", () => {
     assert.throws(() => ring(heavy), /would have 10240000 points/);
   });
 
-  test("another seed is another ring", () => {
+  test("a different seed places most keys on different nodes", () => {
     const [one, other] = [ring(makeNodes(10)), ring(makeNodes(10), { seed: 1 })];
     const same = KEYS.filter((key) => one.locate(key)?.id === other.locate(key)?.id).length;
     assert(same < KEYS.length / 5, `${same} of ${KEYS.length} keys are at the same node`);
@@ -285,7 +285,7 @@ describe("ring", () => {
 });
 
 describe("replicas", () => {
-  test("are on different nodes, in different zones while there are any", () => {
+  test("are on distinct nodes, and use every zone before repeating one", () => {
     const node = fc.record({ zone: fc.option(fc.constantFrom("x", "y", "z"), { nil: undefined }) });
     fc.assert(
       fc.property(
@@ -307,14 +307,14 @@ describe("replicas", () => {
     );
   });
 
-  test("a count that is none is refused", () => {
+  test("a count that is not a positive integer is rejected", () => {
     for (const count of [0, -1, 1.5])
       assert.throws(() => replicas(ring(makeNodes(2)), "a", count), /replicas: count is/);
   });
 });
 
 describe("bounded loads", () => {
-  test("no node has more than its fill, and most keys are at home", () => {
+  test("no node exceeds its capacity, and most keys stay on their owner", () => {
     const nodes = makeNodes(10).map((node, n) => ({ ...node, weight: n < 5 ? 1 : 2 }));
     const placement = ring(nodes, { points: 8 });
     const loads = new Map<PlacementNode, number>();
@@ -333,7 +333,7 @@ describe("bounded loads", () => {
     assert(onOwner > 3_500, `${onOwner} of 5000 keys are on their owner`);
   });
 
-  test("who is excluded gets nothing, and a factor of 1 or less is refused", () => {
+  test("skips excluded nodes, and rejects a factor of 1 or less", () => {
     const placement = ring(makeNodes(3));
     const chosen = locateBounded(placement, "a", () => 0, { isExcluded: ({ id }) => id !== "node-1" });
     assert.equal(chosen?.id, "node-1");

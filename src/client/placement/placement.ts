@@ -1,9 +1,9 @@
 /**
- * Which node has which key: the same answer on every machine that knows the same nodes, with few keys that change their
- * place when a node comes or goes.
+ * Maps keys to nodes. Every machine with the same list of nodes computes the same mapping, and few keys move when a
+ * node is added or removed.
  *
- * Pure: nodes and keys in, names out. `ring.ts`, `rendezvous.ts` and `jump.ts` are three ways with one face; `replicas.ts`
- * and `bounded-load.ts` work on any of them. It must not know what a node is, nor whether it is alive.
+ * `ring.ts`, `rendezvous.ts` and `jump.ts` implement the `Placement` interface, and `replicas.ts` and `bounded-load.ts`
+ * work with any of them. This module is pure: it does not know what a node represents or whether it is alive.
  */
 
 import { invalidArgument, type Rule } from "../../shared/arguments/check.ts";
@@ -31,7 +31,7 @@ export interface Placement {
   preference(key: PlacementKey): Iterable<PlacementNode>;
 }
 
-/** The largest weight of a node: a ring has points in proportion. */
+/** The maximum weight of a node. It is limited because a ring's number of points is proportional to the weights. */
 export const MAX_WEIGHT = 1_000;
 
 export const nodeWeight: Rule = is.numeric(`a number above 0, at most ${MAX_WEIGHT}`, (n) => n > 0 && n <= MAX_WEIGHT);
@@ -54,7 +54,7 @@ export function weightOf({ weight = 1 }: PlacementNode): number {
   return Number(weight);
 }
 
-/** @throws QuorateError INVALID_ARGUMENT naming the node that cannot be placed on */
+/** @throws QuorateError `INVALID_ARGUMENT` naming the invalid node */
 export function checkNodes<T extends PlacementNode>(nodes: readonly T[], call = "placement"): readonly T[] {
   nodes = nodeList(nodes, call, "nodes");
   const seen = new Set<string>();
@@ -69,7 +69,10 @@ export function checkNodes<T extends PlacementNode>(nodes: readonly T[], call = 
   return nodes;
 }
 
-/** Sorted, so that the order in which nodes joined makes no difference. By code units: the same everywhere. */
+/**
+ * Sorts nodes by ID, so that the order in which they joined does not matter. Compares code units, which is independent
+ * of the locale.
+ */
 export function sortedById(nodes: readonly PlacementNode[]): PlacementNode[] {
   return [...nodes].sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
 }

@@ -1,9 +1,10 @@
 /**
- * Rendezvous hashing: each node draws a number for the key, and the highest has it. Perfectly even for any weights, and
- * without memory; a look-up asks all nodes, so it is for tens of them.
+ * Rendezvous hashing: each node gets a pseudo-random score for the key, and the highest score wins. It is evenly
+ * balanced for any weights and needs no lookup table. A lookup scores every node, so it suits tens of nodes.
  *
- * D. Thaler, C. Ravishankar, "A name-based mapping scheme for rendezvous" (1996); weights after J. Schindelhauer,
- * G. Schomaker, "Weighted distributed hash tables" (SPAA 2005): with w / -ln(u) a node wins in proportion to w.
+ * D. Thaler, C. Ravishankar, "A name-based mapping scheme for rendezvous" (1996). Weighting follows J. Schindelhauer,
+ * G. Schomaker, "Weighted distributed hash tables" (SPAA 2005): with the score w / -ln(u), a node wins in proportion to
+ * w.
  */
 
 import { murmur3, murmur53 } from "./murmur3.ts";
@@ -52,7 +53,9 @@ class Rendezvous implements Placement {
     for (const { node } of scored) yield node;
   }
 
-  /** Two nodes with one seed would draw alike; then the order of their ids decides. */
+  /**
+   * Returns the score of node `n`. Nodes with the same seed and weight always tie, and the one with the lower ID wins.
+   */
   #score(key: PlacementKey, n: number): number {
     const uniform = (murmur53(key, this.#seeds[n] as number) + 1) / (2 ** 53 + 2);
     return weightOf(this.nodes[n] as PlacementNode) / -Math.log(uniform);

@@ -1,8 +1,9 @@
 /**
- * Consistent hashing: nodes have points on a circle of 2³² places, and a key belongs to the point behind it.
+ * Consistent hashing: each node has points on a ring of 2³² positions, and a key belongs to the first point at or after
+ * its hash.
  *
- *        b     a              A node that leaves gives its arcs to those behind them, and one that joins takes arcs
- *     c ╭──●──●──╮ b          from those behind it: no key moves between two nodes that stay.
+ *        b     a              A removed node's arcs pass to the next points on the ring, and an added node takes
+ *     c ╭──●──●──╮ b          arcs from the next points. No key moves between two nodes that remain.
  *       ●        ●
  *       │   key ─┼─▶ ● a      D. Karger and others, "Consistent hashing and random trees" (STOC 1997).
  *       ╰──●──●──╯
@@ -32,9 +33,12 @@ export interface RingOptions {
 
 const DEFAULT_POINTS = 256;
 const MAX_POINTS_PER_NODE = 10_000;
-/** Points of all nodes together: 64 MiB of memory. */
+/** The maximum number of points over all nodes, which take 64 MiB of memory. */
 const MAX_POINTS = 2 ** 23;
-/** A point is sorted as one number: its place above, its node's number in these bits below. 32 and 21 make 53. */
+/**
+ * For sorting, a point is packed into a 53-bit number: its position in the upper 32 bits and its node's index in the
+ * lower 21.
+ */
 const MAX_NODES = 2 ** 21;
 
 const RING: Spec<RingOptions> = { points: is.integer(1, MAX_POINTS_PER_NODE), seed: is.integer(0, 2 ** 32 - 1) };
@@ -58,10 +62,10 @@ export function ring(nodes: readonly PlacementNode[], options: RingOptions = {})
 class Ring implements Placement {
   readonly nodes: readonly PlacementNode[];
   readonly #seed: number;
-  /** Places of the points, in ascending order, and whose they are. */
+  /** The positions of the points in ascending order. `#owners` holds the index of each point's node. */
   readonly #positions: Uint32Array;
   readonly #owners: Uint32Array;
-  /** The circle in arcs of one length: the first point at or behind the beginning of each. */
+  /** An index that divides the ring into equal arcs and holds the first point at or after the start of each. */
   readonly #starts: Uint32Array;
   readonly #shift: number;
 
@@ -77,13 +81,13 @@ class Ring implements Placement {
     let index = 0;
     nodes.forEach(({ id }, owner) => {
       const idHash = murmur3(id, seed);
-      // Two ids may have one hash; another hash of the same id tells them apart.
+      // Two IDs may have the same hash, so a second hash with another seed is mixed in.
       const tag = murmur3(id, ~seed >>> 0);
       for (let n = 0; n < (counts[owner] ?? 0); n++) {
         points[index++] = hashUint32(hashUint32(n, idHash), tag) * MAX_NODES + owner;
       }
     });
-    // Two points in one place are in the order of their nodes' ids: also that is the same everywhere.
+    // Points at the same position are ordered by node ID, so ties are resolved the same way on every machine.
     points.sort();
     this.nodes = nodes;
     this.#seed = seed;
@@ -123,7 +127,7 @@ class Ring implements Placement {
     return this.nodes[this.#owners[point] as number] as PlacementNode;
   }
 
-  /** The first point at this place or behind it; behind the last comes the first. */
+  /** Returns the index of the first point at or after `position`, wrapping around at the end of the ring. */
   #successor(position: number): number {
     const positions = this.#positions;
     let index = this.#starts[position >>> this.#shift] as number;
@@ -132,7 +136,7 @@ class Ring implements Placement {
   }
 }
 
-/** How far a place is shifted to find its arc: such that there are about as many arcs as points. */
+/** Returns the right shift that maps a position to its arc, chosen so that there are about as many arcs as points. */
 function shiftFor(points: number): number {
   return 32 - Math.min(23, Math.max(1, Math.ceil(Math.log2(Math.max(1, points)))));
 }

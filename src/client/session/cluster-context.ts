@@ -1,13 +1,14 @@
 /**
- * Limits calls that wait only for the cluster, such as `send`. Without a `timeoutMs` or `signal` of their own they get the
- * client's `defaultTimeoutMs`. If that is not set either they outlast an outage, and the process is warned once.
+ * Applies a default timeout to calls that wait only for the cluster, such as `send`. A call without a `timeoutMs` or
+ * `signal` gets the client's `defaultTimeoutMs`. If that is not set either, the call waits through an outage, and the
+ * process emits one warning.
  */
 
 import { warnOnce } from "../../shared/arguments/warning.ts";
 import type { Store } from "../connection/store.ts";
 import { type ContextOptions, OperationContext } from "../context/operation-context.ts";
 
-/** Longer than a leader election. */
+/** How long calls may stall before the warning. It is longer than a leader election takes. */
 const WARN_AFTER_MS = 5_000;
 
 const policies = new WeakMap<Store, number | StallMonitor>();
@@ -41,7 +42,10 @@ class MonitoredContext extends OperationContext {
   }
 }
 
-/** Watches all unlimited calls of a store with one timer. A busy client whose calls keep completing is not stalled. */
+/**
+ * Monitors all of a store's calls that have no timeout, using one timer. It does not warn as long as some calls keep
+ * completing.
+ */
 class StallMonitor {
   readonly #store: Store;
   #pending = 0;

@@ -11,7 +11,10 @@ export function sessionLost(lease: LeaseId, reason: string, cause?: unknown): Qu
   );
 }
 
-/** Nobody answered: whether there is a lease that nobody knows of makes no difference. */
+/**
+ * The error for a lease grant that received no response. It is safe to retry, because a lease that was granted but is
+ * never used simply expires.
+ */
 export function sessionNotOpened(cause: unknown): QuorateError {
   return new QuorateError(
     "UNAVAILABLE",
@@ -29,7 +32,7 @@ export function sessionClosed(lease: LeaseId): QuorateError {
   );
 }
 
-/** Everything of one `Quorate` was closed. */
+/** The error for using the shared session after its `Quorate` client was closed. */
 export function clientClosed(): QuorateError {
   return new QuorateError("CLOSED", GrpcStatus.cancelled, "the client is closed: connect again");
 }
@@ -44,8 +47,8 @@ export function outcomeUnknown(description: string, cause: unknown): QuorateErro
 }
 
 /**
- * Whether a store refused a request for what is in it: a key that is put twice or that this program may not write, a lease
- * that is gone. The same request would be refused again.
+ * Returns true if the store rejected a request because of its content, such as a duplicate key, a key that the client
+ * may not write, or an expired lease. Retrying the same request would fail again.
  */
 export function isRefusal(error: unknown): boolean {
   return error instanceof QuorateError && !error.retryable && REFUSALS.includes(error.status);

@@ -1,20 +1,22 @@
 /**
- * Transactions whose outcome becomes known, also when the answer is lost: what was applied is found out by reading, and
- * what was not can never be applied any more.
+ * Runs transactions exactly once, even if a response is lost. A read determines whether the transaction was applied,
+ * and a transaction that was not applied is prevented from being applied later.
  *
- * To read alone is not enough: a write that is not there may still be under way, and come after its writer has given up
- * or tried again: a lock that nobody holds, an add that counts twice. So every such transaction compares the session's
- * gate, a key of the session's lease, and leaves a mark that no other transaction leaves:
+ * A read alone is not enough. A write that is not visible may still be in flight, and arrive after the client has given
+ * up or retried. That would orphan a lock or count an addition twice. Each transaction therefore compares the session's
+ * generation key, which is attached to the session's lease, and writes a marker that identifies the transaction:
  *
- *     txn: gate still as it was, and …?  ─▶ …, mark
+ *     txn: generation key unchanged, and the caller's conditions hold? ─▶ the caller's operations, put marker
  *            │ outcome unknown
  *            ▼
- *     put gate ─▶ read mark ─▶ there: applied. Not there: too late for it, since the gate has moved; sent again.
+ *     put generation key ─▶ read marker ─┬▶ present: it was applied
+ *                                        └▶ absent: it can never be applied, so send it again
  *
- *     session/<lease>     the gate; does not exist (modification revision 0) until the first unknown outcome
+ *     session/<lease>     the generation key; absent (modification revision 0) until the first unknown outcome
  *
- * When the session's lease ends, puts that hang on it are refused, so that nothing comes late then either: a mark must
- * hang on the lease. Source: the lost-update bugs of clients that repeat writes (Jepsen, jetcd 0.8.2).
+ * The marker must be attached to the session's lease. The store rejects puts on an expired lease, so a delayed
+ * transaction cannot be applied after the session ends either. Source: the lost-update bugs of clients that retry
+ * writes (Jepsen, jetcd 0.8.2).
  */
 
 import { isError, type QuorateError } from "../../errors.ts";
@@ -27,13 +29,13 @@ import type { Store } from "../connection/store.ts";
 import { type EndSignal, hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { comparison, deleteOp, getOp, isCreatedAt, putOp, putRequest, rangeAt, rangeRequest } from "../kv/requests.ts";
 
-/** The session in whose name writes are made, as far as they need to know it. */
+/** The parts of a session that `ExactlyOnceWriter` needs. */
 export interface Leaseholder extends EndSignal {
   readonly store: Store;
   readonly id: LeaseId;
   /** Returns whether the session is still alive. */
   check(): boolean;
-  /** The store says that its lease is gone. */
+  /** Marks the session as lost because its lease no longer exists or the store is closed. */
   gone(cause?: unknown): void;
 }
 
@@ -50,21 +52,21 @@ export type Settled =
   /** A comparison failed. `responses` are those of `failure`, read at `revision`. */
   | { readonly applied: false; readonly revision: number; readonly responses: readonly ResponseOp[] };
 
-/** The store did not find the session's lease: nothing was made, and never will be. */
+/** The store did not find the session's lease, so the transaction was not applied and never will be. */
 export interface Refused {
-  /** Why the session has ended. */
+  /** The reason why the session ended. */
   readonly refused: QuorateError;
 }
 
 export class ExactlyOnceWriter {
   readonly #session: Leaseholder;
   readonly #generationKey: ByteString;
-  /** The gate's modification revision, as far as this side knows. */
+  /** The last known modification revision of the generation key. */
   #generationRevision = 0;
-  /** The latest that an answer was of: what the next transaction leaves is later. */
+  /** The highest revision seen in a response. The next transaction's marker will have a higher one. */
   #lastRevision = 0;
   #advancing: Promise<void> | null = null;
-  /** The last transaction that leaves its mark at a key, as long as it is under way. */
+  /** For each marker key, a promise that resolves when its last pending transaction has finished. */
   readonly #lastByMarkerKey = new PendingMap<Promise<void>, ByteString>();
 
   constructor(session: Leaseholder) {
@@ -73,10 +75,11 @@ export class ExactlyOnceWriter {
   }
 
   /**
-   * Makes a transaction once. Takes as long as it takes while the session lives. Those with the same mark key go one
-   * after the other, so that none wipes out another's mark before it was read.
-   * @param caller once it is over, nothing more is sent than what finds the outcome out
-   * @throws QuorateError if the session ends before the outcome is known, or the store refuses the transaction
+   * Applies a transaction at most once and returns its outcome, retrying for as long as the session is alive.
+   * Transactions with the same marker key run one at a time, so that none overwrites another's marker before it has
+   * been read.
+   * @param callerCtx after it ends, the transaction is not sent again, but an attempt in flight is still resolved
+   * @throws QuorateError if the session ends before the outcome is known, or the store rejects the transaction
    */
   async transact(request: TxnRequest, marker: Mark, callerCtx?: OperationContext): Promise<Settled> {
     const settled = await this.attempt(request, marker, callerCtx);
@@ -84,7 +87,10 @@ export class ExactlyOnceWriter {
     return settled;
   }
 
-  /** `transact` for who can go on with another session where this one's lease was gone before. */
+  /**
+   * Like `transact`, but returns `Refused` instead of throwing if the session's lease was already gone, so that the
+   * caller can retry with another session.
+   */
   async attempt(request: TxnRequest, marker: Mark, callerCtx?: OperationContext): Promise<Settled | Refused> {
     const previous = this.#lastByMarkerKey.get(marker.key);
     const { promise: done, resolve: finish } = Promise.withResolvers<void>();
@@ -108,7 +114,8 @@ export class ExactlyOnceWriter {
     const backoff = new Backoff(store.random);
     const before = this.#lastRevision;
     for (;;) {
-      // Nothing is under way here: who has given up, and was told so, must not find it made long after.
+      // No attempt is in flight here, so stop if the caller has given up. The write must not be applied long after the
+      // caller received an error.
       callerCtx?.throwIfDone();
       const generationRevision = this.#generationRevision;
       const { compare, success, failure } = request;
@@ -128,13 +135,14 @@ export class ExactlyOnceWriter {
         if (reply.succeeded) return { applied: true, revision, responses: reply.responses };
         const found = rangeAt(reply.responses, -1).kvs[0]?.modRevision ?? 0;
         if (found === generationRevision) return { applied: false, revision, responses: reply.responses };
-        // Moved meanwhile, perhaps by a put of the gate that came late. Modification revisions never come back.
+        // The generation key has changed, possibly through a delayed put. Its earlier revision cannot recur, so retry
+        // with the new one.
         if (found > this.#generationRevision) this.#generationRevision = found;
         else if (this.#generationRevision === generationRevision) await this.#advanceGeneration();
       } catch (error) {
         ctx.throwIfDone();
         if (hasCode(error, "LEASE_NOT_FOUND")) {
-          // Its own is one of those that the transaction may name.
+          // The transaction may refer to several leases. Check whether the missing one is the session's.
           await this.#checkLease(error);
           if (ctx.isDone) return { refused: ctx.signal.reason as QuorateError };
           throw error;
@@ -154,11 +162,12 @@ export class ExactlyOnceWriter {
 
   /**
    * Resolves an unknown outcome. Returns the transaction's revision, or null if it was not applied and never will be.
-   * @throws QuorateError the reason for the session's end; `OUTCOME_UNKNOWN` if the store refuses the calls that would tell
+   * @throws QuorateError the reason for the session's end; `OUTCOME_UNKNOWN` if the store rejects the calls that
+   * resolve it
    */
   async #resolveOutcome(cause: unknown, marker: Mark, before: number, ctx: OperationContext): Promise<number | null> {
     const backoff = new Backoff(this.#session.store.random);
-    // A transaction that was answered with NOSPACE is no longer in flight, so the gate need not move.
+    // A transaction that received a NOSPACE response is not in flight, so the generation need not advance.
     const hasResponse = noSpaceOf(cause) !== null;
     try {
       for (;;) {
@@ -168,7 +177,7 @@ export class ExactlyOnceWriter {
         if (isFinal) break;
         await ctx.sleep(backoff.next());
       }
-      // A missing mark proves nothing if it has expired with the lease.
+      // A missing marker proves nothing if it has expired with the lease.
       await this.#checkLease(cause);
       ctx.throwIfDone();
       return null;
@@ -178,7 +187,7 @@ export class ExactlyOnceWriter {
     }
   }
 
-  /** Moves the gate. Returns false if the store is too full for that. */
+  /** Advances the generation. Returns false if the store is out of space. */
   async #tryAdvanceGeneration(): Promise<boolean> {
     try {
       await this.#advanceGeneration();
@@ -189,7 +198,10 @@ export class ExactlyOnceWriter {
     }
   }
 
-  /** `transact` for a caller who may give up: then the mark's key is deleted as soon as it was put. */
+  /**
+   * Like `transact`, but rejects as soon as `ctx` ends. If the transaction is applied anyway, its marker key is deleted
+   * in the background.
+   */
   async take(request: TxnRequest, marker: Mark, ctx: OperationContext): Promise<Settled> {
     const taking = this.transact(request, marker, ctx);
     try {
@@ -197,7 +209,8 @@ export class ExactlyOnceWriter {
     } catch (error) {
       const undo = async (): Promise<void> => {
         const settled = await taking;
-        // As it was left: it may have been taken over from a session before, and be older than that.
+        // Compare the modification revision, because a key that was taken over from an earlier session has an older
+        // create revision.
         if (settled.applied) await this.deleteIf(marker.key, comparison(marker.key, { modRevision: settled.revision }));
       };
       undo().catch(() => undefined);
@@ -206,14 +219,14 @@ export class ExactlyOnceWriter {
   }
 
   /**
-   * Deletes a key if it is the one that was created at a revision. Resolves when that one is gone for good: deleted, or
-   * to end with the session's lease.
+   * Deletes a key if it was created at `createRevision`. Resolves when that key is gone, or when the session has ended
+   * and the key will expire with its lease.
    */
   async discard(key: ByteString, createRevision: number): Promise<void> {
     await this.deleteIf(key, isCreatedAt(key, createRevision));
   }
 
-  /** As `discard`, for any condition. */
+  /** Like `discard`, but deletes the key if `condition` holds. */
   async deleteIf(key: ByteString, condition: Compare): Promise<void> {
     const request = { compare: [condition], success: [deleteOp(key)], failure: [] };
     const { store } = this.#session;
@@ -224,17 +237,17 @@ export class ExactlyOnceWriter {
         await ctx.race(store.txn(request, ctx.callOptions()));
         return;
       } catch (error) {
-        // Nobody renews the lease any more.
+        // A closed store cannot renew the lease, so the session is lost.
         if (hasCode(error, "CLOSED")) this.#session.gone(error);
-        // To delete it twice does no harm, so that an unknown outcome is no better or worse than a refusal.
+        // The deletion is idempotent, so it is retried after any error, including an unknown outcome.
         await ctx.sleep(backoff.next()).catch(() => undefined);
       }
     }
   }
 
   /**
-   * Whether a transaction that was sent after an answer of the revision `before` has left this. The value alone does not
-   * say it: who was there already, with the same name, may have put the same.
+   * Returns true if `found` is the marker of a transaction that was sent after revision `before`. Comparing the value
+   * is not enough, because an earlier writer may have put the same value under the same key.
    */
   #isOwnMarker(found: KeyValue | null, { value }: Mark, before: number): found is KeyValue {
     return found !== null && found.lease === this.#session.id && found.modRevision > before && found.value === value;
@@ -244,7 +257,10 @@ export class ExactlyOnceWriter {
     this.#lastRevision = Math.max(this.#lastRevision, revision);
   }
 
-  /** Puts the gate, so that no transaction that is under way can be applied any more. Shared by all who need it. */
+  /**
+   * Writes the generation key, so that no transaction in flight can be applied afterwards. Concurrent callers share one
+   * write.
+   */
   #advanceGeneration(): Promise<void> {
     this.#advancing ??= this.#putGenerationKey().finally(() => {
       this.#advancing = null;
@@ -259,7 +275,7 @@ export class ExactlyOnceWriter {
     this.#recordRevision(reply.header.revision);
   }
 
-  /** Ends the session if it was its lease that the store did not find. */
+  /** Marks the session as lost if its lease no longer exists. */
   async #checkLease(error: unknown): Promise<void> {
     const { store, id } = this.#session;
     const { ttlSeconds } = await this.#retry((ctx) => store.leaseState(id, false, ctx.callOptions()));
@@ -271,7 +287,10 @@ export class ExactlyOnceWriter {
     return kvs[0] ?? null;
   }
 
-  /** Something that may be done more than once, until it is. @throws QuorateError when the session ends */
+  /**
+   * Retries an idempotent call until it succeeds. @throws QuorateError if the session ends or the error is not
+   * retryable
+   */
   async #retry<T>(run: (ctx: OperationContext) => Promise<T>): Promise<T> {
     const { store } = this.#session;
     using ctx = new OperationContext(store.clock, {}, this.#session);

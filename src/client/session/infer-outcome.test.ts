@@ -6,7 +6,7 @@ import { inferOutcome } from "./infer-outcome.ts";
 
 const TXN_REVISION = 50;
 
-/** Keys with [created at, modified at]. */
+/** Returns a fake read function over `keys`, each of which maps to [createRevision, modRevision]. */
 function reader(keys: Readonly<Record<string, readonly [number, number]>>) {
   return async ({ key, rangeEnd }: RangeRequest): Promise<readonly KeyValue[]> =>
     Object.entries(keys)

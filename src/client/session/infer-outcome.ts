@@ -1,10 +1,11 @@
 /**
- * Whether a step was carried out, by what is there now: for a transaction whose answer was lost and whose history is
- * compacted meanwhile. Keys say when they were made and written last, so most steps leave a trace for a while.
+ * Infers from the current keys whether a batched write was applied. It is used when the transaction's response was lost
+ * and its history has been compacted. Keys record their create and modification revisions, so most writes remain
+ * detectable for a while.
  *
- *     a key that it puts     written then ─▶ yes      written before ─▶ no      later, or gone ─▶ says nothing
- *     a key that it deletes  made before  ─▶ no
- *     a condition            as it was to be, still ─▶ it held      otherwise, and since before ─▶ it did not
+ *     a key that it puts      modified by the transaction ─▶ applied    earlier ─▶ not applied    later or missing ─▶ unknown
+ *     a key that it deletes   created earlier and still present ─▶ not applied
+ *     a condition             evaluated on keys that predate the transaction; unknown if there are none
  */
 
 import {
@@ -16,15 +17,18 @@ import {
 } from "../../shared/wire/kv.ts";
 import { rangeRequest } from "../kv/requests.ts";
 
-/** Of a range that was to be empty: one key that was there then is enough. */
+/**
+ * The maximum number of keys to read from a range that had to be empty. One key that predates the transaction disproves
+ * the condition.
+ */
 const MAX_KEYS_READ = 16;
 
 type Read = (request: RangeRequest) => Promise<readonly KeyValue[]>;
 
 /**
- * @param revision the transaction's, which was applied
- * @param read linearizable, of the present
- * @returns whether the step's conditions held then; null: nothing that is there says so
+ * @param revision the revision at which the enclosing transaction was applied
+ * @param read performs a linearizable read at the current revision
+ * @returns whether the write's conditions held at `revision`, or null if the current keys do not show it
  */
 export async function inferOutcome(
   { compare, success }: TxnRequest,
@@ -47,7 +51,10 @@ export async function inferOutcome(
   return allHeld ? true : null;
 }
 
-/** Of "created at", "modified at" and "absent", the last also of ranges. */
+/**
+ * Returns whether a condition held at `revision`, or null if that is unknown. Supports equality of the create or
+ * modification revision, and the absence of a key or range.
+ */
 async function inferCondition(
   { key, rangeEnd, target, ...expected }: Compare,
   revision: number,
@@ -55,7 +62,7 @@ async function inferCondition(
 ): Promise<boolean | null> {
   const revisionOf = (kv: Pick<KeyValue, "createRevision" | "modRevision">): number =>
     target === CompareTarget.create ? kv.createRevision : kv.modRevision;
-  // What has not been touched since is what was there then.
+  // A key whose compared revision is older than the transaction had that same revision when the transaction ran.
   const kvs = await read(rangeRequest(key, { rangeEnd, limit: MAX_KEYS_READ, keysOnly: true }));
   const olderKey = kvs.find((kv) => revisionOf(kv) < revision);
   return olderKey === undefined ? null : revisionOf(olderKey) === revisionOf(expected);

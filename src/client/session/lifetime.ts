@@ -7,7 +7,7 @@ export class Lifetime implements EndSignal {
   readonly #handlers = new Listeners();
   #reason: QuorateError | null = null;
 
-  /** Null until it ends. */
+  /** The reason why the lifetime ended, or null if it has not. */
   get reason(): QuorateError | null {
     return this.#reason;
   }

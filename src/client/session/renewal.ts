@@ -3,7 +3,7 @@
  *
  *     heldUntil = send time of the last successful renewal + TTL - margin        (local monotonic clock)
  *
- * The server counts the TTL from a later moment, so the lease expires here first.
+ * The server starts counting the TTL later, when it receives the renewal, so the lease expires on the client first.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
 import { isError } from "../../errors.ts";
@@ -18,13 +18,13 @@ export interface Validity {
 export interface Renewable {
   /** Returns whether the lease is alive, and ends it if `heldUntil` has passed. */
   check(): boolean;
-  /** Returns null after ending a lease that no longer exists. A rejection is retried. */
+  /** Renews the lease. If the lease no longer exists, ends it locally and returns null. A rejected call is retried. */
   renew(timeoutMs: number): Promise<Validity | null>;
 }
 
 const RENEWALS_PER_TTL = 3;
 const RETRIES_PER_RENEWAL = 4;
-/** Allows for clock drift, and for the holder's reaction to the loss. */
+/** The safety margin allows for clock drift, and gives the holder time to react to the loss. */
 const MARGIN_MS = 100;
 const MARGIN_FRACTION = 0.02;
 
@@ -48,7 +48,7 @@ export class Renewal {
     this.#expiry?.cancel();
   }
 
-  /** Moves the deadline. Also for a renewal that succeeded after its attempt timed out. */
+  /** Extends the deadline. Also called for a renewal that succeeded after its attempt had timed out. */
   extend({ sentAt, ttlMs }: Validity): void {
     this.ttlMs = ttlMs;
     const marginMs = MARGIN_MS + MARGIN_FRACTION * ttlMs;

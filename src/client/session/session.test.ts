@@ -13,7 +13,7 @@ async function openSession(ttlMs = 6_000) {
   return { world, ...client, session, leaseExists };
 }
 
-test("a session lives as long as its process, and ends with it", async () => {
+test("a session is renewed while its process runs, and its lease expires after the process is killed", async () => {
   const { world, process, session, leaseExists } = await openSession();
   await world.advance(60_000);
   assert.ok(session.check() && leaseExists());
@@ -22,7 +22,7 @@ test("a session lives as long as its process, and ends with it", async () => {
   assert.equal(leaseExists(), false);
 });
 
-test("it is over on this side before it is at the store, when renewals do not get through", async () => {
+test("when renewals fail, a session ends on the client before its lease expires in the store", async () => {
   const { world, store, session, leaseExists } = await openSession();
   let aliveAtEnd: boolean | null = null;
   session.signal.addEventListener("abort", () => {
@@ -36,7 +36,7 @@ test("it is over on this side before it is at the store, when renewals do not ge
   assert.throws(() => session.assertHeld(), { code: "SESSION_LOST" });
 });
 
-test("its time counts from when a renewal left, not from when the answer came", async () => {
+test("the TTL is counted from when a renewal was sent, not from when its response arrived", async () => {
   const { world, store, session, leaseExists } = await openSession();
   store.faults.latencyMs = () => 900;
   await world.advance(20_000);
@@ -50,17 +50,17 @@ test("its time counts from when a renewal left, not from when the answer came", 
   assert.equal(aliveAtEnd, true);
 });
 
-test("a process that was paused beyond its lease learns of it with the first use, not only from a timer", async () => {
+test("a process paused for longer than the TTL detects the loss on first use, without waiting for a timer", async () => {
   const { world, process, session } = await openSession();
   await world.advance(1_000);
   process.pause();
   await world.advance(10_000);
-  // Nothing of the process has run since.
+  // The process is still paused, so none of its timers has fired.
   assert.throws(() => session.assertHeld(), { code: "SESSION_LOST" });
   assert.ok(session.signal.aborted);
 });
 
-test("an outage shorter than the time to live costs nothing, and is told", async () => {
+test("a session survives an outage shorter than its TTL, and reports the failed renewal in lastError", async () => {
   const { world, store, session } = await openSession();
   store.faults.refuse(4_500);
   await world.advance(4_400);
@@ -70,14 +70,14 @@ test("an outage shorter than the time to live costs nothing, and is told", async
   assert.equal(session.lastError, null);
 });
 
-test("a lease that the store ended is lost with the next renewal", async () => {
+test("a session is lost at the next renewal after the store expires its lease", async () => {
   const { world, session, server } = await openSession().then((all) => ({ ...all, server: all.world.server }));
   server.expire(session.id);
   await world.advance(2_100);
   assert.equal(session.check(), false);
 });
 
-test("a clock that is two percent slower than the store's does no harm", async () => {
+test("a session still ends before its lease when the client's clock is almost 2% slow", async () => {
   const { world, store, rate, session, leaseExists } = await openSession();
   rate.rate = 0.981;
   await world.advance(2_500);
@@ -90,7 +90,7 @@ test("a clock that is two percent slower than the store's does no harm", async (
   assert.equal(aliveAtEnd, true);
 });
 
-test("closing revokes the lease, and does not wait for ever for a store that does not answer", async () => {
+test("close() revokes the lease, and returns even if the store does not respond", async () => {
   const first = await openSession();
   await first.world.runUntil(first.session.close());
   assert.equal(first.leaseExists(), false);
@@ -103,7 +103,7 @@ test("closing revokes the lease, and does not wait for ever for a store that doe
   assert.equal(second.leaseExists(), false);
 });
 
-test("a grant with an unknown outcome is asked for anew", async () => {
+test("open() requests another lease after a grant with an unknown outcome", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   store.faults.nextWrites("applied", "lost");
@@ -115,14 +115,14 @@ test("a grant with an unknown outcome is asked for anew", async () => {
   );
 });
 
-test("members that do not answer at all are no reason to read before one tries again", async () => {
+test("open() fails with a retryable UNAVAILABLE if no grant receives a response", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   store.faults.nextWrites("lost", "applied", "lost");
   await assert.rejects(world.runUntil(Session.open(store)), { code: "UNAVAILABLE", retryable: true });
 });
 
-test("a session of months is renewed with a time that a store takes", async () => {
+test("the renewal timeout of a session with a very long TTL is capped at the maximum timer delay", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const timeouts: (number | undefined)[] = [];
@@ -138,7 +138,7 @@ test("a session of months is renewed with a time that a store takes", async () =
   assert.deepEqual(timeouts, [2 ** 31 - 1]);
 });
 
-test("a time to live that is no number is refused with what to do", async () => {
+test("rejects a TTL of NaN with a helpful message", async () => {
   const { store } = new MemoryWorld().client();
   await assert.rejects(
     Session.open(store, { ttlMs: Number.NaN }),
@@ -146,7 +146,7 @@ test("a time to live that is no number is refused with what to do", async () => 
   );
 });
 
-test("all recipes share a session, which is replaced when it was lost", async () => {
+test("callers of a SharedSession get the same session, which is replaced after it is lost", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   await using shared = new SharedSession(store);
@@ -161,7 +161,7 @@ test("all recipes share a session, which is replaced when it was lost", async ()
   assert.equal(world.server.keyspace.leases.size, 0);
 });
 
-test("a shared session that is closed while it is opened keeps nobody waiting, and leaves no lease", async () => {
+test("closing a shared session while it is opening waits no longer than the revoke timeout, and leaks no lease", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   store.faults.latencyMs = () => 2_200;
@@ -175,7 +175,7 @@ test("a shared session that is closed while it is opened keeps nobody waiting, a
   assert.equal(world.server.keyspace.leases.size, 0);
 });
 
-test("a write whose answer is lost is made once, whatever became of it", async () => {
+test("a write with an unknown outcome is applied exactly once, whether it was applied, lost or delayed", async () => {
   const { world, store, session } = await openSession();
   const outcomes = ["applied", "lost", { lateMs: 0.6 }, { lateMs: 3 }, { lateMs: 1_000 }] as const;
   for (const [count, outcome] of outcomes.entries()) {
@@ -189,7 +189,7 @@ test("a write whose answer is lost is made once, whatever became of it", async (
   }
 });
 
-test("the gate may be moved with an unknown outcome too", async () => {
+test("writes are applied exactly once when the put of the generation key also has an unknown outcome", async () => {
   const { world, store, session } = await openSession();
   store.faults.nextWrites("lost", { lateMs: 300 }, "applied", { lateMs: 50 }, { lateMs: 40 });
   for (const value of ["1", "2", "3"]) {
@@ -201,7 +201,7 @@ test("the gate may be moved with an unknown outcome too", async () => {
   assert.equal(world.server.keyspace.range(rangeRequest("k")).kvs[0]?.version, 3);
 });
 
-test("what a session discards is gone, and nothing else under that key", async () => {
+test("discard() deletes a key despite lost responses, but not a later key with the same name", async () => {
   const { world, store, session } = await openSession();
   const first = await world.runUntil(store.put(putRequest("mine", "", session.id)));
   store.faults.nextWrites("lost", "applied");

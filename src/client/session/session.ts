@@ -1,22 +1,23 @@
 /**
- * A session: a lease that is kept alive as long as the process wants it, and everything that hangs on it.
+ * A session is a lease that is renewed until it is closed or lost. Locks and other keys are attached to it.
  *
- *     open ──▶ alive ──(now ≥ heldUntil, or the store says: gone)──▶ lost
- *               │  ▲                                                  signal aborted, holds ended, for good
- *               │  └─ renewed at a third of its time to live
+ *     open ──▶ alive ──(now ≥ heldUntil, or the lease is not found)──▶ lost (final): signal aborted, holds ended
+ *               │  ▲
+ *               │  └─ renewed after a third of its TTL
  *               └──(close)──▶ closed: revoked, or left to expire
  *
- *     heldUntil = when the last renewal that was answered had left + time to live - margin        (own monotonic clock)
+ *     heldUntil = send time of the last successful renewal + TTL - margin        (local monotonic clock)
  *
- * Promises: as long as `check()` says true, the lease lives at the store, because the store counts the time to live from
- * a later moment than this side does. `signal` is aborted, and all holds with it, before anybody else can get what hung
- * on the lease. A process that was paused learns of it with the first use: `check`, `assertHeld`, and the getter `signal`
- * compare the clock, and do not rely on a timer that could not fire.
+ * Guarantees: while `check()` returns true, the lease exists in the store, because the store starts counting the TTL
+ * later than the client. `signal` and all holds are aborted before another client can acquire anything that was
+ * attached to the lease. A process that was paused detects the loss on first use: `check`, `assertHeld` and the
+ * `signal` getter read the clock instead of relying on a timer.
  *
- * Does not promise: that what a paused process had already sent arrives in time. That is what fences are for
- * (`client/coordination/guard.ts`; Kleppmann 2016; Jepsen, etcd 3.4.3). A clock that runs more than two percent slower than the store's.
+ * Not guaranteed: that requests sent before a pause arrive while the lease is valid. Fencing tokens protect against
+ * that (`client/coordination/guard.ts`; Kleppmann 2016; Jepsen, etcd 3.4.3). The guarantees also assume that the
+ * client's clock runs at most 2% slower than the store's.
  *
- * Keys: `session/<lease>` only after a write's outcome was unknown, see `exactly-once-writer.ts`.
+ * Keys: `session/<lease>`, created only after a write with an unknown outcome. See `exactly-once-writer.ts`.
  */
 
 import type { Clock } from "../../environment.ts";
@@ -62,7 +63,7 @@ export interface RegistrySessions extends Omit<SessionSource, "current"> {
 
 const OPTIONS: Spec<SessionOptions> = { ttlMs: is.positiveDuration, [NO_INDEX]: true };
 export const DEFAULT_TTL_MS = 10_000;
-/** Leases asked for when it is not known whether one was granted. */
+/** The maximum number of lease grants to request while their outcomes are unknown. */
 const GRANT_ATTEMPTS = 3;
 /** How long `close` tries to revoke the lease. */
 export const REVOKE_TIMEOUT_MS = 2_000;
@@ -91,7 +92,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
         return new Session(store, await store.grantLease(Math.ceil(ttlMs / 1_000), 0n, ctx.callOptions()));
       } catch (error) {
         ctx.throwIfDone();
-        // A lease of which nobody knows the id hurts nobody and ends by itself, so that another one may be asked for.
+        // It is safe to request another lease: if this one was granted, it is never used and simply expires.
         if (!hasCode(error, "OUTCOME_UNKNOWN")) throw error;
         if (attempt === GRANT_ATTEMPTS) throw sessionNotOpened(error);
       }

@@ -1,7 +1,7 @@
 /**
- * The session that all recipes of one program share: opened with the first use, replaced when it was lost.
+ * The session that all recipes of one client share. It is opened on first use, and replaced after it is lost.
  *
- * One lease costs one renewal for any number of locks; the price is that they are lost together.
+ * A single lease needs only one renewal for any number of locks, but all of those locks are lost together.
  */
 
 import type { CallOptions, Store } from "../connection/store.ts";
@@ -25,7 +25,7 @@ export class SharedSession implements SessionSource, AsyncDisposable {
   async current(options?: CallOptions): Promise<Session> {
     if (this.#closed) throw clientClosed();
     if (this.#session?.check() === true) return this.#session;
-    // Whoever asks waits for as long as it wants, the opening goes on for all.
+    // Concurrent callers share one attempt to open the session. It continues even if a caller times out or aborts.
     this.#opening ??= this.#open().finally(() => {
       this.#opening = null;
     });
@@ -34,8 +34,8 @@ export class SharedSession implements SessionSource, AsyncDisposable {
   }
 
   /**
-   * Ends the session and all that hangs on it, and lets none be opened again. One that is being
-   * opened is waited for no longer than the revocation of its lease would be, and closed when it comes.
+   * Closes the session, releases everything attached to it, and prevents new sessions. If a session is still opening,
+   * waits for it up to the revocation timeout. That session is closed as soon as it opens.
    */
   async close(options: CallOptions = {}): Promise<void> {
     this.#closed = true;

@@ -7,11 +7,14 @@
 
 const RECENT_ENTRIES = 256;
 
-/** One kind of shared state, by owner (a client's store or session source) and key. */
+/** Holds one kind of shared state, indexed by owner (a client's store or session source) and key. */
 export class SharedState<T extends object> {
   readonly #tables = new WeakMap<object, Table<T>>();
 
-  /** @param key the name, and every option that `create` depends on */
+  /**
+   * Returns the state for `owner` and `key`, creating it if necessary.
+   * @param key must include the name and every option that `create` depends on
+   */
   get(owner: object, key: string, create: () => T): T {
     const table = this.#tables.get(owner) ?? new Table<T>();
     this.#tables.set(owner, table);
@@ -20,7 +23,7 @@ export class SharedState<T extends object> {
 }
 
 class Table<T extends object> {
-  /** Least recently requested first. */
+  /** The recently requested entries, least recent first. */
   readonly #recent = new Map<string, T>();
   readonly #evicted = new Map<string, WeakRef<T>>();
   readonly #collected = new FinalizationRegistry<string>((key) => {

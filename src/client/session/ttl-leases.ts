@@ -6,8 +6,8 @@ import { SharedState } from "./shared-state.ts";
 const GRANT_ATTEMPTS = 3;
 
 /**
- * Leases for what is to be kept for a time and then forgotten: many keys share one, and nobody has to look for those that
- * are old. Each is used for a quarter of the time, and never renewed.
+ * Provides leases for keys that must be retained for a fixed time and then deleted. Many keys share one lease, and no
+ * scan for expired keys is needed. Each lease is handed out for a quarter of the retention time, and is never renewed.
  */
 export class TtlLeases {
   readonly #store: Store;
@@ -16,19 +16,22 @@ export class TtlLeases {
   #current: { readonly lease: LeaseId; readonly until: number } | null = null;
   #granting: Promise<LeaseId> | null = null;
 
-  /** @param marginMs longer than a write may be under way: a lease that ended meanwhile would fail it */
+  /**
+   * @param marginMs must exceed the time that a write can be in flight, because the write fails if its lease expires
+   * first
+   */
   constructor(store: Store, keepMs: number, marginMs: number) {
     this.#store = store;
     this.#keepMs = keepMs;
     this.#marginMs = marginMs;
   }
 
-  /** The lease, if there is one that can be used now. */
+  /** The lease to attach new keys to, or null if a new one must be granted. */
   get current(): LeaseId | null {
     return this.#current !== null && this.#store.clock.now() < this.#current.until ? this.#current.lease : null;
   }
 
-  /** A key that is put on it now is kept for `keepMs` at least. */
+  /** Returns a lease, granting one if necessary. A key attached to it now is retained for at least `keepMs`. */
   async lease(ctx: OperationContext): Promise<LeaseId> {
     const { current } = this;
     if (current !== null) return current;
@@ -38,7 +41,10 @@ export class TtlLeases {
     return await ctx.race(this.#granting);
   }
 
-  /** Its lease ended before its time, as when somebody revoked it: who asks next gets another. */
+  /**
+   * Drops the current lease, so that the next call grants a new one. Call this if the lease ended early, for example
+   * because it was revoked.
+   */
   retire(): void {
     this.#current = null;
   }
@@ -51,7 +57,7 @@ export class TtlLeases {
         this.#current = { lease: id, until: sentAt + this.#keepMs / 4 };
         return id;
       } catch (error) {
-        // A lease of which nobody knows ends by itself.
+        // It is safe to retry an unknown outcome: if the lease was granted, it is never used and simply expires.
         if (!hasCode(error, "OUTCOME_UNKNOWN") || attempt === GRANT_ATTEMPTS) throw error;
       }
     }

@@ -1,19 +1,23 @@
 /**
- * Many small guarded writes in few transactions: each keeps its own condition and its own outcome.
+ * Batches many small conditional writes into few transactions. Each write keeps its own conditions and its own outcome.
  *
- *     add ─┐                        ┌ txn: if claim a as it was … ─▶ its writes
- *     add ─┼─▶ waiting ──(slot)──▶ txn ┼ txn: if claim b …            ─▶ its writes      one revision, one round trip
- *     add ─┘   (while one is on        └ put wake key once
- *               its way, more come together)
+ *     add ─┐                                  ┌ nested txn: conditions of write a ─▶ its operations
+ *     add ─┼─▶ pending ──(free slot)──▶ txn ──┼ nested txn: conditions of write b ─▶ its operations
+ *     add ─┘                                  └ put each wake-up key once
  *
- * Transactions are made through a session (`client/session/exactly-once-writer.ts`), so that their outcome becomes known also
- * when the answer is lost. Then only the branches taken are missing: they follow from what was there one revision before,
- * which the store still knows, or from the traces that they left (`infer-outcome.ts`).
+ * Writes accumulate while all slots have a transaction in flight. Each batch takes one round trip and one revision.
  *
- * A step that the store refuses costs the others nothing either: the transaction is then made in halves, until it is alone.
+ * Transactions go through the session (`client/session/exactly-once-writer.ts`), so their outcome is known even if the
+ * response is lost. In that case only the branch that each write took is unknown. It is determined by evaluating the
+ * conditions at the previous revision or, if that is compacted, from the current keys (`infer-outcome.ts`). Conditions
+ * are therefore limited to equality of the create or modification revision (0 means absent), and the absence of a
+ * range.
  *
- * Conditions are therefore only "created at", "modified at" (0: absent), and absence of a range. Limits: etcd counts the
- * operations of a transaction and of the largest one in it together (128 by default), and takes 1.5 MiB.
+ * A write that the store rejects does not fail the others: the batch is split in half repeatedly until that write is
+ * isolated.
+ *
+ * Limits: etcd adds the operations of a transaction to those of its largest nested one (at most 128 by default), and
+ * accepts requests of up to 1.5 MiB.
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -38,24 +42,30 @@ import { inferOutcome } from "./infer-outcome.ts";
 import type { Session } from "./session.ts";
 import { SharedState } from "./shared-state.ts";
 
-/** One guarded write. */
+/** One conditional write of a batch. */
 export interface BatchedWrite {
   readonly request: TxnRequest;
-  /** Keys that are put beside, once for all steps that want the same, whatever becomes of `request`. */
+  /**
+   * Wake-up keys to put in the same transaction, whether or not the conditions of `request` hold. Each key is put once
+   * per batch.
+   */
   readonly marks?: readonly ByteString[];
-  /** What one of the marks says; else they are empty. */
+  /** A hint to store in one of the wake-up keys. A wake-up key without hints has an empty value. */
   readonly news?: WakeHint | null;
-  /** How many steps it counts as towards `MAX_STEPS`; default 1. */
+  /** How many writes this one counts as towards `MAX_BATCH_WRITES`. Default 1. */
   readonly weight?: number;
 }
 
-/** A word in the value of a mark, with those of other steps and spaces between. */
+/**
+ * A message name (`word`) to store in a wake-up key (`mark`). The value of that key is the names from all writes of the
+ * batch, separated by spaces.
+ */
 export interface WakeHint {
   readonly mark: ByteString;
   readonly word: ByteString;
 }
 
-/** What became of a step. `responses` of the branch taken; null: that answer was lost. */
+/** The outcome of a batched write. `responses` are those of the branch taken, or null if the response was lost. */
 export interface WriteResult {
   readonly succeeded: boolean;
   readonly revision: number;
@@ -64,11 +74,11 @@ export interface WriteResult {
 
 interface WriteFootprint {
   readonly bytes: number;
-  /** Operations, as the limit counts them. */
+  /** The number of operations, as counted for etcd's limit. */
   readonly ops: number;
-  /** That it writes one by one. */
+  /** The individual keys that the write puts or deletes. */
   readonly keys: readonly ByteString[];
-  /** From which it deletes whatever is there. */
+  /** The ranges that the write deletes. */
   readonly ranges: readonly DeleteRangeRequest[];
 }
 
@@ -78,17 +88,20 @@ interface PendingWrite extends WriteFootprint {
   readonly reject: (error: unknown) => void;
 }
 
-/** Steps and marks in one transaction, the session's mark, and the operations of the largest step: etcd's limit. */
+/**
+ * etcd's limit on operations per transaction. It covers the writes, the wake-up keys, the session's marker and the
+ * operations of the largest write.
+ */
 const MAX_TXN_OPS = 128;
-/** Operations of one step. */
+/** The maximum number of operations in one write. */
 export const MAX_OPS_PER_WRITE = 64;
 /** Larger batches are nested in groups of this size, because the limit counts only the largest group. */
 const GROUP_SIZE = 32;
-/** Bounds the size of a response, in which each step may return a message. */
+/** Bounds the size of a response, in which each write may return a message. */
 export const MAX_BATCH_WRITES = 256;
 const MAX_BATCH_BYTES = 1_000_000;
 const OVERHEAD_BYTES = 64;
-/** Room comes when somebody sees to it. */
+/** The delay between retries while the store is out of space, which may last until an operator intervenes. */
 const NO_SPACE_PAUSE_MS = 500;
 
 export class TxnBatcher {
@@ -100,8 +113,8 @@ export class TxnBatcher {
   readonly #scheduled = { afterEvent: false, soon: false };
 
   /**
-   * @param prefix keys of what is left behind begin with it
-   * @param slots transactions under way at once
+   * @param prefix the prefix of the marker keys that the transactions write
+   * @param slots the maximum number of transactions in flight
    */
   constructor(store: Store, session: Session, prefix: ByteString, slots = 2) {
     this.#store = store;
@@ -111,15 +124,16 @@ export class TxnBatcher {
   }
 
   /**
-   * @param patience of who may give up
-   * @throws QuorateError `OUTCOME_UNKNOWN` if the session or the patience ends while it is under way; why, if before: then it
-   * is not written
+   * Adds a write to the next batch, and resolves with its outcome.
+   * @param endSignal ends when the caller stops waiting
+   * @throws QuorateError `OUTCOME_UNKNOWN` if the session or `endSignal` ends while the write is in flight. If either
+   * ends before the write is sent, throws the reason for that, and nothing is written.
    */
   add(write: BatchedWrite, endSignal?: EndSignal): Promise<WriteResult> {
     return this.#enqueue(write, "afterEvent", endSignal);
   }
 
-  /** As `add`, but waits for the end of the event-loop iteration, because handlers finish in separate microtasks. */
+  /** Like `add`, but waits for the end of the event-loop iteration, because handlers finish in separate microtasks. */
   addLater(write: BatchedWrite): Promise<WriteResult> {
     return this.#enqueue(write, "soon");
   }
@@ -132,7 +146,7 @@ export class TxnBatcher {
     endSignal?.onEnd((reason) => reject(withdraw(this.#pending, pending) ? reason : outcomeUnknown("it", reason)));
     if (!this.#scheduled[when]) {
       this.#scheduled[when] = true;
-      // What a program does in one turn goes together.
+      // Defer the start, so that writes added in the same event-loop iteration share a batch.
       this.#store.clock[when](() => {
         this.#scheduled[when] = false;
         this.#start();
@@ -142,8 +156,9 @@ export class TxnBatcher {
   }
 
   /**
-   * `add` for what is held, and has to be settled somehow: also waits for as long as the store has no room.
-   * @throws QuorateError as `add`
+   * Like `addLater`, but retries for as long as the store is out of space. Use it for writes that settle something that
+   * the session holds, which must not be abandoned.
+   * @throws QuorateError the same errors as `add`
    */
   settle(write: BatchedWrite): Promise<WriteResult> {
     return this.addLater(write).catch(async (error: unknown) => {
@@ -155,8 +170,9 @@ export class TxnBatcher {
   }
 
   /**
-   * Deletes a key of the session's own if it is the one that was created at a revision. Never rejects: what the store does
-   * not take with its marks, as when it has no room, is deleted as soon as it can be, or ends with the session.
+   * Deletes one of the session's keys if it was created at `createRevision`. Never rejects. If the batched write fails,
+   * for example because the store is out of space, the key is deleted in the background without writing the wake-up
+   * keys in `marks`, or expires with the session.
    */
   async discard(key: ByteString, createRevision: number, marks: readonly ByteString[] = []): Promise<void> {
     const request = { compare: [isCreatedAt(key, createRevision)], success: [deleteOp(key)], failure: [] };
@@ -175,7 +191,10 @@ export class TxnBatcher {
     }
   }
 
-  /** The first that fit together: no key is written twice in a transaction, and none overtakes one that waits. */
+  /**
+   * Removes and returns the longest prefix of the pending writes that fits in one transaction without writing a key
+   * twice. Taking a prefix preserves their order.
+   */
   #takeBatch(): readonly PendingWrite[] {
     const written = new Set<ByteString>();
     const batchWakeKeys = new Set<ByteString>();
@@ -247,7 +266,7 @@ export class TxnBatcher {
         if (response?.type === "txn") {
           pending.resolve({ succeeded: response.result.succeeded, revision, responses: response.result.responses });
         } else {
-          // The transaction was applied: a failed read must neither repeat it nor pass for a rejection.
+          // The transaction was applied, so a failed read must neither repeat it nor be reported as a rejection.
           await this.#resolveBranch(pending, revision).catch((error: unknown) =>
             pending.reject(outcomeUnknown("a write", error)),
           );
@@ -255,7 +274,7 @@ export class TxnBatcher {
       }
     } catch (error) {
       if (batch.length > 1 && session.check() && isRefusal(error)) {
-        // For one of them, perhaps.
+        // A single write may have caused the rejection. Split the batch to isolate it.
         const middle = batch.length >> 1;
         await this.#run(batch.slice(0, middle), slot);
         return await this.#run(batch.slice(middle), slot);
@@ -266,14 +285,15 @@ export class TxnBatcher {
   }
 
   /**
-   * Reads, however long it takes: what a session holds must not be forgotten because an answer was late.
-   * @throws QuorateError when the session ends, or if no time helps
+   * Reads a range, retrying transient errors for as long as the session is alive, so that a slow response cannot make
+   * the caller lose track of what the session holds.
+   * @throws QuorateError if the session ends or the error is not retryable
    */
   async read(request: RangeRequest): Promise<readonly KeyValue[]> {
     return rangeAt(await this.readAll([{ type: "range", request }]), 0).kvs;
   }
 
-  /** `read` of several ranges, all of one revision. */
+  /** Like `read`, but reads several ranges at the same revision. */
   async readAll(success: readonly RequestOp[]): Promise<readonly ResponseOp[]> {
     using ctx = new OperationContext(this.#store.clock, {}, this.session);
     const backoff = new Backoff(this.#store.random);
@@ -288,7 +308,10 @@ export class TxnBatcher {
     }
   }
 
-  /** The transaction was made, and its answer lost: which branch was it? One that can't be known harms no other. */
+  /**
+   * Determines which branch a write took, after its transaction was applied but the response was lost. If the branch
+   * cannot be determined, only this write is rejected.
+   */
   async #resolveBranch({ write: { request }, resolve, reject }: PendingWrite, revision: number): Promise<void> {
     try {
       resolve({ succeeded: await this.#conditionsHeld(request, revision - 1), revision, responses: null });
@@ -300,7 +323,7 @@ export class TxnBatcher {
     }
   }
 
-  /** Whether all conditions held at a revision. @throws QuorateError `COMPACTED` */
+  /** Returns true if all conditions held at a revision. @throws QuorateError `COMPACTED` */
   async #conditionsHeld({ compare }: TxnRequest, revision: number): Promise<boolean> {
     for (const condition of compare) if (!(await this.#conditionHeld(condition, revision))) return false;
     return true;
@@ -321,14 +344,14 @@ export class TxnBatcher {
 const shared = new SharedState<TxnBatcher>();
 
 /**
- * One for all who write in a session's name below a prefix. Several would have to take turns, since what they leave behind
- * would be at the same keys.
+ * Returns the batcher that all writers with this session and prefix share. Separate batchers would use the same marker
+ * keys, so their transactions would have to run one at a time.
  */
 export function sharedBatcher(store: Store, session: Session, prefix: ByteString): TxnBatcher {
   return shared.get(session, prefix, () => new TxnBatcher(store, session, prefix));
 }
 
-/** Takes one out of those that wait. Returns whether it was there. */
+/** Removes `item` from `waiting`. Returns false if it was not there. */
 export function withdraw<T>(waiting: T[], item: T): boolean {
   const index = waiting.indexOf(item);
   if (index >= 0) waiting.splice(index, 1);
@@ -346,7 +369,7 @@ function grouped(writes: readonly RequestOp[]): readonly RequestOp[] {
   return groups;
 }
 
-/** Whether a key is in one of the ranges. */
+/** Returns true if any of `keys` is in one of the ranges. */
 function containsAnyKey(ranges: readonly DeleteRangeRequest[], keys: Iterable<ByteString>): boolean {
   if (ranges.length === 0) return false;
   for (const key of keys) if (ranges.some((range) => key >= range.key && key < range.rangeEnd)) return true;

@@ -19,7 +19,7 @@ interface Instrument {
 
 const MAX_NAMES = 100;
 const BUCKETS = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
-/** A UUID, long hexadecimal string or number that is a whole word of a name. */
+/** Matches a UUID, long hexadecimal string or number that forms a whole word in a lock name. */
 const ID = /(?<![a-z\d])(?:[a-f\d]{8}(?:-[a-f\d]{4}){3}-[a-f\d]{12}|[a-f\d]{12,}|\d+)(?![a-z\d])/gi;
 
 const instruments = new WeakMap<MeterProvider, Instrument>();

@@ -19,7 +19,7 @@ interface Observed {
 }
 
 const MAX_QUEUES = 100;
-/** An outage must not hold up the application's other metrics. */
+/** Limits the time to read a queue's length, so that an outage does not delay the application's other metrics. */
 const TIMEOUT_MS = 5_000;
 
 const gauges = new WeakMap<MeterProvider, DepthGauge>();

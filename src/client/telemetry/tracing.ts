@@ -46,14 +46,14 @@ const CARRIER: TextMapGetter<Carrier> & TextMapSetter<Record<string, string>> = 
 const sending = new Set<Destination>();
 
 /**
- * Whether a send must call itself again through `traceSend`. An untraced send thus pays for this check only, and the
- * sends of a batch share the batch's span. Call it before the first `await`.
+ * Returns true if the send must be wrapped in `traceSend`, which calls it again. An untraced send costs only this
+ * check, and the sends of a batch share the batch's span. Call it before the first `await`.
  */
 export function needsSendSpan(destination: Destination): boolean {
   return registry().trace !== undefined && !sending.has(destination);
 }
 
-/** Calls `send` with the context of a new span added to the headers. A context that they already have is kept. */
+/** Calls `send` with the context of a new span added to the headers. A trace context already in the headers is kept. */
 export async function traceSend<
   Options extends { readonly headers?: Carrier },
   Sent extends Identified | readonly Identified[],
@@ -101,7 +101,10 @@ export function tracedHandler<Message extends Received>(
     registry().trace === undefined ? handle(message) : traceProcess(destination, message, () => handle(message));
 }
 
-/** For background loops, whose spans would otherwise all join the trace in which the loop was started. */
+/**
+ * Runs `run` with no active span. Background loops use this, so that their spans do not all join the trace that started
+ * the loop.
+ */
 export function outsideTrace<T>(run: () => T): T {
   return runIn(EMPTY_CONTEXT, run);
 }

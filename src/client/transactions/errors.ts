@@ -1,16 +1,17 @@
 /**
- * Errors of transactions over several participants, beside those of participants, of the store and of `client/context/operation-context.ts`.
+ * Errors of distributed transactions. Participants, the store and `client/context/operation-context.ts` have further
+ * errors of their own.
  *
- * - `TRANSACTION_ABORTED`: nothing was changed anywhere. `cause` says why: what the work threw, what a participant said
- *   when it refused, `TIMEOUT`, `ABORTED`. Retryable if that is.
- * - `OUTCOME_UNKNOWN`: it was committed or aborted as a whole, and this process can't know which.
- * - `PARTIALLY_COMMITTED`: it was aborted, but a participant has or may have changes that it cannot roll back.
- * - `CONFLICT`: others changed or hold what the transaction reads or writes in a store. Retryable.
- * - `CONTRADICTION`: an operator's decision is not the one that is recorded.
- * - `TRANSACTION_NOT_FOUND`: there is no record of such a transaction.
- * - `MALFORMED`: what is at a key of transactions was not written by this library.
- * - `INVALID_ARGUMENT`: what the caller gave cannot be used.
- * - `CLOSED`: this is closed.
+ * - `TRANSACTION_ABORTED`: no participant was changed. `cause` is the callback's error, the error with which a
+ *   participant voted no, `TIMEOUT` or `ABORTED`. Retryable if the cause is.
+ * - `OUTCOME_UNKNOWN`: the transaction committed or aborted as a whole, but this process cannot determine which.
+ * - `PARTIALLY_COMMITTED`: the transaction aborted, but a participant has or may have changes that it cannot roll back.
+ * - `CONFLICT`: another client changed or locked keys that the transaction reads or writes. Retryable.
+ * - `CONTRADICTION`: an operator's decision conflicts with the recorded state.
+ * - `TRANSACTION_NOT_FOUND`: there is no record of the transaction.
+ * - `MALFORMED`: a key under `txn/` holds a value that this library did not write.
+ * - `INVALID_ARGUMENT`: the caller passed an invalid argument.
+ * - `CLOSED`: the client is closed.
  */
 
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
@@ -46,7 +47,7 @@ export function notAwaited(calls: number): QuorateError {
   );
 }
 
-/** @param what for people: `the key "a" of kv` */
+/** @param description describes the conflict for the error message */
 export function conflict(description: string): QuorateError {
   return new QuorateError("CONFLICT", GrpcStatus.aborted, `${description}: retry the transaction`, { retryable: true });
 }
@@ -68,7 +69,7 @@ export function notPrepared(name: string, participants: readonly string[]): Quor
   );
 }
 
-/** @param what the changes that remain, for people */
+/** @param description describes the changes that remain, for the error message */
 export function partiallyCommitted(description: string, cause?: unknown): QuorateError {
   return new QuorateError(
     "PARTIALLY_COMMITTED",

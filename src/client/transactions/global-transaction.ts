@@ -1,7 +1,7 @@
 /**
- * One transaction in the hands of the work: begins a branch in each participant that the work turns to.
+ * The `tx` object that a transaction callback receives. It begins a branch in each participant on first use.
  *
- * The handle that `on` gives is there at once, so that work reads like a sentence (`await tx.on(orders).query(…)`); its
+ * `on` returns a handle synchronously, so that calls can be chained (`await tx.on(orders).query(…)`). The handle's
  * methods wait until the branch has begun.
  */
 
@@ -19,7 +19,7 @@ import type { Branch, Participant, TransactionName } from "./participant.ts";
 import type { StoreParticipant } from "./store/store-participant.ts";
 import { TransactionKv, type TransactionKvOptions } from "./store/transaction-kv.ts";
 
-/** A branch that begins, or has begun. */
+/** A participant that has joined the transaction. Its branch may still be starting. */
 export interface EnlistedBranch {
   readonly participant: Participant<object>;
   readonly branch: Promise<Branch<object>>;
@@ -27,15 +27,15 @@ export interface EnlistedBranch {
   readonly isolation: IsolationLevel | undefined;
 }
 
-/** What a transaction gets from those who run it. */
+/** The dependencies that `Transactions` provides to a running transaction. */
 export interface TransactionContext {
   readonly name: TransactionName;
   readonly ctx: OperationContext;
   /** Checks that the commit protocol can use a participant, before its branch begins. */
   readonly admit?: ((participant: Participant<object>) => Promise<void>) | undefined;
-  /** Says that it is there, for who has to find it by its name. */
+  /** Registers a participant, so that recovery can look it up by name. */
   register(participant: Participant<object>): void;
-  /** @throws QuorateError if no participant stands for this store */
+  /** Returns the participant for a store. @throws QuorateError if none is registered */
   storeOf(kv: { readonly store: Store }): StoreParticipant;
 }
 
@@ -61,7 +61,7 @@ export interface GlobalTransaction {
   on<Handle extends object>(participant: Participant<Handle>, options?: DatabaseOptions): Handle;
 }
 
-/** The one that is under way. */
+/** Implements `GlobalTransaction` for one attempt. */
 export class RunningTransaction implements GlobalTransaction {
   readonly #context: TransactionContext;
   readonly #enlisted = new Map<string, EnlistedBranch>();
@@ -97,7 +97,10 @@ export class RunningTransaction implements GlobalTransaction {
     return this.#begin(participant, isolation).handle;
   }
 
-  /** For who runs it: no more work from now on. `unfinished`: calls that the work has not waited for. */
+  /**
+   * Called when the callback has ended; rejects all further calls. `unfinished` is the number of calls that the
+   * callback did not await.
+   */
   finish(): { readonly enlisted: readonly EnlistedBranch[]; readonly unfinished: number } {
     return { enlisted: [...this.#enlisted.values()], unfinished: this.#calls.end() };
   }
@@ -134,7 +137,7 @@ export class RunningTransaction implements GlobalTransaction {
       if (admitted !== undefined) await admitted;
       return await participant.begin(this.name, ctx.callOptions(), { isolation });
     })();
-    // Who works with it hears of it; and if nobody does, who runs the transaction.
+    // A failure to begin is reported by the handle's calls, and by `Transactions` before it commits.
     branch.then(
       (open) => this.#branches.set(name, open),
       () => undefined,

@@ -50,7 +50,7 @@ for (const [participant, method] of [
   });
 }
 
-it("a handle without declared methods takes any call until its branch has begun, then only real ones", async () => {
+it("a handle without declared methods accepts any call until its branch has begun, then only existing methods", async () => {
   class Seats {
     readonly count = 3;
     take(): number {
@@ -66,14 +66,14 @@ it("a handle without declared methods takes any call until its branch has begun,
   assert.deepEqual([handle["take"], "take" in handle, handle["count"]], [early, true, undefined]);
 });
 
-it("can be awaited, printed and serialized, and does not pass for an options object", async () => {
+it("a handle can be awaited, printed and serialized, and is not mistaken for an options object", async () => {
   const { handle } = pendingHandle(CUSTOM);
   assert.equal(await Promise.resolve(handle), handle);
   assert.deepEqual([JSON.stringify(handle), Reflect.apply(String, null, [handle])], ["{}", "[object Object]"]);
   assert.notEqual(handle.constructor.name, "Object");
 });
 
-it("an early call of a missing method rejects and warns, but is no unhandled rejection if it is discarded", async () => {
+it("an early call to a missing method rejects and warns, without an unhandled rejection if its promise is discarded", async () => {
   const { handle, begin } = pendingHandle(CUSTOM);
   const warned = once(process, "warning");
   void handle["promise"]?.();

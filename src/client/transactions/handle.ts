@@ -16,7 +16,10 @@ type Callback = (error: unknown) => unknown;
 /** The `handleMethods` of the SQL participants. Their drivers' `query` also takes a callback; a handle's does not. */
 export const SQL_METHODS: readonly string[] = Object.freeze(["query"]);
 
-/** Not a plain object: Drizzle takes an empty one for its configuration, and opens a pool outside the transaction. */
+/**
+ * Handles must not be plain objects. Drizzle would treat an empty one as its configuration, and open a pool outside the
+ * transaction.
+ */
 class TransactionHandle {
   [method: string]: unknown;
 }
@@ -61,9 +64,9 @@ export function handleOf(
     methods.set(name, method);
     return method;
   };
-  /** Null: not known until the branch has begun. */
+  /** Returns null if the result is not known until the branch has begun. */
   const isMethod = (name: string): boolean | null => {
-    // Awaiting a handle gives the handle.
+    // A handle must not be thenable, so that awaiting it yields the handle itself.
     if (name === "then" || name in Object.prototype) return false;
     if (actual !== null) return typeof Reflect.get(actual, name) === "function";
     return declared !== null || name === "toJSON" ? false : null;

@@ -1,6 +1,6 @@
 /**
- * Calls that a transaction's work makes with its handles. The work has ended when its function has: what it did not wait
- * for would be done in part, or not at all.
+ * Counts the in-flight calls that a transaction callback makes through its handles. The transaction's work ends when
+ * the callback returns, so a call that was not awaited might run only partly, or not at all.
  */
 import { transactionEnded } from "./errors.ts";
 
@@ -12,7 +12,10 @@ export class InFlightCalls {
     return this.#hasEnded;
   }
 
-  /** @throws QuorateError `INVALID_ARGUMENT` when the work has ended, or what the call throws */
+  /**
+   * Runs and counts a call. @throws QuorateError `INVALID_ARGUMENT` if the callback has ended; otherwise the call's own
+   * error
+   */
   async run<T>(call: () => Promise<T>): Promise<T> {
     if (this.#hasEnded) throw transactionEnded();
     this.#count += 1;
@@ -23,7 +26,7 @@ export class InFlightCalls {
     }
   }
 
-  /** No more from now on. Returns how many were not waited for. */
+  /** Rejects all further calls, and returns the number still in flight. */
   end(): number {
     this.#hasEnded = true;
     return this.#count;

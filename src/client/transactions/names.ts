@@ -1,10 +1,11 @@
 /**
- * Names of transactions: which store coordinates it, which slot of which process, which transaction of that slot. So
- * whoever finds a prepared branch knows whether it is of its own cluster, and where it is written how it ended.
+ * Transaction names. A name identifies the coordinating store, the coordinator's log slot, and the transaction within
+ * that slot. From the name of a prepared branch, recovery can tell whether it belongs to this cluster and where its
+ * outcome is recorded.
  *
  *     quorate-<realm>-<lease>-<number>-<epoch>
  *              │        └─ slot ─┘       └ base 36
- *              └ 16 hexadecimal digits, made once in each store that coordinates
+ *              └ the coordinator ID: 16 hexadecimal digits, generated once per coordinating store
  */
 
 import { assert } from "../../errors.ts";
@@ -13,19 +14,23 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import type { TransactionName } from "./participant.ts";
 
-/** What all names begin with; participants that others use, too, tell Quorate's branches by it. */
+/**
+ * The prefix of every transaction name. It distinguishes Quorate's branches from those of other transaction managers.
+ */
 export const TRANSACTION_PREFIX = "quorate-";
 
-/** A transaction's name taken apart. */
+/** The components of a two-phase transaction's name. */
 export interface NameParts {
-  /** Of the store that coordinates it. */
+  /** The ID of the coordinating store (see `CoordinatorId`). */
   readonly realm: string;
   /** `<lease>-<number>`. */
   readonly slot: string;
   readonly epoch: number;
 }
 
-/** A session may open many slots in its life: with 5 digits they were used up by some days of bursts. */
+/**
+ * The slot number has up to 8 digits, because a long-lived session with bursty load can exhaust 5 digits within days.
+ */
 const NAME = /^quorate-([0-9a-f]{16})-([0-9a-f]{1,16}-[0-9a-z]{1,8})-([0-9a-z]{1,9})$/;
 const MAX_NAME_LENGTH = 60;
 
@@ -44,7 +49,7 @@ export function transactionName({ realm, slot, epoch }: NameParts): TransactionN
   return name;
 }
 
-/** Null: no name that Quorate's coordinator gives. */
+/** Parses a two-phase transaction's name. Returns null if the name has another format. */
 export function parseTransactionName(name: string): NameParts | null {
   const [, realm, slot, epoch] = NAME.exec(name) ?? [];
   if (realm === undefined || slot === undefined || epoch === undefined) return null;
@@ -71,7 +76,7 @@ export function realmOf(name: string): string | null {
 /** The participant name of the coordinator's own store. */
 export const KV = "kv";
 
-/** What a participant may be called. */
+/** Matches valid participant names. */
 const PARTICIPANT = /^[a-zA-Z0-9\-_./]{1,60}$/;
 
 export function isParticipantName(name: unknown): name is string {

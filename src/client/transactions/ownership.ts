@@ -1,14 +1,17 @@
 /**
- * Who goes on with something that must not end with its process: a key that hangs on the owner's lease.
+ * Exclusive ownership of work that must outlive a process, such as a saga. The owner holds a key that is attached to
+ * its session's lease.
  *
- *     free ──claim──▶ owned by a session, fence = the key's create revision ──release, or the lease ends──▶ free
- *                        │
- *                        └─ write: made only while the key is still the one that was created at the fence
+ *     free ──claim──▶ owned by a session, fence = the key's create revision ──release, or the lease expires──▶ free
+ *                         │
+ *                         └─ write: applied only while the key's create revision equals the fence
  *
- * Promises: one owner at a time; fences grow; nothing that a former owner writes through its ownership is made after
- * another has claimed. Outcomes of claims and writes are known as long as the session lives (`client/session/txn-batcher.ts`).
+ * Guarantees: there is one owner at a time, and fencing tokens increase. No write that a former owner makes through its
+ * `Ownership` is applied after another process has claimed the key. The outcomes of claims and writes are known as long
+ * as the session is alive (`client/session/txn-batcher.ts`).
  *
- * Does not promise: that a former owner has stopped to do other things. It is told by `signal`, before another can claim.
+ * Not guaranteed: that a former owner has stopped its other work. Its session's `signal` is aborted before another
+ * process can claim the key.
  */
 
 import type { ByteString, Compare, RequestOp } from "../../shared/wire/kv.ts";
@@ -19,41 +22,41 @@ import { outcomeUnknown } from "../session/errors.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { TxnBatcher, type WriteResult } from "../session/txn-batcher.ts";
 
-/** A write and its conditions: created at, modified at, absent. */
+/** Write operations and the comparisons that guard them (create revision, mod revision or absence of a key). */
 export interface GuardedWrite {
   readonly compare?: readonly Compare[];
   readonly success: readonly RequestOp[];
 }
 
-/** The way by which all owners of one program write: together, in the name of the session that lives. */
+/** Batches the writes of all owners in one client, and sends them on the current session. */
 export class SessionWriter {
   readonly store: Store;
   readonly #sessions: SessionSource;
   readonly #prefix: ByteString;
   #batcher: TxnBatcher | null = null;
 
-  /** @param prefix keys that it leaves behind as long as the session lives begin with it */
+  /** @param prefix the prefix of the batcher's marker keys, which remain until the session ends */
   constructor(sessions: SessionSource, prefix: ByteString) {
     this.store = sessions.store;
     this.#sessions = sessions;
     this.#prefix = prefix;
   }
 
-  /** Of a session that lives. */
+  /** Returns the batcher of the current session. */
   async current(): Promise<TxnBatcher> {
     const session = await this.#sessions.current();
     if (this.#batcher?.session !== session) this.#batcher = new TxnBatcher(this.store, session, this.#prefix);
     return this.#batcher;
   }
 
-  /** @throws QuorateError `OUTCOME_UNKNOWN` if the session ends meanwhile */
+  /** Applies a guarded write. @throws QuorateError `OUTCOME_UNKNOWN` if the session ends before the outcome is known */
   async write({ compare = [], success }: GuardedWrite): Promise<WriteResult> {
     return await (await this.current()).add({ request: { compare, success, failure: [] } });
   }
 
   /**
-   * What a write gives, for a caller who may give up: it goes on all the same.
-   * @throws QuorateError `OUTCOME_UNKNOWN` then
+   * Waits for a write until the caller's timeout or cancellation. The write itself is not cancelled.
+   * @throws QuorateError `OUTCOME_UNKNOWN` if the caller stops waiting first
    */
   async orUnknown<T>(description: string, writing: Promise<T>, options: CallOptions): Promise<T> {
     using ctx = clusterContext(this.store, options);
@@ -65,11 +68,11 @@ export class SessionWriter {
   }
 }
 
-/** Something that this process owns, until its session ends. */
+/** This process's ownership of one key. It lasts until it is released or the session ends. */
 export class Ownership {
   readonly key: ByteString;
   readonly session: Session;
-  /** Greater than that of all owners before. */
+  /** The fencing token, which is greater than that of every previous owner. */
   readonly fence: number;
   readonly #batcher: TxnBatcher;
 
@@ -80,7 +83,10 @@ export class Ownership {
     this.fence = fence;
   }
 
-  /** With further writes and conditions; null: it is owned, or a condition does not hold, and nothing was written. */
+  /**
+   * Claims the key, atomically with the given guarded write. Returns null, and writes nothing, if the key is already
+   * owned or a comparison fails.
+   */
   static async claim(
     writer: SessionWriter,
     key: ByteString,
@@ -97,14 +103,19 @@ export class Ownership {
     return result.succeeded ? new Ownership(batcher, key, result.revision) : null;
   }
 
-  /** Returns the write's revision; null: a condition does not hold, or it is owned no longer. Nothing was written then. */
+  /**
+   * Returns the write's revision. Returns null, and writes nothing, if a comparison fails or ownership has been lost.
+   */
   async write({ compare = [], success }: GuardedWrite): Promise<number | null> {
     const request = { compare: [isCreatedAt(this.key, this.fence), ...compare], success, failure: [] };
     const { succeeded, revision } = await this.#batcher.add({ request });
     return succeeded ? revision : null;
   }
 
-  /** Gives it up, so that others need not wait for the lease's end. Never rejects: then it ends with the lease. */
+  /**
+   * Deletes the key, so that other processes need not wait for the lease to expire. Never rejects; after a failure the
+   * key expires with the lease.
+   */
   async release(): Promise<void> {
     if (this.session.check()) await this.write({ success: [deleteOp(this.key)] }).catch(() => undefined);
   }

@@ -1,15 +1,17 @@
 /**
- * What a transaction changes: a database, a store, a service. One of each takes part once in a transaction, with one
- * **branch**, in which its share of the work is done.
+ * The interface of transaction participants, such as databases, stores and services. A participant joins a transaction
+ * at most once, and does its part of the work in one **branch**.
  *
- *     begin ─▶ work with the handle ─▶ prepare ─ "yes" ──▶ commit, or abort     by anybody who knows the name
- *                     │                   └──── "readOnly" ──▶ over
- *                     └─ rollback, commitAlone                                  by the branch's owner alone
+ *     begin ─▶ work with the handle ─▶ prepare ─ "yes" ──▶ commit, or abort     by name, from any process
+ *                     │                   └──── "readOnly" ──▶ finished
+ *                     └─ rollback, commitAlone                                  only by the process that began it
  *
- * Until it has said yes a branch belongs to its owner, and ends with it. From then on it is **in doubt**: it survives
- * crashes of both sides, keeps what it has locked, and is ended by its name alone, from any process.
+ * Until a branch has voted yes, it belongs to the process that began it, and is rolled back if that process dies. After
+ * a yes vote it is **in doubt**: it survives crashes of both sides, keeps its locks, and can be committed or aborted by
+ * name from any process.
  *
- * Must not know: who else takes part, who decides, why.
+ * A participant must not depend on the other participants, on the coordinator's identity, or on the reason for a
+ * decision.
  */
 
 import type { CallOptions } from "../connection/store.ts";
@@ -42,7 +44,7 @@ export interface Participant<Handle> {
    * the same resource. At most 60 characters of `a`–`z`, `A`–`Z`, `0`–`9`, `-`, `_`, `.` and `/`.
    */
   readonly name: string;
-  /** Whether `begin` obeys `options.isolation`. If not, `tx.on` rejects that option. */
+  /** Whether `begin` supports `options.isolation`. If not, `tx.on` rejects that option. */
   readonly supportsIsolation?: boolean;
   /**
    * The names of the handle's methods. `tx.on` returns a handle before `begin` has resolved. Without this list, that handle

@@ -1,6 +1,6 @@
-/** SHA-256, also where there is no Node. */
+/** SHA-256 through Web Crypto, so that it also works outside Node. */
 
-/** In hexadecimal digits. */
+/** Returns the digest in hexadecimal. */
 export async function sha256(bytes: Uint8Array): Promise<string> {
   return hexOf(await crypto.subtle.digest("SHA-256", bytes.slice()));
 }

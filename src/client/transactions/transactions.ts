@@ -1,16 +1,16 @@
 /**
- * Transactions over several participants: databases, stores, services. Either all change, or none does.
+ * Distributed transactions, which commit atomically across databases, stores and services.
  *
- * This room is for all that spans more than one store. Promises: a transaction that was acknowledged is committed
- * everywhere; one that is reported as aborted changed nothing; what a process leaves in doubt when it dies, another one
- * that knows the participants finishes. Must not know: which database it is; recipes (a session is handed in).
+ * Guarantees: an acknowledged transaction commits in every participant, and one that is reported as aborted changed
+ * nothing. If a process dies, another process that has registered the same participants finishes its in-doubt
+ * transactions. This file must not depend on a specific database or on the recipes; the session is injected.
  *
- *     transactions.ts ── global-transaction.ts        what programs see
- *        ├─ coordinator/   slots and their logs, a run of the protocol, recovery, audit
+ *     transactions.ts ── global-transaction.ts        the public API
+ *        ├─ coordinator/   two-phase commit: log slots, protocol driver, recovery, audit log
  *        ├─ three-phase/   the coordinator and recovery of three-phase commit
- *        ├─ protocol/      two-phase and three-phase commit as pure machines
- *        ├─ participant.ts what takes part
- *        ├─ store/         keys and values as a participant
+ *        ├─ protocol/      two-phase and three-phase commit as pure state machines
+ *        ├─ participant.ts the participant interface
+ *        ├─ store/         the key-value store as a participant
  *        ├─ databases/     PostgreSQL, MariaDB, MySQL
  *        └─ http/ saga/ tcc/   services
  */
@@ -107,9 +107,9 @@ export interface TransactionStats {
 
 const DEFAULT_TIMEOUT_MS = 30_000;
 const DEFAULT_AUDIT_MS = 3_600_000;
-/** How long `close` waits for what is decided to be carried out. */
+/** How long `close` waits for participants to apply decided transactions. */
 const CLOSE_TIMEOUT_MS = 2_000;
-/** How long work that failed is undone before its error is told. */
+/** How long to wait for rollbacks after a failure before reporting the error. */
 const ROLLBACK_TIMEOUT_MS = 1_000;
 
 /** Runs, inspects and recovers distributed transactions (two-phase and three-phase commit). */
@@ -128,7 +128,7 @@ export class Transactions implements AsyncDisposable {
   readonly #lifetime = new Lifetime();
   readonly #counts = { committed: 0, aborted: 0, unknown: 0, recoveredCommitted: 0, recoveredAborted: 0 };
 
-  /** @internal `q.transactions` is one. @throws QuorateError `INVALID_ARGUMENT` */
+  /** @internal Applications use `q.transactions`. @throws QuorateError `INVALID_ARGUMENT` */
   constructor(
     store: Store,
     sessions: SessionSource,
@@ -214,7 +214,7 @@ export class Transactions implements AsyncDisposable {
       } catch (error) {
         const isConflict = hasCode(error, "TRANSACTION_ABORTED") && hasCode((error as Error).cause, "CONFLICT");
         if (!isConflict || attempt === attempts || ctx.isDone) throw error;
-        // When there is no time for another one, this is still how it ended.
+        // If the deadline passes during the backoff, report the conflict instead of the timeout.
         await ctx.sleep(backoff.next()).catch(() => Promise.reject(error));
       }
     }
@@ -410,7 +410,10 @@ export class Transactions implements AsyncDisposable {
     }
   }
 
-  /** What takes part in the vote. Work that failed anywhere is undone everywhere, and refused. */
+  /**
+   * Returns the participants for the vote. If the callback failed or a branch could not begin, rolls back every branch
+   * and returns adapters that vote no.
+   */
   async #collectParticipants(
     name: TransactionName,
     enlisted: readonly EnlistedBranch[],
@@ -439,7 +442,7 @@ export class Transactions implements AsyncDisposable {
       };
     }
     const call = { timeoutMs: ROLLBACK_TIMEOUT_MS };
-    // A participant that breaks its promise never to throw here keeps nobody from being told how it ended.
+    // `rollback` must not throw, but one that does must not keep the outcome from being reported.
     await Promise.allSettled(branches.map(async ({ branch }) => await branch?.rollback(call)));
     return { participants: branches.map(({ participant }) => adaptFailedParticipant(participant)), rejection };
   }
@@ -490,7 +493,7 @@ export class Transactions implements AsyncDisposable {
   }
 }
 
-/** Also an error that it throws at once is a rejection. */
+/** Calls the callback, and converts a synchronous exception into a rejection. */
 async function runCallback<T>(work: (tx: GlobalTransaction) => Promise<T>, tx: GlobalTransaction): Promise<T> {
   return await work(tx);
 }

@@ -1,10 +1,10 @@
 /**
- * Payloads that are too large to be written with their message: in chunks of their own, each a key.
+ * Stores a payload that is too large to be written with its message as chunks, each under its own key.
  *
- *     put, on the sender's lease ──▶ the message's transaction takes them off it ──▶ there as long as the message
+ *     put on the sender's lease ──▶ the message's transaction detaches them ──▶ kept as long as the message
  *
- * A sender that dies in between leaves nothing behind, and one that lives on takes back what it gave up: its lease may last
- * for months.
+ * If the sender crashes in between, the chunks expire with its lease. A sender that abandons the send deletes them
+ * explicitly, because its lease may last for months.
  */
 
 import { invalidArgument } from "../../shared/arguments/check.ts";
@@ -16,21 +16,24 @@ import type { Settled } from "../session/exactly-once-writer.ts";
 import type { Session } from "../session/session.ts";
 import { MAX_OPS_PER_WRITE } from "../session/txn-batcher.ts";
 
-/** Payloads up to this are stored with the message; bytes. */
+/** Payloads up to this many bytes are stored inline with the message. */
 const MAX_INLINE_BYTES = 64 * 1_024;
 const CHUNK_BYTES = 256 * 1_024;
 const MAX_CHUNKS = MAX_OPS_PER_WRITE - 8;
-/** So that an answer is no larger than any store takes. */
+/** Keeps each range response within the size limit of every store. */
 const CHUNKS_PER_READ = 8;
 
 export interface Chunks {
-  /** 0: the payload goes with the message. */
+  /** Number of chunks, or 0 if the payload is stored inline with the message. */
   readonly count: number;
-  /** They are as they were put. */
+  /** Comparisons that hold while all chunks still exist with their original create revisions. */
   readonly compare: readonly Compare[];
-  /** Takes them off the lease. */
+  /** Operations that detach the chunks from the sender's lease. */
   readonly detach: readonly RequestOp[];
-  /** Deletes them: the message was certainly not written. Never rejects, and goes on as long as the session lives. */
+  /**
+   * Deletes the chunks. Call it only if the message was definitely not written. Retries until the session ends, and
+   * never rejects.
+   */
   discard(): Promise<void>;
 }
 
@@ -40,8 +43,10 @@ export function isChunked(payload: ByteString): boolean {
 }
 
 /**
- * @param keyOf the key of each
- * @throws QuorateError `INVALID_ARGUMENT` if it is too large; what ends the wait, or why the store refuses one
+ * Writes the chunks of a large payload on the session's lease. Writes nothing if the payload fits inline.
+ * @param keyOf returns the key of the chunk with the given index
+ * @throws QuorateError `INVALID_ARGUMENT` if the payload is too large, the error that ended `ctx`, or the store's error
+ * for a rejected chunk
  */
 export async function putChunks(
   session: Session,
@@ -61,7 +66,7 @@ export async function putChunks(
   const puts: { readonly key: ByteString; readonly settled: Promise<Settled> }[] = [];
   const discard = async (): Promise<void> => {
     const discards = puts.map(async ({ key, settled }) => session.writes.discard(key, (await settled).revision));
-    // One that was refused is not there, and one whose session has ended goes with it.
+    // Errors can be ignored: a rejected put wrote nothing, and the chunks of an ended session expire with its lease.
     await Promise.allSettled(discards);
   };
   for (let index = 0; index < count; index++) {
@@ -82,7 +87,7 @@ export async function putChunks(
   return { count, compare, detach, discard };
 }
 
-/** @throws QuorateError `MALFORMED` if some are gone */
+/** Reads and joins the `count` chunks under `prefix`. @throws QuorateError `MALFORMED` if any are missing */
 export async function readChunks(
   read: (request: RangeRequest) => Promise<readonly KeyValue[]>,
   prefix: ByteString,

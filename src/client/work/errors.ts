@@ -24,7 +24,7 @@ export function queueFull(description: string, limit: number): QuorateError {
   );
 }
 
-/** The session ended on which the parts of a large message were put. */
+/** The error for a session that expired while the chunks of a large message were attached to its lease. */
 export function chunksLost(): QuorateError {
   return new QuorateError(
     "SESSION_LOST",

@@ -1,11 +1,11 @@
-/** Which queues, or types of tasks, there are: their names are found by leaping from one to the next. */
+/** Lists the queues, task types or topics in a store by skipping from one name's key prefix to the next. */
 
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { prefixEnd, rangeRequest } from "../kv/requests.ts";
 
-/** Names of all of a kind that have any keys, in the order of bytes; one round trip each. */
+/** Yields every name of the given kind that has at least one key, in byte order. Each name costs one round trip. */
 export async function* listNames(
   store: Store,
   kind: "queue" | "task" | "topic",
@@ -19,7 +19,7 @@ export async function* listNames(
     const key = (await ctx.race(store.range(request, ctx.callOptions()))).kvs[0]?.key;
     if (key === undefined) return;
     const end = key.indexOf("//", prefix.length);
-    // Somebody else's key.
+    // This library did not write the key, so skip it.
     if (end < 0) {
       from = `${key}\0`;
       continue;

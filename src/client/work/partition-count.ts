@@ -1,6 +1,7 @@
 /**
- * What all programs that use a queue or a topic must take it to have, as a number: the first to come says it, at a key that
- * stays. With another number in one of them, messages would be where nobody looks, or a key's in two places.
+ * Ensures that all clients of a queue or topic use the same partition count. The first client stores its count under a
+ * permanent key, and the others compare theirs with it. A client with a different count would write to partitions that
+ * no consumer reads, or split the messages of one key across two partitions.
  */
 
 import type { QuorateError } from "../../errors.ts";
@@ -16,7 +17,7 @@ import { SharedState } from "../session/shared-state.ts";
 export interface PartitionCountOptions {
   readonly key: ByteString;
   readonly expected: number;
-  /** What to say where others have another number. */
+  /** Creates the error to throw if the stored count differs from `expected`. */
   readonly mismatch: (stored: string) => QuorateError;
 }
 
@@ -24,7 +25,10 @@ export class PartitionCount {
   readonly #store: Store;
   readonly #options: PartitionCountOptions;
   #verifying: Promise<void> | null = null;
-  /** The cluster generation in which it was reached: a restored cluster may lack the key. */
+  /**
+   * The cluster generation in which the count was verified. A restored cluster may lack the key, so it is checked
+   * again.
+   */
   #verifiedGeneration = -1;
 
   constructor(store: Store, options: PartitionCountOptions) {
@@ -32,12 +36,12 @@ export class PartitionCount {
     this.#options = options;
   }
 
-  /** Whether it is known already: then nobody need wait. */
+  /** Whether the count is already verified, so that callers can skip `verify`. */
   get isVerified(): boolean {
     return this.#verifiedGeneration === clusterGeneration(this.#store);
   }
 
-  /** @throws QuorateError `MISMATCH` */
+  /** Stores the count if there is none, or else compares it with the stored one. @throws QuorateError `MISMATCH` */
   async verify(ctx: OperationContext): Promise<void> {
     if (this.isVerified) return;
     this.#verifying ??= this.#verify().finally(() => {
@@ -49,7 +53,7 @@ export class PartitionCount {
   async #verify(): Promise<void> {
     const { key, expected, mismatch } = this.#options;
     const store = this.#store;
-    // Who does not know whether it was the first finds out by the next attempt.
+    // Safe to retry after a lost response: if the put was applied, the next attempt reads its value.
     const request = { compare: [isAbsent(key)], success: [putOp(key, `${expected}`)], failure: [getOp(key)] };
     using ctx = new OperationContext(store.clock);
     const backoff = new Backoff(store.random);
@@ -70,7 +74,7 @@ export class PartitionCount {
 
 const shared = new SharedState<PartitionCount>();
 
-/** Returns the agreement that all of a store's handles with these terms share. */
+/** Returns the instance shared by all of a store's handles that have the same key and count. */
 export function sharedPartitionCount(store: Store, options: PartitionCountOptions): PartitionCount {
   return shared.get(store, `${options.expected} ${options.key}`, () => new PartitionCount(store, options));
 }

@@ -1,6 +1,6 @@
 /**
- * Adds the current name of a renamed field to a result. It is not enumerable, so programs that compare, serialize or
- * sum the fields of a result see the same fields as before the rename.
+ * Adds the current name of a renamed field to a result. It is not enumerable, so code that compares, serializes or sums
+ * the fields of a result sees only the older name.
  */
 
 export function withAlias<Result extends object, Name extends string, Value>(

@@ -26,7 +26,10 @@ interface Child {
 
 const PAGE_SIZE = 50;
 const BATCH_SIZE = 100;
-/** After this long and `MIN_ROWS` rows, a page is cut short: etcd counts a whole range for every request. */
+/**
+ * A page ends early after this time, once it has `MIN_ROWS` rows. Requests can be slow, because etcd counts the whole
+ * range for each one.
+ */
 const BUDGET_MS = 400;
 const MIN_ROWS = 10;
 

@@ -31,7 +31,7 @@ const MAX_VALUE_BYTES = 256 * 1024;
 const PREVIEW_BYTES = 80;
 const HISTORY_PAGE = 10;
 
-/** A folder has no metadata. */
+/** Lists one level of keys and folders. `metadata` is null for a folder. */
 export const listKeys: Query<Listing, Paged<{ key: string; metadata: KeyMetadata | null }>> = query(
   LISTING,
   async ({ prefix = "", cursor }, context) => {
@@ -43,7 +43,7 @@ export const listKeys: Query<Listing, Paged<{ key: string; metadata: KeyMetadata
   },
 );
 
-/** Revision 0 is the latest. */
+/** Reads a key at a revision, where 0 means the latest. */
 export const getKey: Query<KeyAt, KeyVersion | null> = query(KEY_AT, async ({ key, revision }, { q, call }) => {
   const entry = await q.kv.get(unescapeBytes(key), { ...call, revision });
   return entry && versionOf(entry, MAX_VALUE_BYTES);

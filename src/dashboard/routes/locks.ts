@@ -87,7 +87,10 @@ function firstHolds(contenders: readonly Contender[]): Claim[] {
   return contenders.map((contender, index) => ({ ...contender, holds: index === 0 }));
 }
 
-/** The limit key can expire while permits are held, so waiter keys repeat the limit. NaN if there is neither. */
+/**
+ * Returns the size of a semaphore, or NaN if it is unknown. The limit key can expire while permits are held, so waiter
+ * keys repeat the limit.
+ */
 async function permitsOf(name: string, { q, call }: Context): Promise<number> {
   const kv = q.kv.namespace(`semaphore/${name}//`);
   const [waiter] = await Array.fromAsync(kv.namespace("line/of").range({ prefix: "" }, { ...call, limit: 1 }));

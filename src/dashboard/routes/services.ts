@@ -27,7 +27,7 @@ export const listServices: Query<Listing, Paged<ServiceRow>> = query(LISTING, (l
   }),
 );
 
-/** Unhealthy instances come first. */
+/** Lists the instances of a service, unhealthy ones first. */
 export const listInstances: Query<
   { name: string; offset?: number },
   { rows: Omit<Instance, "lease" | "fence">[]; next: number | null }

@@ -10,7 +10,7 @@
  *     const { delayMs = 0 } = checkOptions("queue.send", options, SEND);   // use the result, not `options`
  *
  * A wrong type or range is rejected with `INVALID_ARGUMENT`, and so is a key that is a near miss of an option. Any other
- * unknown key is ignored with one warning. What a release handled as its caller meant, such as "3" for 3, is converted
+ * unknown key is ignored with one warning. A value that an earlier release read as intended, such as "3" for 3, is converted
  * with one warning (test/release/differential). Imports nothing but `errors.ts`, so that every layer can use it.
  */
 
@@ -28,17 +28,23 @@ export interface Rule {
   readonly keepsNull?: true;
   /** The option is an object or a function, so a falsy value, as from `condition && value`, leaves it out. */
   readonly ignoresFalsy?: true;
-  /** The option is an older name of this one. See `olderNameOf`. */
+  /** Set if the option is an older name of another option: that option's current name. See `olderNameOf`. */
   readonly newName?: string;
 }
 
-/** Key of a spec's advice for options that users expect here but that are set elsewhere, by `stem` of the name. */
+/**
+ * The key under which a spec stores advice for options that users pass to this call but that belong elsewhere. The
+ * advice is indexed by the `stem` of the option's name.
+ */
 export const MISPLACED: unique symbol = Symbol("misplaced options");
 
 /** Set in a spec that rejects every unknown key. */
 export const STRICT: unique symbol = Symbol("strict options");
 
-/** Set in a spec for which a bare number is a duration or a count in other libraries: `acquire(5000)`, `put(k, v, 60)`. */
+/**
+ * Set in a spec to reject a bare number in place of the options, where other libraries read it as a duration or count:
+ * `acquire(5000)`, `put(k, v, 60)`.
+ */
 export const NO_INDEX: unique symbol = Symbol("rejects a number as options");
 
 /** One rule for each option of `T`: a missing or surplus rule fails to compile. */
@@ -50,17 +56,17 @@ export type Spec<T> = { readonly [Name in keyof Required<T>]: Rule } & {
 
 type AnySpec = Spec<Record<string, unknown>>;
 
-/** For arguments that are valid one by one but not together. */
+/** Creates an `INVALID_ARGUMENT` error, for example for arguments that are valid separately but not together. */
 export function invalidArgument(message: string): QuorateError {
   return new QuorateError("INVALID_ARGUMENT", GrpcStatus.invalidArgument, message);
 }
 
-/** `queue.send: delayMs is "500": give a number of milliseconds`. */
+/** Creates the error for an invalid value, such as `queue.send: delayMs is "500": give a number of milliseconds`. */
 export function badValue(value: unknown, call: string, name: string, remedy: string): QuorateError {
   return invalidArgument(`${call}: ${name} is ${describe(value)}: ${remedy}`);
 }
 
-/** A rule from a predicate. `expected` completes "give …". */
+/** Creates a rule from a predicate. `expected` follows the word "give" in the error message. */
 export function rule(expected: string, accepts: (value: unknown) => boolean): Rule {
   return (value, call, name) => {
     if (!accepts(value)) throw badValue(value, call, name, `give ${expected}`);
@@ -69,7 +75,7 @@ export function rule(expected: string, accepts: (value: unknown) => boolean): Ru
 }
 
 /**
- * Also accepts what `convert` turns into a valid value, with one warning.
+ * Extends `inner` to accept, with one warning, any value that `convert` turns into a valid one.
  * @param convert returns undefined for a value that it does not apply to
  */
 export function converting(inner: Rule, convert: (value: unknown) => unknown): Rule {
@@ -106,12 +112,15 @@ export function olderNameOf(newName: string): Rule {
   return Object.assign(unchecked, { newName });
 }
 
-/** An object of options inside another one, or as a positional argument. */
+/** Creates the rule for an options object that is nested in another one or passed as a positional argument. */
 export function nested<Options>(spec: Spec<Options>): Rule {
   return ignoringFalsy(<T>(value: T, call: string, name: string): T => read(value, spec, call, name, `${name}.`) as T);
 }
 
-/** As `nested`, for an object with methods. They keep their `this`, and a class instance may have any other fields. */
+/**
+ * Like `nested`, but for an object with methods. The methods keep their `this`, and a class instance may have any other
+ * fields.
+ */
 export function implementation<Options>(spec: Spec<Options>): Rule {
   return <T>(value: T, call: string, name: string): T => {
     const isInstance = isOptionsObject(value) && !isPlainObject(value);
@@ -135,7 +144,10 @@ export function checkOptions<T extends object>(call: string, options: T | undefi
   return read(isIgnored ? NONE : (options ?? NONE), spec, call, "options", "") as T;
 }
 
-/** What a method gets in place of options from `Array.map`, `process.on("SIGTERM")` or `condition && options`. */
+/**
+ * Returns true for a value that is passed in place of options by `Array.map`, `process.on("SIGTERM")` or `condition &&
+ * options`.
+ */
 function isCallbackArgument(value: unknown, spec: Pick<AnySpec, typeof STRICT | typeof NO_INDEX>): boolean {
   if (typeof value === "object" || spec[STRICT]) return false;
   if (typeof value === "number") return Number.isInteger(value) && value >= 0 && !spec[NO_INDEX];
@@ -189,13 +201,19 @@ function isOptionsObject(value: unknown): value is Readonly<Record<string, unkno
   return !(Symbol.iterator in value || "getTime" in value || "then" in value || "throwIfAborted" in value);
 }
 
-/** A lock, session, request or handler context that is passed for its `signal`: its other members are not options. */
+/**
+ * Returns true for a lock, session, request or handler context that is passed for its `signal`. Its other members are
+ * not options.
+ */
 function isContext(value: object): boolean {
   if (!("signal" in value)) return false;
   return !isPlainObject(value) || "fence" in value || "number" in value || ("transaction" in value && "path" in value);
 }
 
-/** Options of so many calls that they are often in an object that serves two, as in `q.lock(name, o).acquire(o)`. */
+/**
+ * Options that many calls accept, so they often appear in an object that is passed to two calls, as in `q.lock(name,
+ * o).acquire(o)`.
+ */
 const SHARED = new Set(["timeoutMs", "attempts"]);
 
 function reportUnknown(

@@ -15,7 +15,7 @@ interface Loss {
   readonly path: string;
   readonly value: unknown;
   readonly remedy: string;
-  /** The receiver gets all of the data, in another shape. */
+  /** Set if the receiver gets all of the data, but in a different shape. */
   readonly keepsData?: true;
 }
 
@@ -44,7 +44,7 @@ function located({ path, value }: Loss): string {
   return path === "" ? describe(value) : `${describe(value)} at ${path}`;
 }
 
-/** Most documents have no number this long, and need no reviver. */
+/** Matches a number that may be rounded or overflow. Most documents have none, and need no reviver. */
 const LONG_NUMBER = /(?<![.\w"])(?:\d{16}|\d+(?:\.\d+)?[eE]\+?\d{3})/;
 
 /**
@@ -63,7 +63,10 @@ export function parseExact(text: string): unknown {
   }) as unknown;
 }
 
-/** Getters and `toJSON` can throw, and deep nesting overflows the stack. */
+/**
+ * Runs `run` and converts its errors to `INVALID_ARGUMENT`. Getters and `toJSON` can throw, and deep nesting overflows
+ * the stack.
+ */
 function serializing<T>(call: string, name: string, run: () => T): T {
   try {
     return run();
@@ -73,7 +76,10 @@ function serializing<T>(call: string, name: string, run: () => T): T {
   }
 }
 
-/** The first part that loses data, or else the first that changes its shape. */
+/**
+ * Returns the first part of a value that loses data in JSON, or else the first that changes shape, or null if there is
+ * neither.
+ */
 function findLoss(given: unknown, key: string | number, ancestors: object[]): Loss | null {
   if (typeof given === "string" || typeof given === "boolean" || given === null || Number.isFinite(given)) return null;
   if (ArrayBuffer.isView(given)) {
@@ -105,7 +111,7 @@ function findLoss(given: unknown, key: string | number, ancestors: object[]): Lo
   return change;
 }
 
-/** Null if JSON can represent the value, apart from what it contains. */
+/** Returns advice for a value that JSON cannot represent, or null if it can. Nested values are not checked. */
 function remedyFor(value: unknown): string | null {
   if (typeof value === "string" || typeof value === "boolean" || value === null) return null;
   if (typeof value === "number") return Number.isFinite(value) ? null : "give a finite number, a string or null";
@@ -127,7 +133,7 @@ function hasMembers(value: object): boolean {
 
 const DATA_TYPES = new Set(["Map", "Set", "ArrayBuffer", "SharedArrayBuffer", "Date", "RegExp", "Error", "Promise"]);
 
-/** Unlike `instanceof`, this works across realms. */
+/** Returns the built-in type tag, such as "Map". Unlike `instanceof`, this works across realms. */
 function tagOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }

@@ -58,7 +58,7 @@ export function stem(name: string): string {
   return flat(words.replace(UNIT, ""));
 }
 
-/** Undefined if `key` resembles none of `options`. */
+/** Returns the option that `key` resembles, or undefined if there is none. */
 export function intendedOption(key: string, options: readonly string[]): string | undefined {
   const [whole, base] = [flat(key), stem(key)];
   return (

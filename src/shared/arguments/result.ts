@@ -1,6 +1,6 @@
 /**
- * JSON for what a handler returns or reports. Its work is done by then, so nothing here throws: a value is stored as
- * far as JSON and the size limit allow, and any loss gets one warning per handler.
+ * Serializes a handler's result or reported data as JSON. The handler has already done its work, so nothing here
+ * throws. As much of the value is stored as JSON and the size limit allow, and any loss causes one warning per handler.
  */
 
 import { isError } from "../../errors.ts";
@@ -8,7 +8,7 @@ import { describe } from "./describe.ts";
 import { describeLoss } from "./json.ts";
 import { warnOnce } from "./warning.ts";
 
-/** Bound the copy of an object graph such as an HTTP client's response, which reaches its sockets. */
+/** Limits on copying an object graph, such as an HTTP client's response, which references its sockets. */
 const MAX_COPIED_VALUES = 200_000;
 const MAX_COPIED_DEPTH = 100;
 
@@ -17,7 +17,7 @@ const encoder = new TextEncoder();
 /**
  * Returns what `JSON.stringify` returns. Where that throws, a BigInt becomes a decimal string, and a circular reference
  * or a getter that throws is omitted. Above `maxBytes`, the largest fields or else the whole value become null.
- * @param what names the value in the warning: `task "resize": the result`
+ * @param description names the value in the warning: `task "resize": the result`
  */
 export function stringifyResult(value: unknown, description: string, maxBytes: number = Infinity): string | undefined {
   if (value === undefined) return undefined;
@@ -49,7 +49,7 @@ function warnLossy(description: string, problem: string): void {
   warnOnce(`${description} ${problem}`, "QUORATE_LOSSY_RESULT", description);
 }
 
-/** Keeps small fields, such as the ID that a compensation needs. */
+/** Replaces the largest fields with null. This keeps small fields, such as the ID that a compensation needs. */
 function withoutLargestFields(value: unknown, excessBytes: number): string {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return "null";
   const fields = new Map<string, unknown>(Object.entries(value));
@@ -79,7 +79,7 @@ function copy(given: unknown, key: string, ancestors: readonly object[], budget:
   });
 }
 
-/** Getters, proxies and `toJSON` can throw. */
+/** Returns undefined if `read` throws, as getters, proxies and `toJSON` can. */
 function attempt(read: () => unknown): unknown {
   try {
     return read();

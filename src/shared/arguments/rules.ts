@@ -1,4 +1,4 @@
-/** The rules that specs are made of. Import as `* as is`; `check.ts` shows the use. */
+/** The validation rules used in specs. Import as `* as is`; `check.ts` has an example. */
 
 import { isError } from "../../errors.ts";
 import {
@@ -15,7 +15,7 @@ import {
 } from "./check.ts";
 import { describe } from "./describe.ts";
 
-/** For a value that is checked where it is encoded. */
+/** Accepts any value. Use it for a value that is validated when it is encoded. */
 export const anything: Rule = nullable((value) => value);
 
 const BOOLEANS = new Map<unknown, boolean>([
@@ -23,7 +23,10 @@ const BOOLEANS = new Map<unknown, boolean>([
   ...[0, "0", "false", ""].map((value) => [value, false] as const),
 ]);
 
-/** For flags that no release took in another form, and where an empty variable must not turn a protection off. */
+/**
+ * Accepts only true or false. Use it for flags that no release accepted in another form, and where an empty environment
+ * variable must not disable a protection.
+ */
 export const exactBoolean: Rule = rule("true or false", (value) => typeof value === "boolean");
 
 export const boolean: Rule = converting(exactBoolean, (value) => BOOLEANS.get(value));
@@ -61,7 +64,10 @@ export function orNumber(inner: Rule): Rule {
 
 export const textOrNumber: Rule = orNumber(text);
 
-/** A label or reason. Only people read it, so an error is converted too, and a lone surrogate becomes U+FFFD. */
+/**
+ * A label or reason. It is only displayed, so an `Error` is converted to a string too, and a lone surrogate becomes
+ * U+FFFD.
+ */
 export const remark: Rule = converting(textOrNumber, (value) =>
   isError(value) || (typeof value === "string" && !isWellFormed(value))
     ? String(value).replace(/\p{Surrogate}/gu, "\ufffd")
@@ -85,7 +91,7 @@ export const textOrBytes: Rule = (value, call, name) => {
   return text(value, call, name);
 };
 
-/** A string that matches `pattern`. `expected` completes "give …". */
+/** A string that matches `pattern`. `expected` follows the word "give" in the error message. */
 export function matching(pattern: RegExp, expected: string): Rule {
   return rule(expected, (value) => typeof value === "string" && pattern.test(value) && isWellFormed(value));
 }
@@ -117,7 +123,7 @@ export function number(min: number, max: number = Number.MAX_VALUE): Rule {
   return numeric(`a number${range}`, (value) => value >= min && value <= max);
 }
 
-/** A number that satisfies `accepts`; a decimal string or a BigInt is converted. `expected` completes "give …". */
+/** A number that satisfies `accepts`; a decimal string or a BigInt is converted. `expected` follows the word "give" in the error message. */
 export function numeric(expected: string, accepts: (value: number) => boolean): Rule {
   const isValid = (value: unknown): boolean => typeof value === "number" && accepts(value);
   return converting(rule(expected, isValid), (value) => {
@@ -155,7 +161,7 @@ export const positiveDuration: Rule = numeric(
 
 export const timeout: Rule = numeric("a number of milliseconds, 0 or more", (ms) => ms >= 0);
 
-/** An object with these members, whatever its class. `expected` completes "give …". */
+/** An object with these members, whatever its class. `expected` follows the word "give" in the error message. */
 export function objectWith(expected: string, ...members: readonly string[]): Rule {
   return ignoringFalsy(
     rule(expected, (value) => Object(value) === value && members.every((member) => member in (value as object))),

@@ -13,7 +13,7 @@ export const timerDuration: Rule = is.numeric(
   (ms) => ms > 0 && ms <= MAX_TIMER_MS,
 );
 
-/** How long something is kept. */
+/** A retention period in milliseconds. */
 export const period: Rule = is.numeric(
   `a number of milliseconds above 0, up to ${MAX_PERIOD_MS} (100 years)`,
   (ms) => ms > 0 && ms <= MAX_PERIOD_MS,

@@ -10,7 +10,7 @@ const warned = new Set<string>();
 
 /**
  * Emits a process warning in Node, and writes to the console elsewhere.
- * @param subject what is warned about only once, if the message varies with the data
+ * @param subject the deduplication key; pass it if the message varies with the data
  */
 export function warnOnce(message: string, code = "QUORATE_UNKNOWN_OPTION", subject: string = message): void {
   if (warned.has(subject) || warned.size >= MAX_WARNINGS) return;
@@ -20,7 +20,7 @@ export function warnOnce(message: string, code = "QUORATE_UNKNOWN_OPTION", subje
   else host.process.emitWarning(message, { type: "QuorateWarning", code });
 }
 
-/** For an argument of the wrong type whose meaning is clear. */
+/** Warns once about an argument that has the wrong type but a clear meaning. */
 export function warnConverted(call: string, name: string, conversion: string): void {
   warnOnce(`${call}: ${name} ${conversion}`, "QUORATE_CONVERTED_ARGUMENT", `${call}: ${name}`);
 }

@@ -50,7 +50,7 @@ const RESPONSES = [
 ] as const;
 
 for (const [method, status, body, code] of RESPONSES) {
-  test(`${method} with the response ${status} ${body} gives ${code}`, async (t) => {
+  test(`${method} fails with ${code} on the response ${status} ${body}`, async (t) => {
     const api = await serve(t, (_request, response) => response.writeHead(status).end(body));
     await assert.rejects(api.request(method, "kv/a", { timeoutMs: 60_000 }), { code, message: /^(?!.*s3cret)/ });
   });

@@ -10,7 +10,7 @@ import { hasCode } from "../../context/operation-context.ts";
 
 /** Longer than the 7 s for which an agent holds a request while the servers elect a leader. */
 const REQUEST_TIMEOUT_MS = 10_000;
-/** With several agents, leaves a call time to try another one. */
+/** The shorter timeout used with several agents, so that a call has time to try another agent. */
 const FAILOVER_TIMEOUT_MS = 3_000;
 const BLOCKING_WAIT_MS = 10_000;
 /** A starting server rejects valid tokens until it has loaded its ACLs. */
@@ -39,7 +39,7 @@ export interface ApiOptions {
   readonly agent?: string;
   /** If true, the request does not keep the process alive. */
   readonly background?: boolean;
-  /** For renewals, which must not wait behind other requests. */
+  /** Set for renewals, which must not wait behind other requests. */
   readonly urgent?: boolean;
 }
 
@@ -64,7 +64,10 @@ export class ConsulApi {
   readonly #blockingQueries = new Map<string, Promise<ApiResponse<unknown>>>();
   readonly #closed = new AbortController();
   #agent: string;
-  /** Until then, a rejected token counts as an outage: 0 before it was ever accepted, Infinity while it is. */
+  /**
+   * Until this time, a rejected token is treated as an outage. It is 0 before the token is first accepted, and Infinity
+   * while it is being accepted.
+   */
   #tokenTrustedUntil = 0;
 
   constructor(settings: ApiSettings) {
@@ -86,7 +89,7 @@ export class ConsulApi {
    * Sends one request. After an outage, the next request goes to the next agent.
    *
    * @param path percent-encoded, without `/v1/`
-   * @throws QuorateError UNAVAILABLE if it had no effect, OUTCOME_UNKNOWN if it may have or may yet; or the signal's reason
+   * @throws QuorateError UNAVAILABLE if it had no effect, OUTCOME_UNKNOWN if it may take effect; or the abort reason
    */
   request<T>(method: "GET" | "PUT" | "DELETE", path: string, options: ApiOptions = {}): Promise<ApiResponse<T>> {
     return this.#send(options.urgent === true ? this.#pools.urgent : this.#pools.normal, method, path, options);
@@ -136,7 +139,10 @@ export class ConsulApi {
     for (const pool of Object.values(this.#pools)) pool.close();
   }
 
-  /** Queries are shared and never cancelled: the agent would count a cancelled one's connection until its wait ends. */
+  /**
+   * Blocking queries are shared and never cancelled, because the agent counts a cancelled query's connection until its
+   * wait time ends.
+   */
   #blockingQuery(path: string, query: Record<string, string>): Promise<ApiResponse<unknown>> | undefined {
     const key = JSON.stringify([this.#agent, path, query]);
     const open = this.#blockingQueries.get(key);

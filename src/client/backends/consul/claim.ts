@@ -19,7 +19,7 @@ import {
 import { ConsulSession, type SessionTerms } from "./session.ts";
 
 const LOCK_DELAY_POLL_MS = 500;
-/** Shorter holds are not watched, which saves them a connection. */
+/** A hold is watched only after this time, so that short holds do not use a connection. */
 const WATCH_AFTER_MS = 100;
 
 /** How a lock or a semaphore is stored. */
@@ -30,7 +30,7 @@ export interface Layout {
   heldBy(state: Snapshot, session: string): Entry | undefined;
   /** @throws QuorateError MISMATCH for foreign data */
   isAvailable(state: Snapshot): boolean;
-  /** Acquires, unless the state has changed. The last entry written is the holder's. */
+  /** Acquires the lock or permit, unless the state has changed. The last entry written is the holder's. */
   take(state: Snapshot, session: string, value: string): Promise<Outcome>;
   /** Removes the session's keys, so that destroying it starts no lock delay. */
   leave(session: string): Promise<void>;

@@ -14,7 +14,7 @@ import { prefixOf } from "./keys.ts";
 import { encodeValue, read, textOf, transact } from "./kv.ts";
 import { ConsulSession } from "./session.ts";
 
-/** Receipts block nobody, so they can outlast a long outage. */
+/** A receipt blocks no other client, so its TTL can be long enough to survive an outage. */
 const MIN_RECEIPT_TTL_MS = 60_000;
 const CONFLICT_PAUSE_MS = 10;
 
@@ -81,7 +81,7 @@ export class Counters {
         if (batch.unresolved.size === 0) failure = error;
         else failure = outcomeUnknown(description, error);
       }
-      // Without a failure, only updates whose callers have given up are still unsettled.
+      // Unless the batch failed, the only unsettled updates are those that were cancelled or timed out.
       for (const { result, ctx } of batch.updates) {
         if (failure !== undefined || ctx.isDone) result.reject(failure ?? outcomeUnknown(description, undefined));
       }
@@ -137,7 +137,7 @@ export class Counters {
   }
 }
 
-/** Applies the updates whose callers still wait. `report` gives them their results. */
+/** Applies the updates whose callers are still waiting. `report` delivers their results. */
 function combine(initial: bigint, updates: readonly Update[]): { value: bigint; report: () => void } {
   const previous = new Map<Update, bigint>();
   let value = initial;

@@ -56,7 +56,7 @@ export async function connect(url: string | URL, options?: ConsulOptions): Promi
     semaphore: semaphoreDrivers(api, session),
     counter: (name) => counters.driver(name),
     async close(ctx) {
-      // What cannot be removed in time expires.
+      // Anything that cannot be removed in time expires with its TTL.
       await ctx.race(Promise.allSettled([counters.close(), services.close()])).catch(() => undefined);
       api.close();
     },

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { prefixOf } from "./keys.ts";
 
-test("ordinary names are the prefixes that consul lock uses", () => {
+test("ordinary names map to the prefixes that consul lock uses", () => {
   for (const name of ["invoice/42", "Job:a b", "v1.2/.x", "{a}?b#c", "größe/锁"])
     assert.equal(prefixOf(name), `${name}/`);
 });
 
-test("what Consul would reject or normalize is escaped", () => {
+test("escapes names that Consul would reject or normalize", () => {
   const escaped = {
     ".": "~2e",
     "a/./b": "a/~2e/b",

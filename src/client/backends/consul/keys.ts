@@ -8,7 +8,7 @@ const MAX_PREFIX_LENGTH = 1_024;
  */
 const UNSAFE_CHARACTER =
   /[^ -}\u00c0-\u024f\u038e-\u03a1\u03a3-\u03ce\u0400-\u0481\u048a-\u04ff\u3041-\u3096\u30a1-\u30ff\u4e00-\u9fa5\uac00-\ud7a3]|%/gu;
-/** What path normalization would change, or key validation reject. */
+/** Matches the parts of a name that path normalization would change or key validation would reject. */
 const UNSAFE_PATH = /^[ /]|\.{2,}|(?<=^|\/)\.(?=\/|$)/g;
 
 /** Returns the prefix of a name's keys, with its final slash. */

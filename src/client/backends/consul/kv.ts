@@ -4,7 +4,7 @@ import type { OperationContext } from "../../context/operation-context.ts";
 import { leaseLost, permissionDenied } from "../../drivers/errors.ts";
 import type { ApiResponse, ConsulApi } from "./api.ts";
 
-/** Fits Consul's 512 KiB transaction after base64 encoding. */
+/** The largest value that fits in Consul's 512 KiB transaction limit after base64 encoding. */
 const MAX_VALUE_BYTES = 256 * 1024;
 
 export interface Entry {
@@ -25,14 +25,17 @@ export interface Snapshot {
 export interface Operation {
   readonly Verb: "lock" | "cas" | "delete" | "delete-cas" | "check-index" | "check-session" | "check-not-exists";
   readonly Key: string;
-  /** From `encodeValue`. */
+  /** Encoded with `encodeValue`. */
   readonly Value?: string;
   readonly Flags?: string;
   readonly Session?: string;
   readonly Index?: number;
 }
 
-/** The entries written, or why nothing was: a comparison failed, or a key is in its lock delay. */
+/**
+ * The entries written, or the reason for failure: "conflict" if a comparison failed, "delayed" if a key is in its lock
+ * delay.
+ */
 export type Outcome = readonly Entry[] | "conflict" | "delayed";
 
 interface TransactionResponse {
@@ -43,12 +46,12 @@ interface TransactionResponse {
 /** Reads a key, or all keys below it if it ends with a slash. */
 export async function read(api: ConsulApi, key: string, ctx?: OperationContext): Promise<Snapshot> {
   ctx?.throwIfDone();
-  // The request outlives the wait, so that its timeout still moves the client away from a silent agent.
+  // The request is not cancelled with `ctx`, so that its timeout still triggers a failover from an unresponsive agent.
   const response = api.request<Entry[]>("GET", pathOf(key), { query: queryOf(key), background: true });
   return snapshotOf(await (ctx?.race(response) ?? response));
 }
 
-/** As `read`, once the result may have changed since `index`. */
+/** Like `read`, but waits until the result may have changed since `index`. */
 export async function readAfter(
   api: ConsulApi,
   key: string,

@@ -2,11 +2,11 @@ import { hasCode, type OperationContext } from "../../context/operation-context.
 import { unavailable } from "../../drivers/errors.ts";
 import type { ConsulApi } from "./api.ts";
 
-/** Needs a leader and a valid token, but no permission. */
+/** A request for this path needs a leader and a valid token, but no permissions. */
 const PROBE_PATH = "session/info/00000000-0000-0000-0000-000000000000";
 const STAGGER_MS = 250;
 const RETRY_MS = 200;
-/** Failures that waiting does not fix. */
+/** Patterns of permanent failures, each with its remedy. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/HTTP request to an HTTPS server/, "use consuls://"],
   [/wrong version number|packet length too long/, "this port does not use TLS"],

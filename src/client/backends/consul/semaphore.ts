@@ -13,7 +13,7 @@ import type { SessionTerms } from "./session.ts";
 
 /** Marks a key as part of a semaphore for Consul's own clients. */
 const SEMAPHORE_FLAGS = "16210313421097356768";
-/** In one transaction. */
+/** The maximum number of operations in one Consul transaction. */
 const MAX_OPERATIONS = 64;
 
 interface HolderList {
@@ -136,7 +136,7 @@ class SemaphoreLayout implements Layout {
     return list;
   }
 
-  /** Null for foreign data. */
+  /** Parses the list of holders. Returns null if the key holds unrecognized data. */
   #list(state: Snapshot): HolderList | null {
     const entry = state.entries.get(this.#listKey);
     if (entry === undefined) return { limit: this.#permits, holders: [], index: 0 };

@@ -8,7 +8,7 @@ import { MAX_LOCK_DELAY_MS } from "./capabilities.ts";
 
 export interface SessionTerms {
   readonly ttlMs: number;
-  /** How long nobody can lock the session's keys if it ends while it holds them. */
+  /** How long the session's keys cannot be locked if the session ends while holding them. */
   readonly lockDelayMs: number;
 }
 
@@ -19,7 +19,7 @@ export class ConsulSession {
   readonly #api: ConsulApi;
   readonly #renewalTimeoutMs: number;
 
-  /** If the response is lost, the session holds nothing and expires. */
+  /** Creates a session. If the response is lost, the orphaned session holds no keys and expires. */
   static async create(
     api: ConsulApi,
     description: string,
@@ -51,7 +51,7 @@ export class ConsulSession {
         `${description}: PUT /v1/session/create returned ${status}: check that requests reach a Consul agent`,
       );
     }
-    // No lock delay could cover a later deadline.
+    // Cap the local deadline at the maximum lock delay, because no lock delay could cover a later one.
     return new ConsulSession(api, description, value.ID, { ttlMs: Math.min(ttlMs, MAX_LOCK_DELAY_MS), sentAt });
   }
 

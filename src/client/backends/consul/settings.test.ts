@@ -23,7 +23,7 @@ test("the token comes from the options, then the URL, then the environment", () 
   assert.equal(token("consul://a", { token: "" }), undefined);
 });
 
-test("invalid settings are named, and tokens are not shown", () => {
+test("errors name the invalid setting without revealing tokens", () => {
   const cases: [RegExp, ...Parameters<typeof settingsOf>][] = [
     [/10000 to/, "consul://a", { sessionTtlMs: 2_000 }, {}],
     [/lockDelayMs/, "consul://a", { lockDelayMs: 60_001 }, {}],

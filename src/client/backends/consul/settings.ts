@@ -1,4 +1,6 @@
-/** Connection settings from the options, then the URL, then the environment variables of Consul's own tools. */
+/**
+ * Resolves connection settings from the options, then the URL, then the environment variables of Consul's own tools.
+ */
 import type { AgentOptions } from "node:https";
 import { QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";

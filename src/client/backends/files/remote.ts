@@ -1,4 +1,4 @@
-/** What the HTTP-based storages share: options, timeouts, errors and resumable downloads. */
+/** Code shared by the HTTP-based storages: options, timeouts, errors and resumable downloads. */
 import type { AgentOptions } from "node:https";
 import type { Readable } from "node:stream";
 import { setImmediate as nextIteration } from "node:timers/promises";
@@ -55,7 +55,10 @@ export function protocolRemedy(error: unknown): string | undefined {
   return PROTOCOL_REMEDIES.find(([symptom]) => symptom.test(reasonOf(error)))?.[1];
 }
 
-/** A host with several addresses fails with an AggregateError, which has only a code. */
+/**
+ * Describes a connection error. A host with several addresses fails with an AggregateError, which has a code but no
+ * message.
+ */
 export function reasonOf(error: unknown): string {
   const { message, code } = error as Partial<NodeJS.ErrnoException>;
   return message?.trim() || String(code ?? error);
@@ -82,12 +85,15 @@ export function storageError(
   return new QuorateError(code, STATUSES[code], message, { cause });
 }
 
-/** Ends when the caller's signal aborts. */
+/** Returns a context that ends when the caller's signal aborts. */
 export function contextOf({ signal }: StorageCall): OperationContext {
   return new OperationContext(nodeClock, signal && { signal });
 }
 
-/** Awaits a step that depends on the server alone. Time spent on a slow source or reader must not count. */
+/**
+ * Awaits a step that depends only on the server, with a timeout. Time spent on a slow source or reader must not count
+ * towards it.
+ */
 export async function fromServer<T>(step: Promise<T>, timeoutMs: number, ctx: OperationContext): Promise<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   const expire = (): void => reject(new Error(`no response within ${timeoutMs} ms`));
@@ -110,7 +116,9 @@ export interface Download {
 
 const ATTEMPTS_WITHOUT_PROGRESS = 2;
 
-/** Resumes after a broken connection: servers and proxies disconnect a reader that pauses. */
+/**
+ * Downloads an object, resuming after a broken connection, because servers and proxies disconnect a reader that pauses.
+ */
 export async function* download(source: Download, options: StorageRead): AsyncGenerator<Uint8Array> {
   using ctx = contextOf(options);
   let offset = options.start ?? 0;

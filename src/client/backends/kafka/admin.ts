@@ -8,11 +8,14 @@ import { isKafkaError } from "./errors.ts";
 import { READ_COMMITTED } from "./requests.ts";
 
 export interface TopicSpec {
-  /** `locateTopic` and `ensureTopic` replace it with `fallbackName` if the topic is stored under that. */
+  /**
+   * The topic's name in Kafka. `locateTopic` and `ensureTopic` replace it with `fallbackName` if the topic is stored
+   * under that name.
+   */
   name: string;
-  /** Kafka refuses to create `a_b` if `a.b` exists. */
+  /** An alternative name for collisions: Kafka refuses to create `a_b` if `a.b` exists. */
   readonly fallbackName?: string;
-  /** If undefined, an existing topic may have any number. */
+  /** If undefined, an existing topic may have any number of partitions. */
   readonly partitions: number | undefined;
   readonly replicationFactor: number | undefined;
   /** Applies only to a new topic. */
@@ -36,7 +39,7 @@ export async function countPartitions(cluster: Cluster, topic: string): Promise<
   }
 }
 
-/** As `countPartitions`, under either of the topic's names. */
+/** Like `countPartitions`, but looks under both of the topic's names. */
 export async function locateTopic(cluster: Cluster, spec: TopicSpec): Promise<number> {
   const count = await countPartitions(cluster, spec.name);
   if (count > 0 || spec.fallbackName === undefined) return count;
@@ -101,7 +104,9 @@ export async function deleteTopic(cluster: Cluster, name: string): Promise<void>
   if ((await countPartitions(cluster, name)) > 0) throw unavailable(`the topic ${name} is still being deleted`);
 }
 
-/** Distinguishes a topic from a deleted one of the same name. Null if it does not exist. */
+/**
+ * Returns the ID that distinguishes a topic from a deleted one of the same name, or null if the topic does not exist.
+ */
 export async function topicId(cluster: Cluster, name: string): Promise<string | null> {
   const [topic] = (await cluster.any(cluster.peer.metadataV10.api, [name], false)).topics;
   if (!topic?.errorCode) return topic?.topicId ?? null;
@@ -110,7 +115,7 @@ export async function topicId(cluster: Cluster, name: string): Promise<string | 
   throw error;
 }
 
-/** The topic's limit for a batch. Kafka's default if this user may not read the configuration. */
+/** Returns the topic's batch size limit, or Kafka's default if this user may not read the configuration. */
 export async function maxBatchBytes(cluster: Cluster, topic: string): Promise<number> {
   const { describeConfigsV2, ConfigResourceTypes } = cluster.peer;
   const resource = {

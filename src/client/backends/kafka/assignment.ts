@@ -14,9 +14,12 @@ const WINDOW_BYTES = 16 * 2 ** 20;
 const HEARTBEAT_MS = 500;
 const COMMIT_DELAY_MS = 50;
 const METADATA_POLL_MS = 1_000;
-/** Kafka expires the idle offset of the replay topic, because the group does not subscribe to it. */
+/**
+ * How often offsets are committed again. Kafka would expire the replay topic's idle offset, because the group does not
+ * subscribe to that topic.
+ */
 const RECOMMIT_MS = 3_600_000;
-/** Messages are given up this far into the session timeout, before the coordinator can reassign them. */
+/** Held messages are aborted after this fraction of the session timeout, before the coordinator can reassign them. */
 const SAFE_FRACTION = 0.9;
 
 export class Assignment {

@@ -68,7 +68,7 @@ export class Client implements KafkaClient {
     return this.close();
   }
 
-  /** Topic objects with equal settings share a producer, and with it batches and order. */
+  /** Topic objects with equal settings share a producer, so their records are batched together and stay in order. */
   #producer(spec: TopicSpec): Producer {
     const key = JSON.stringify(spec);
     const producer = this.#producers.get(key) ?? new Producer(this.#context.cluster, spec);

@@ -24,7 +24,7 @@ export type Leaders = readonly (Broker | undefined)[];
 
 export class Cluster {
   readonly peer: Peer;
-  /** For requests that do not block. */
+  /** The shared connections, for requests that do not block. */
   readonly control: Connections;
   readonly producing: Connections;
   readonly #closing = new AbortController();
@@ -45,7 +45,7 @@ export class Cluster {
     this.producing = this.connections();
   }
 
-  /** New connections for requests that block for up to `blockMs`. The caller closes them. */
+  /** Creates connections for requests that block for up to `blockMs`. The caller must close them. */
   connections(blockMs: number = BROKER_TIMEOUT_MS): Connections {
     return new Connections(this.peer, { ...this.#options, requestTimeout: blockMs + NETWORK_MARGIN_MS });
   }
@@ -83,7 +83,7 @@ export class Cluster {
     }
   }
 
-  /** Sends a request that every broker can serve. */
+  /** Sends a request to any available broker. */
   async any<Args extends unknown[], Response>(api: API<Args, Response>, ...args: NoInfer<Args>): Promise<Response> {
     this.#responsive ??= await this.#firstToRespond();
     try {

@@ -68,7 +68,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     this.#running = this.#run();
   }
 
-  /** Unused messages stay in their windows, so no commit includes them. */
+  /** Undelivered messages stay in their windows, so no commit includes them. */
   protected stop(): Promise<void> {
     return Promise.resolve();
   }
@@ -152,7 +152,10 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     }
   }
 
-  /** The timer finds free capacity only if handlers are waiting for something, so fast ones never cause a deep search. */
+  /**
+   * Schedules a deep search. The timer finds free capacity only if handlers are waiting for something, so fast handlers
+   * never trigger one.
+   */
   #searchLater(): void {
     if (this.#isSearchDue) return;
     this.#isSearchDue = true;
@@ -195,7 +198,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     if (entry.attempts >= this.#group.attempts)
       return this.#deadLetter(taken, `not acknowledged after ${entry.attempts} attempts`);
     if (how.delayMs <= 0) return window.requeue(entry);
-    // Unlike a single timer, a wait can be longer than 24 days.
+    // Unlike a single timer, an `OperationContext` can wait longer than 24 days.
     const delayCtx = new OperationContext(nodeClock, { timeoutMs: how.delayMs }, assignment.lifetimeCtx);
     delayCtx.onEnd(() => {
       delayCtx[Symbol.dispose]();

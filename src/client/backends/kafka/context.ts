@@ -4,7 +4,7 @@ import type { TopicSpec } from "./admin.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Producer } from "./producer.ts";
 
-/** What the topics of one client share. */
+/** The state shared by the topics of one client. */
 export interface ClientContext {
   readonly cluster: Cluster;
   readonly sessionTtlMs: number;

@@ -17,7 +17,7 @@ export interface Position {
 export interface Joined {
   readonly generation: number;
   readonly partitions: readonly number[];
-  /** The group leader granted this member's request for all partitions. */
+  /** Whether the group leader granted this member's request for all partitions. */
   readonly exclusive: boolean;
   /** The session timeout started no earlier than this. */
   readonly at: number;
@@ -27,7 +27,10 @@ export interface Joined {
 export const NOT_A_MEMBER = -1;
 /** User data in a subscription: requests all partitions of its topic. */
 const EXCLUSIVE = Buffer.from("quorate-exclusive");
-/** User data in an assignment. It differs from the request, which a librdkafka leader echoes. */
+/**
+ * User data in an assignment that grants the request. It differs from `EXCLUSIVE`, because a librdkafka leader echoes
+ * the subscription's data.
+ */
 const GRANTED = Buffer.from("quorate-granted");
 const NO_DATA = Buffer.alloc(0);
 const LEAVE_TIMEOUT_MS = 2_000;
@@ -98,7 +101,7 @@ export class Coordinator implements Disposable {
     await ctx.race(left).catch(() => undefined);
   }
 
-  /** The committed offsets of those partitions that have one. */
+  /** Returns the committed offsets, omitting partitions that have none. */
   async committed(name: string, partitions: readonly number[]): Promise<Map<number, number>> {
     const request = { groupId: this.#group, topics: [{ name, partitionIndexes: [...partitions] }] };
     const response = await this.#send(this.#cluster.peer.offsetFetchV5.api, [request], false);

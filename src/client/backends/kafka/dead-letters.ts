@@ -16,7 +16,7 @@ import { NO_HEADERS, type StoredRecord } from "./records.ts";
 import { fetchRecords } from "./requests.ts";
 
 const SCAN_BYTES = 256 * 1024;
-/** An older index is rebuilt, because compaction may have removed tombstones that it has not read. */
+/** An index older than this is rebuilt, because compaction may have removed tombstones that it has not read. */
 const INDEX_MAX_AGE_MS = 3_600_000;
 
 interface Index {

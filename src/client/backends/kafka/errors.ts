@@ -1,4 +1,4 @@
-/** Translates Kafka's error codes and the peer's exceptions. `UNAVAILABLE` marks the errors that a retry can fix. */
+/** Translates Kafka's error codes and the exceptions of `@platformatic/kafka`. `UNAVAILABLE` marks retryable errors. */
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../drivers/errors.ts";
@@ -63,7 +63,7 @@ export function fromConnection(error: unknown, address: string): QuorateError {
   const why = messageOf(root ?? error)
     .trim()
     .replace(/\.$/, "");
-  // The peer also reports a connection that breaks during the handshake as an authentication error.
+  // The library also reports a connection that breaks during the handshake as an authentication error.
   if (root?.code === "PLT_KFK_AUTHENTICATION" || root?.apiId?.includes("SASL")) {
     const remedy = "check the username, password and mechanism, and that this listener uses SASL";
     return authFailed(`Kafka at ${address} rejected the login: ${why}; ${remedy}`);

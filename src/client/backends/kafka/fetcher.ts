@@ -1,4 +1,7 @@
-/** Keeps the readers of one topic supplied, with one fetch in flight per broker. Full readers are left out. */
+/**
+ * Fetches records for the readers of one topic, with one fetch in flight per broker. Readers with full buffers are
+ * skipped.
+ */
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import type { TopicLoss } from "../../work/topics/topic-consumer.ts";
@@ -110,7 +113,10 @@ export class Fetcher {
     if (failure !== null) throw failure;
   }
 
-  /** Retention has passed the reader, or the log was truncated. Restarting at the oldest record skips nothing more. */
+  /**
+   * Handles an out-of-range offset, after retention deleted unread records or the log was truncated. Restarts at the
+   * oldest record, so that no more are skipped.
+   */
   async #reset(reader: PartitionReader): Promise<void> {
     const { partition, fetchOffset } = reader;
     const offsetAt = async (time: number): Promise<number> =>

@@ -9,7 +9,7 @@ import { Coordinator, indexes, NOT_A_MEMBER, type Position } from "./coordinator
 import { failedPrecondition, isRebalance } from "./errors.ts";
 import { parseOffset } from "./layout.ts";
 
-/** Checks what can be checked without a broker. */
+/** Validates a start position as far as possible without contacting a broker. */
 export function checkPosition(from: TopicFrom, call: string): void {
   if (typeof from === "string") return;
   if (Object.keys(from).length !== 1) throw invalidArgument(`${call}: a position needs exactly one of time and offset`);
@@ -61,7 +61,10 @@ export class GroupOffsets implements AsyncDisposable {
     this.#coordinator[Symbol.dispose]();
   }
 
-  /** Only members may commit for an active group. In that case this joins and takes all partitions until disposal. */
+  /**
+   * Commits offsets. Only members may commit for an active group, so in that case this joins the group and holds all
+   * partitions until disposal.
+   */
   #commit(positions: readonly Position[], isNeeded?: () => Promise<boolean>): Promise<void> {
     let isActive = false;
     return this.#group.cluster.retry(this.#ctx, async () => {

@@ -7,7 +7,7 @@ test("ordinary names are unchanged", () => {
   assert.equal(groupId("search / 日本語"), "search / 日本語");
 });
 
-test("other names become legal topics that collide with nothing", () => {
+test("other names map to valid topic names without collisions", () => {
   const auxiliary = [
     derivedName("dead", "a.b", "c"),
     derivedName("dead", "a", "b.c"),

@@ -1,4 +1,7 @@
-/** The record of a dead letter: the original value and headers, followed by one header with the rest as JSON. */
+/**
+ * The record format of a dead letter: the original value and headers, followed by one header with the other details as
+ * JSON.
+ */
 import { damaged } from "./errors.ts";
 import { formatOffset, parseOffset } from "./layout.ts";
 import type { KafkaRecord, StoredRecord } from "./records.ts";
@@ -10,7 +13,7 @@ const MAX_REASON_LENGTH = 4_096;
 export interface Original {
   readonly partition: number;
   readonly record: StoredRecord;
-  /** Its offset in the replay topic, if it came from there. */
+  /** The message's offset in the replay topic, if it was read from that topic. */
   readonly replay?: number;
 }
 

@@ -17,7 +17,7 @@ const SEQUENCES = 2 ** 31;
 export interface Outgoing {
   readonly record: KafkaRecord;
   readonly size: number;
-  /** By the monotonic clock. */
+  /** In monotonic clock time. */
   readonly deadline: number;
   state: "queued" | "sent" | "cancelled";
   /** Position among the records of one call, which share `resolve` and `reject`. */
@@ -30,16 +30,16 @@ export class PartitionWriter {
   readonly partition: number;
   /** Null until the producer assigns one. */
   producerId: bigint | null = null;
-  /** A request is in flight, or the backoff after one. */
+  /** True while a request is in flight, and during the backoff after a failed one. */
   busy = false;
-  /** An earlier attempt may have stored the current batch. */
+  /** True if an earlier attempt may have stored the current batch. */
   maybeStored = false;
   #queue: Outgoing[] = [];
   #batch: Outgoing[] = [];
   #bytes: Buffer | null = null;
   #epoch = 0;
   #sequence = 0;
-  /** Halved when the broker refuses a batch, until the invalid record is alone. */
+  /** Halved whenever the broker rejects a batch, until the invalid record is isolated. */
   #maxRecords = Infinity;
 
   constructor(partition: number) {

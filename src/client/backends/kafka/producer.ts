@@ -16,7 +16,7 @@ import { produce } from "./requests.ts";
 
 const BATCH_BYTES = 256 * 1024;
 const REQUEST_BYTES = 4 * 2 ** 20;
-/** Records without a key move to the next partition after this much. */
+/** Records without a key switch to the next partition after this many bytes. */
 const STICKY_BYTES = 16 * 1024;
 /** The retryable errors that a broker returns only before it appends a batch. */
 const BEFORE_APPEND = ["NOT_ENOUGH_REPLICAS", "CORRUPT_MESSAGE"];

@@ -1,6 +1,6 @@
 /**
- * Record batches, format version 2. The peer decompresses and decodes a whole response at once, which has no memory
- * bound; here, one batch is decompressed and one record is decoded at a time.
+ * Encodes and decodes record batches, format version 2. `@platformatic/kafka` decompresses and decodes a whole response
+ * at once, with unbounded memory use. This module decompresses one batch and decodes one record at a time.
  */
 import { damaged } from "./errors.ts";
 import type { Peer } from "./peer.ts";
@@ -119,7 +119,7 @@ export function* decodeBatch(
 }
 
 function checksum(peer: Peer, batch: Buffer): number {
-  // The peer would copy a plain buffer first.
+  // Pass the library's own buffer type, because it would copy a plain buffer first.
   return peer.crc32c(peer.Writer.create().append(batch.subarray(AT.attributes)).dynamicBuffer);
 }
 

@@ -1,4 +1,4 @@
-/** The public types. They do not refer to the peer's. */
+/** The public types of the Kafka backend. They do not depend on the types of `@platformatic/kafka`. */
 import type { TlsOptions } from "../../connection/grpc/options.ts";
 import type { BackendOptions } from "../../drivers/connect.ts";
 import type { Codec, Encoded } from "../../kv/codec.ts";
@@ -18,7 +18,9 @@ import type { TopicGroupOptions } from "../../work/topics/topic-group.ts";
 
 /** Options of `connect`. They override the URL. */
 export interface KafkaOptions extends BackendOptions {
-  /** How long a silent consumer keeps its partitions, in ms. Default 10 s. Brokers usually require at least 6 s. */
+  /**
+   * How long an unresponsive consumer keeps its partitions, in ms. Default 10 s. Brokers usually require at least 6 s.
+   */
   readonly sessionTtlMs?: number;
   /** Enables TLS, as `kafkas://` does. */
   readonly tls?: TlsOptions;

@@ -26,7 +26,7 @@ export class Window {
   #oldest: Entry | null = null;
   #newest: Entry | null = null;
   #bytes = 0;
-  /** Records that wait for their key, not counting those from before the last deep search. */
+  /** The number of records waiting for a busy key, excluding those read before the last deep search. */
   #passed = 0;
 
   constructor(reader: PartitionReader, budget: Budget) {
@@ -44,11 +44,12 @@ export class Window {
     return this.#passed >= LOOKAHEAD;
   }
 
-  /** @param deep passes any number of records with busy keys, within the budget */
+  /** @param deep if true, skips any number of records with busy keys, within the memory budget */
   take(deep: boolean): Entry | undefined {
     if (this.#ready.length > 0) return this.#ready.shift();
     if (deep) this.#passed = 0;
-    // No window grows beyond what is still free, so a blocked partition leaves capacity for the others.
+    // A window grows only while it is smaller than the remaining budget, so a blocked partition leaves capacity for the
+    // others.
     while (this.#oldest === null || (this.#bytes < this.#budget.freeBytes && !this.isAtLookahead)) {
       const record = this.reader.read();
       if (record === undefined) break;

@@ -1,4 +1,7 @@
-/** The check of `connect`. Without it, a missing `update` or `watch` would show only once a lock is held or contended. */
+/**
+ * The permission check that `connect` runs. Without it, a missing `update` or `watch` permission would surface only
+ * once a lock is held or contended.
+ */
 
 import { hasCode } from "../../context/operation-context.ts";
 import { permissionDenied } from "../../drivers/errors.ts";

@@ -66,7 +66,10 @@ export class Api {
     return { object: object as T, date: Date.parse(response.headers.date ?? "") };
   }
 
-  /** Yields the events of one object until the server ends the watch. Of events that arrive together, only the last. */
+  /**
+   * Yields the events of one object until the server ends the watch. If several events arrive together, yields only the
+   * last.
+   */
   async *watch<T>(query: string, signal: AbortSignal): AsyncGenerator<WatchEvent<T>> {
     const path = `${query}&watch=true&timeoutSeconds=${WATCH_SECONDS}`;
     const timeoutMs = WATCH_SECONDS * 1_000 + REQUEST_TIMEOUT_MS;

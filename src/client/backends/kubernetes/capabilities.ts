@@ -1,6 +1,6 @@
 import type { Capabilities } from "../../coordination/capabilities.ts";
 
-/** Allows for the watch event of the last renewal, and for the requests that take the Lease over. */
+/** Extra time for the watch event of the last renewal to arrive, and for the requests that take over the Lease. */
 const TAKEOVER_DELAY_MS = 1_000;
 
 /** The `leaseDurationSeconds` for a TTL. */

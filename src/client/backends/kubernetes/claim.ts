@@ -31,7 +31,7 @@ export class LeaseClaim implements LeaderClaim {
   readonly #clockOffset = Date.now() - nodeClock.now();
   /** The result of the last successful write, which saves a read before the next. */
   #written: LeaseObject | null = null;
-  /** What an acquiring write with an unknown outcome was based on. */
+  /** The Lease that an acquiring write was based on, if the outcome of that write is unknown. */
   #unconfirmed: LeaseObject | null = null;
   #fence = 0n;
 

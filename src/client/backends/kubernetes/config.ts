@@ -16,7 +16,7 @@ const SERVICE_ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount";
 const UNSUPPORTED_USER_FIELDS = ["as-groups", "as-uid", "as-user-extra"];
 
 export interface ClusterConfig {
-  /** For messages: `context "prod" of /home/a/.kube/config`. */
+  /** The origin of this configuration, for error messages, such as `context "prod" of /home/a/.kube/config`. */
   readonly source: string;
   readonly cluster: Cluster;
   readonly user: User;
@@ -155,7 +155,7 @@ function select(files: readonly ConfigFile[], wanted: string | undefined): Clust
   };
 }
 
-/** Adds what the library omits: the plugin's input, and the resolution of a command relative to the kubeconfig. */
+/** Adds what the library omits: the plugin's input, and resolving its command relative to the kubeconfig. */
 function completePlugin(plugin: ExecPlugin, folder: string, cluster: Cluster): ExecPlugin {
   const { apiVersion, command = "", env, provideClusterInfo } = plugin;
   const info = { server: cluster.server, "certificate-authority-data": cluster.caData };

@@ -2,7 +2,7 @@
  * Decides when a holder has expired; Kubernetes itself never expires a Lease.
  *
  * As in client-go, a holder expires once this client has seen the same record for its whole duration. A short-lived
- * process never looks for that long, so a holder also expires when two independent wall-clock measures agree: the server's
+ * process never watches that long, so a holder also expires when two independent wall-clock measures agree: the server's
  * time since it stored the record, and this machine's time since `renewTime`. One wrong clock cannot shorten a lease.
  */
 import type { HolderRecord } from "./layout.ts";

@@ -61,12 +61,15 @@ export function leaseNameOf(name: string): string {
   return `${words.join("-").toLowerCase()}.q-${createHash("sha256").update(name).digest("hex").slice(0, 40)}`;
 }
 
-/** Stands for a Lease that does not exist. */
+/** Returns a placeholder for a Lease that does not exist. */
 export function absentLease(name: string, primitive: Primitive): LeaseObject {
   return { metadata: { name, labels: { [CREATED_FOR]: primitive } } };
 }
 
-/** Lock names are often used once, so their Leases are deleted. Those of elections and other programs are kept. */
+/**
+ * Whether the Lease can be deleted on release. Lock names are often used once, so their Leases are deleted. Leases of
+ * elections and of other applications are kept.
+ */
 export function isDisposable({ metadata, spec }: LeaseObject): boolean {
   return !spec?.holderIdentity && metadata.labels?.[CREATED_FOR] === "lock" && !metadata.finalizers?.length;
 }

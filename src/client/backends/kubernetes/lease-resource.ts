@@ -18,7 +18,7 @@ import {
 /** Prevents a busy loop if a proxy ends every watch at once. */
 const REWATCH_DELAY_MS = 200;
 
-/** What all locks and elections of a client share. */
+/** The state shared by all locks and elections of a client. */
 export interface LeaseContext {
   readonly api: Api;
   readonly namespace: string;
@@ -27,7 +27,7 @@ export interface LeaseContext {
 
 export interface LeaseState {
   readonly lease: LeaseObject;
-  /** Null if there is none, or it has expired. */
+  /** Null if the Lease has no holder or the holder has expired. */
   readonly holder: Holder | null;
   /** The monotonic time at which `holder` expires unless it renews. */
   readonly expiresAt: number;
@@ -68,7 +68,8 @@ export class LeaseResource {
 
   /** Yields the current state, and again after each change and when the holder expires. Never returns. */
   async *follow(ctx: OperationContext): AsyncGenerator<LeaseState> {
-    // The version of a list is recent enough to watch from. That of an idle Lease may not be.
+    // Start from a list, whose resource version is recent enough to watch from. The version of an idle Lease may be too
+    // old.
     const query = `${this.#collection}?fieldSelector=metadata.name%3D${this.#name}`;
     for (;;) {
       const sentAt = nodeClock.now();
@@ -102,7 +103,7 @@ export class LeaseResource {
       return true;
     } catch (error) {
       if (hasCode(error, "CONFLICT", "KEY_NOT_FOUND")) return false;
-      // Just after a connection failure, a refusal is the cause of a retryable error.
+      // Just after a connection failure, a permission error arrives as the cause of a retryable error.
       if (!hasCode(error, "PERMISSION_DENIED") && !hasCode((error as Error).cause, "PERMISSION_DENIED")) throw error;
       const isStored = (await this.write(lease, signal)) !== null;
       warnOnce(
@@ -113,7 +114,10 @@ export class LeaseResource {
     }
   }
 
-  /** Ends with the watch, or when the holder is due to expire: only a read can tell that from a stalled watch. */
+  /**
+   * Ends with the watch, or when the holder is due to expire, because only a fresh read can distinguish expiry from a
+   * stalled watch.
+   */
   async *#changes(query: string, initial: LeaseState, ctx: OperationContext): AsyncGenerator<LeaseState> {
     const stop = new AbortController();
     const events = this.#api.watch<LeaseObject>(query, stop.signal);

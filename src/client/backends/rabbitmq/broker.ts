@@ -44,13 +44,13 @@ export class Broker {
     return this.#closed !== null;
   }
 
-  /** The wait of a new call by the application. @throws QuorateError `CLOSED` */
+  /** Returns the context for a new call by the application. @throws QuorateError `CLOSED` */
   callContext(description: string, options?: CallOptions): OperationContext {
     if (this.isClosing) throw clientClosed();
     return this.context(description, options);
   }
 
-  /** A wait that ends when the client has disconnected. */
+  /** Returns a context that ends when the client has disconnected. */
   context(description: string, options?: CallOptions): OperationContext {
     return new OperationContext(nodeClock, tryOnceIfZeroTimeout({ ...options, label: description }), this.#lifetimeCtx);
   }

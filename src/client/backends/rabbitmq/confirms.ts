@@ -17,7 +17,7 @@ export interface Outcome {
 
 interface Pending extends Outcome {
   readonly batch: Batch;
-  /** By position in `batch.indexes`. */
+  /** The state of each message, by position in `batch.indexes`. */
   readonly states: ("sent" | "returned" | "confirmed")[];
   unconfirmed: number;
   readonly resolve: (outcome: Outcome) => void;
@@ -43,7 +43,7 @@ export class Confirms {
     }, timeoutMs).unref();
     channel.on("return", (raw: Message) => this.#markReturned(raw));
     channel.on("error", (error: Error) => this.#fail(error));
-    // Before amqplib's listener, which reports a closed channel in the same way as a rejection.
+    // Run before amqplib's listener, which reports a closed channel in the same way as a rejection.
     channel.prependListener("close", () => this.#fail(new Error("the connection to RabbitMQ was lost")));
   }
 
@@ -97,7 +97,10 @@ export class Confirms {
     pending.resolve(pending);
   }
 
-  /** A return precedes its confirmation but has no sequence number. Marking every match can duplicate, but not lose. */
+  /**
+   * Marks the messages that match a returned one. A return precedes its confirmation but has no sequence number, so
+   * every match is marked. This can duplicate a message but never lose one.
+   */
   #markReturned(raw: Message): void {
     for (const { batch, states } of this.#pending.keys()) {
       batch.indexes.forEach((index, position) => {

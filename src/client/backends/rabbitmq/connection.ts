@@ -10,7 +10,7 @@ export class Connection {
   readonly #model: ChannelModel;
   readonly #socket: AbortController;
 
-  /** @param socket destroys the socket */
+  /** @param socket aborting this controller destroys the socket */
   constructor(model: ChannelModel, socket: AbortController) {
     this.#model = model;
     this.#socket = socket;

@@ -19,14 +19,17 @@ export interface ConsumerSettings<T> {
   readonly codec: Codec<never, T>;
   readonly attempts: number;
   readonly prefetch: number;
-  /** Whether a last attempt after a crash runs alone. A caller of `receive` may need more messages before it settles. */
+  /**
+   * Whether a message's last attempt after a crash runs in isolation. A caller of `receive` may need more messages
+   * before it settles one, so it cannot isolate.
+   */
   readonly isolates: boolean;
 }
 
 export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
   readonly #context: QueueContext;
   readonly #settings: ConsumerSettings<T>;
-  /** Messages on their way back to the queue or to its dead letters. */
+  /** The operations in flight that move a message back to the queue or to the dead-letter queue. */
   readonly #moves = new Set<Promise<void>>();
   #subscription: Subscription | null = null;
   #prefetch: number;
@@ -126,7 +129,10 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
     subscription.resize(this.#prefetch);
   }
 
-  /** A crash costs every prefetched message an attempt, so a poison message would take the others with it. */
+  /**
+   * Runs a message alone. A crash costs every prefetched message an attempt, so a poison message would otherwise get
+   * the others dead-lettered too.
+   */
   async #isolate(message: RabbitMessage<T>): Promise<void> {
     const { subscription } = message.delivered;
     this.#isolated = message;

@@ -11,7 +11,7 @@ import type { Layout } from "./layout.ts";
 import type { Topology } from "./topology.ts";
 
 const RETURN_POLL_MS = 10;
-/** Bounded, because a native consumer may take the returned messages. */
+/** Limits the polling for returned messages, because a native consumer may take them. */
 const RETURN_POLLS = 300;
 
 /** Both "stop" and "remove" end the scan. */
@@ -49,7 +49,8 @@ export class DeadLetterScanner {
     } catch (error) {
       throw requestError(this.description, error);
     } finally {
-      // Also releases a lock that is granted after the caller gave up. A lost connection releases it by itself.
+      // This also releases a lock that is granted after the caller gave up. If the connection is lost, the broker
+      // releases it.
       await locking?.then((owner) => owner.withChannel((channel) => channel.deleteQueue(lock))).catch(() => undefined);
     }
   }

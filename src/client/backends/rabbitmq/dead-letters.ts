@@ -11,7 +11,7 @@ import type { QueueContext } from "./context.ts";
 import { letterOf, requeuedProperties } from "./properties.ts";
 
 const PAGE_BYTES = 32 * 2 ** 20;
-/** Approximate memory of a letter, apart from its value and reason. */
+/** The approximate memory used by a dead letter, excluding its value and reason. */
 const LETTER_BYTES = 256;
 
 export class RabbitDeadLetters<T> implements DeadLetterQueue<QueueDeadLetter<T>> {

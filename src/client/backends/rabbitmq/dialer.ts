@@ -27,7 +27,7 @@ const SYNTAX: UrlSyntax = {
 const FRAME_BYTES = 131_072;
 
 export class Dialer {
-  /** For messages. */
+  /** The broker's address, for error messages. */
   readonly target: string;
   readonly #hosts: UrlHost[];
   readonly #vhost: string;

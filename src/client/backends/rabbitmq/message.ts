@@ -80,10 +80,11 @@ export async function move(delivered: Delivered, route: Route, properties: Optio
         throw error;
       }
       if (hasCode(error, "QUEUE_FULL") && route === context.layout.toMain && raw.fields.redelivered) {
-        // Requeueing it again and again could reach a delivery limit. A delay level keeps it until there is capacity.
+        // Requeueing the message repeatedly could reach a delivery limit, so park it in a delay queue until there is
+        // capacity.
         return await move(delivered, context.layout.route("message.retry", 1), properties);
       }
-      // If the broker takes no copy, it can still requeue or dead-letter the original.
+      // If the broker does not accept a copy, it can still requeue or dead-letter the original.
       const requeue = route !== context.layout.toDead;
       if (!hasCode(error, "QUEUE_FULL", "INVALID_ARGUMENT") || !(requeue || context.topology.keepsRejected))
         throw error;

@@ -10,7 +10,7 @@ const ATTEMPTS = "quorate-attempts";
 const INTERRUPTED = "quorate-interrupted";
 const REASON = "quorate-reason";
 const DEAD_AT = "quorate-dead-at";
-/** Ours, and those that the broker writes or routes by. */
+/** Matches Quorate's own headers, and those that the broker writes or routes by. */
 const RESERVED = /^(?:quorate-|x-(?:first|last)-death-|(?:x-death|x-delivery-count|x-acquired-count|B?CC)$)/;
 /** amqplib encodes at most 64 KiB of headers, and a dead letter adds its reason. */
 const MAX_HEADER_BYTES = 48 * 1024;
@@ -33,7 +33,10 @@ export function checkHeaders(call: string, given: Readonly<Record<string, string
   throw invalidArgument(`${call}: headers are ${size} bytes, limit is ${MAX_HEADER_BYTES}; move data to the body`);
 }
 
-/** Reused within a millisecond: amqplib makes each table a prototype, which is slow for a new object. */
+/**
+ * The last header table, reused within a millisecond. amqplib uses each table as a prototype, which is slow for a new
+ * object.
+ */
 let latest: { headers: object; now: number; table: object } | undefined;
 
 export function newProperties(messageId: string, headers: object): Options.Publish {
@@ -44,7 +47,7 @@ export function newProperties(messageId: string, headers: object): Options.Publi
   return { persistent: true, mandatory: true, messageId, headers: latest.table };
 }
 
-/** For a copy that has used `attempts`. */
+/** Returns the properties for a republished copy of a message that has used `attempts` attempts. */
 export function requeuedProperties(raw: Message, attempts: number, interrupted = false): Options.Publish {
   return copyProperties(raw, { [ATTEMPTS]: attempts, [INTERRUPTED]: interrupted || undefined });
 }
@@ -74,7 +77,7 @@ export function sentAtOf(raw: Message): number {
 }
 
 export function attemptOf(raw: Message): number {
-  // On a first delivery, a count is one that a publisher copied. Classic queues keep no count.
+  // On a first delivery, any count header was copied by a publisher and is ignored. Classic queues keep no count.
   const returns = raw.fields.redelivered ? (numberIn(raw, "x-delivery-count") ?? 1) : 0;
   return (numberIn(raw, ATTEMPTS) ?? 0) + returns + 1;
 }

@@ -1,4 +1,6 @@
-/** Publishes the messages of one queue in order. A message is resent only if the broker said that it was not stored. */
+/**
+ * Publishes the messages of one queue in order. A message is resent only if the broker reported that it was not stored.
+ */
 
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
@@ -16,7 +18,7 @@ export class Publisher {
   readonly #description: string;
   #confirms: Confirms | null = null;
   #opening: Promise<Confirms> | null = null;
-  /** By number of delay levels. Waiting sends share one, so they resume in order. */
+  /** Preparations in progress, by number of delay levels. Waiting sends share one promise, so they resume in order. */
   readonly #preparing = new Map<number, Promise<void>>();
 
   constructor(broker: Broker, topology: Topology, description: string) {
@@ -30,7 +32,7 @@ export class Publisher {
     if ((await this.offer(batch, ctx)).length > 0) throw publishRejected(this.#description);
   }
 
-  /** As `publish`, but returns the indexes of the messages that the broker rejected. */
+  /** Like `publish`, but returns the indexes of the messages that the broker rejected. */
   async offer(batch: Batch, ctx: OperationContext): Promise<number[]> {
     const { levels } = batch.route;
     const rejected: number[] = [];

@@ -30,7 +30,7 @@ import type { QueueContext } from "./context.ts";
 import { RabbitDeadLetters } from "./dead-letters.ts";
 import { checkHeaders, newProperties } from "./properties.ts";
 
-/** Of one `sendAll`: the second is written while the first is being confirmed. */
+/** The limit per `sendAll` call: the second batch is written while the first is being confirmed. */
 const BATCHES_IN_FLIGHT = 2;
 
 export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {

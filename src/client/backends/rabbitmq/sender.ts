@@ -17,7 +17,7 @@ export class Sender {
   readonly #description: string;
   #admitted = 0;
   #finished = 0;
-  /** Adding `#admitted` gives the estimated length. */
+  /** The estimated queue length is this value plus `#admitted`. */
   #baseline = 0;
   #countedAt = -Infinity;
   #counting: Promise<void> | null = null;

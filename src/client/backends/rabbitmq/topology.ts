@@ -61,13 +61,16 @@ export class Topology {
 
   /** Declares nothing: a missing queue is empty. */
   async counts(): Promise<MessageCounts> {
-    // Against the flow of messages, so that none is counted twice.
+    // Count the queues in the opposite direction to the message flow, so that no message is counted twice.
     const dead = (await this.count(this.#layout.dead)) ?? 0;
     const ready = (await this.count(this.#layout.main)) ?? 0;
     return { ready, delayed: await this.#countDelayed(Infinity), dead };
   }
 
-  /** Ready and delayed messages, for polling. Rarely looks for new levels, as the broker logs each missing queue. */
+  /**
+   * Counts ready and delayed messages, for polling. It checks for new delay levels only occasionally, because the
+   * broker logs each missing queue.
+   */
   async backlog(): Promise<number> {
     const { levels, at } = this.#found;
     const limit = performance.now() - at < REDISCOVER_MS ? Math.max(levels, this.#levels) : Infinity;

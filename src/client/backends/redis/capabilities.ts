@@ -1,6 +1,6 @@
 import type { Capabilities } from "../../coordination/capabilities.ts";
 
-/** Allows for the waiter's timer and its request. */
+/** Extra takeover time to allow for the waiter's timer and its request. */
 const WAKE_DELAY_MS = 100;
 
 /** The capabilities of a Redis client with this TTL. */
@@ -9,7 +9,8 @@ export function redisCapabilities(sessionTtlMs: number): Capabilities {
     backend: "redis",
     primitives: ["lock", "semaphore", "election", "counter", "rateLimiter"],
     fair: true,
-    // Even without persistence, unless the clock steps back: a token is at least the server's time in microseconds.
+    // This holds even without persistence, unless the clock steps back, because a token is at least the server's time
+    // in microseconds.
     fenceSurvivesRestart: true,
     fenceSurvivesFailover: false,
     exactlyOnceAdds: true,

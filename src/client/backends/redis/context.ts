@@ -3,7 +3,7 @@ import type { RedisConnection } from "./connection/connection.ts";
 import { Channel } from "./notifications.ts";
 import { WAKE_CHANNEL } from "./scripts/queue.ts";
 
-/** What the drivers of one client share. */
+/** The state shared by the drivers of one client. */
 export class Context {
   readonly connection: RedisConnection;
   readonly ttlMs: number;

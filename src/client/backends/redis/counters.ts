@@ -1,6 +1,7 @@
 /**
- * Counters and rate limiters. An update borrows a writer, and the server records each writer's last sequence number and
- * result. So the records grow with a client's concurrency, not with its number of updates.
+ * Counters and rate limiters. Each update borrows a writer ID from a pool, and the server records each writer's last
+ * sequence number and result. The number of records therefore grows with a client's concurrency, not with its number of
+ * updates.
  */
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";

@@ -14,7 +14,7 @@ type LeaderReply = readonly [fence: string, value: string, expiresInMs: number] 
 /** The elections of one client. */
 export class Elections {
   readonly #context: Context;
-  /** By key. The observers of an election share one subscription. */
+  /** The observed elections, by key. The observers of an election share one subscription. */
   readonly #observed = new Map<string, { readonly channel: Channel; observers: number }>();
 
   constructor(context: Context) {

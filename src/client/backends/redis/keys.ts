@@ -8,7 +8,10 @@ export function keyOf(prefix: string, kind: "semaphore" | "election" | "counter"
   return `${prefix}${RESERVED}${kind}:${name}`;
 }
 
-/** The key of a lock, which is its name unless that begins with `quorate:`, and its queue in the same hash slot. */
+/**
+ * Returns the keys of a lock and of its wait queue, which share a hash slot. The lock's key is its name, unless the
+ * name begins with `quorate:`.
+ */
 export function lockKeys(prefix: string, name: string): { readonly lock: string; readonly queue: string } {
   const escaped = name.startsWith(RESERVED) ? `${RESERVED}lock:${name}` : name;
   const lock = prefix + escaped;
@@ -24,7 +27,10 @@ function tagFor(key: string): string {
 const numericTags = new Map<number, string>();
 let nextNumber = 0;
 
-/** The smallest decimal number in a slot, for keys such as `a}b`, which neither have a tag nor fit inside one. */
+/**
+ * Returns the smallest decimal number that hashes to `slot`. Used for keys such as `a}b`, which have no hash tag and
+ * cannot be used as one.
+ */
 function numericTag(slot: number): string {
   for (;;) {
     const found = numericTags.get(slot);

@@ -53,7 +53,8 @@ export class Locks {
   async #collect(name: string, previous: Batch): Promise<void> {
     await previous.queued();
     await nextIteration();
-    // A caller that is releasing often contends again. Without it, batches would shrink by one in each round.
+    // Wait for a release in flight, because its caller often contends again. Otherwise batches would shrink by one
+    // member in each round.
     await this.#releases.get(name)?.then(nextIteration, () => undefined);
   }
 
@@ -70,7 +71,10 @@ interface Member {
   wake: (() => void) | null;
 }
 
-/** Only the first member uses the entry. When it leaves, the next one inherits the entry, waiting or granted. */
+/**
+ * Local contenders that share one entry in the server's queue. Only the first member uses the entry. When it leaves,
+ * the next member inherits the entry, whether it is waiting or granted.
+ */
 class Batch {
   readonly #label: string;
   readonly #collecting: Promise<void> | undefined;

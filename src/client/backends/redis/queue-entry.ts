@@ -42,7 +42,7 @@ export class QueueEntry implements Claim {
     for (;;) {
       ctx.throwIfDone();
       const listener = new Listener(wakeUps, this.id);
-      // Not `using`, which is slow in Node 24.
+      // Avoids `using`, which is slow in Node 24.
       try {
         const sentAt = nodeClock.now();
         const reply = await this.#send();

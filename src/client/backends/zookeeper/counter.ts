@@ -140,7 +140,7 @@ export class ZooKeeperCounter implements CounterDriver {
     try {
       return await session.retry(async (connection) => {
         const node = await readNode(connection, receipt);
-        // Its absence proves nothing if the session has expired.
+        // A missing receipt proves nothing if the session has expired.
         if (node === null) await confirmWithQuorum(connection);
         return node;
       });

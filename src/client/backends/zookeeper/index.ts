@@ -39,7 +39,7 @@ export interface ZooKeeperOptions extends BackendOptions {
   readonly username?: string;
   /** The password for digest authentication. */
   readonly password?: string;
-  /** Who may access new znodes. Also the URL parameter `acl`. Default: `"creator"` with credentials, else `"open"`. */
+  /** The ACL of new znodes. Also the URL parameter `acl`. Default: `"creator"` with credentials, otherwise `"open"`. */
   readonly acl?: "creator" | "open";
 }
 

@@ -5,7 +5,10 @@ import { CreateMode } from "./protocol.ts";
 /** The native client whose znode layout is used. */
 export type ZooKeeperDialect = "curator" | "kazoo";
 
-/** What an ephemeral znode stands for. A semaphore's waiters are in its `queue`, and each holder has a `permit`. */
+/**
+ * The purpose of an ephemeral znode. A semaphore's waiters have the role `queue`, and its holders have the role
+ * `permit`.
+ */
 export type Role = "lock" | "read" | "write" | "candidate" | "queue" | "permit";
 
 /**
@@ -23,7 +26,7 @@ const ROLES: Record<Role, Record<ZooKeeperDialect | "code", string>> = {
 
 /** "quor" in ASCII. It is followed by four digits for the size of a semaphore, `f`, the role code and random digits. */
 const ID_PREFIX = "71756f72";
-/** The `f` is where the native clients' random UUIDs always have a `4`. */
+/** Matches an ID that Quorate generated. It has an `f` where the native clients' random UUIDs always have a `4`. */
 const OWN_ID = new RegExp(`^(?:_c_)?${ID_PREFIX}-?([0-9a-f]{4})-?f([0-9])`);
 const SEQUENTIAL = /(-lock-|-latch-|-lease-|-__READ__|-__WRIT__|__lock__|__rlock__)(-?\d{10})$/;
 const KAZOO_PERMIT = /^[0-9a-f]{32}$/;
@@ -43,7 +46,7 @@ export function newNodeName(dialect: ZooKeeperDialect, role: Role, limit: number
   return (dialect === "curator" ? `_c_${id}` : id.replaceAll("-", "")) + ROLES[role][dialect];
 }
 
-/** An ID has 16 bits for the size of a semaphore. */
+/** Caps the size of a semaphore to the 16 bits that an ID has for it. */
 export function storedLimit(limit: number): number {
   return Math.min(limit, 0xffff);
 }
@@ -74,7 +77,10 @@ export function semaphorePaths(dialect: ZooKeeperDialect, path: string): { queue
     : { queue: `${path}-__lock__`, permits: path };
 }
 
-/** The server deletes empty containers. kazoo creates a recipe's path only once, and fails if it disappears. */
+/**
+ * Returns the create mode of a recipe's parent znodes. kazoo needs persistent ones: the server deletes empty
+ * containers, and kazoo creates a recipe's path only once and fails if it disappears.
+ */
 export function parentMode(dialect: ZooKeeperDialect): CreateMode {
   return dialect === "curator" ? CreateMode.container : CreateMode.persistent;
 }
@@ -87,7 +93,10 @@ export function isValidPath(path: string): boolean {
   return path.search(FORBIDDEN) === -1 && !/\/\.{0,2}(\/|$)/.test(path);
 }
 
-/** The escape character is `~` because Curator waits for any child whose name sorts before a sequence number. */
+/**
+ * Maps a name to a znode path. The escape character is `~`, because Curator waits for any child whose name sorts before
+ * a sequence number.
+ */
 export function pathOf(chroot: string, name: string): string {
   if (name.length > MAX_NAME_LENGTH) return `${chroot}/~sha256-${createHash("sha256").update(name).digest("hex")}`;
   const segments = name.split("/").map((segment, index) => {

@@ -96,7 +96,7 @@ export interface Request<Result = unknown> {
   readonly records: readonly JuteRecord[];
   readonly xid?: number;
   readonly decode?: (read: Reader) => Result;
-  /** For a response whose status is in the body. */
+  /** Decodes the status of a response that carries it in the body. */
   readonly decodeStatus?: (read: Reader) => number;
 }
 
@@ -104,7 +104,7 @@ export class Protocol {
   readonly #records: Jute["protocol"];
   readonly #acl: readonly JuteRecord[];
 
-  /** @param acl who may access the znodes that `create` requests make */
+  /** @param acl the ACL of the znodes that `create` requests make */
   static async load(acl: "creator" | "open"): Promise<Protocol> {
     const { protocol, data } = await loadPeer<Jute>("node-zookeeper-client/lib/jute/index.js");
     const id = acl === "creator" ? new data.Id("auth", "") : new data.Id("world", "anyone");
@@ -164,12 +164,12 @@ export class Protocol {
     return { opcode: Opcode.setData, path, records: [new this.#records.SetDataRequest(path, data, version)] };
   }
 
-  /** Valid only in a transaction. */
+  /** Builds a version check, which is valid only in a transaction. */
   check(path: string, version: number): Request {
     return { opcode: Opcode.check, path, records: [new this.#records.CheckVersionRequest(path, version)] };
   }
 
-  /** Its status is that of the first operation that fails. */
+  /** Builds a transaction. Its status is that of the first operation that fails. */
   transaction(path: string, operations: readonly Request[]): Request {
     const { MultiHeader } = this.#records;
     const records = operations.flatMap(({ opcode, records: body }) => [

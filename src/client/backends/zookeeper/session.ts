@@ -16,7 +16,7 @@ import { confirmWithQuorum } from "./znodes.ts";
 
 export const RETRY_DELAY_MS = 100;
 const MIN_SILENCE_MS = 1_000;
-/** Bounds one attempt at every server, so that a silent one is skipped even without a connect timeout. */
+/** The time limit for trying every server once, so that a silent server is skipped even without a connect timeout. */
 const MAX_ROUND_MS = 30_000;
 
 export interface SessionSettings {
@@ -135,14 +135,17 @@ export class Session {
     return connection;
   }
 
-  /** Leaves time to renew through another server. */
+  /**
+   * Returns how long the server may be unresponsive. The limit leaves time to renew the session through another server.
+   */
   #silenceMs(): number {
     return Math.max(MIN_SILENCE_MS, this.ttlMs / 5);
   }
 
   /**
-   * Only the leader expires sessions, and a follower reports its clients' activity just twice per tick. So the ping
-   * counts once a later write has reached the leader behind that report. Reconnecting renews at the leader directly.
+   * Renews the session. Only the leader expires sessions, and a follower reports its clients' activity just twice per
+   * tick. A ping therefore counts as a renewal only once a later write has reached the leader after that report.
+   * Reconnecting renews the session at the leader directly.
    */
   async #renew(): Promise<boolean> {
     const established = this.#connection;

@@ -5,7 +5,7 @@ import { parseEndpoints } from "./endpoint.ts";
 const authorities = (endpoints: string | readonly string[]): string[] =>
   parseEndpoints(endpoints).map(({ scheme, authority }) => `${scheme ?? ""} ${authority}`);
 
-test("endpoints are host and port, with or without a scheme, one or many", () => {
+test("parses one or more host:port endpoints, with or without a scheme", () => {
   assert.deepEqual(authorities("127.0.0.1:2379"), [" 127.0.0.1:2379"]);
   assert.deepEqual(authorities("http://a:1, https://b.example:2/,[::1]:3"), [
     "http a:1",
@@ -16,11 +16,11 @@ test("endpoints are host and port, with or without a scheme, one or many", () =>
   assert.equal(parseEndpoints("[::1]:3")[0]?.host, "::1");
 });
 
-test("the same endpoint twice counts once", () => {
+test("removes duplicate endpoints", () => {
   assert.deepEqual(authorities("a:1,a:1,b:1"), [" a:1", " b:1"]);
 });
 
-test("what is none is named", () => {
+test("rejects an invalid endpoint or an empty list, and the error names the problem", () => {
   for (const text of [
     "a",
     "a:0",

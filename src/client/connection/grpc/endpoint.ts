@@ -2,9 +2,9 @@ import { isIP } from "node:net";
 import { isTlsUrl, socketHostName, socketPathOf } from "../../../shared/wire/urls.ts";
 import { storeErrors } from "../errors.ts";
 
-/** Where a member answers clients. */
+/** The parsed client address of a member. */
 export interface Endpoint {
-  /** As the user or the cluster wrote it; used in output and errors. */
+  /** The endpoint as it was configured or advertised, for output and error messages. */
   readonly text: string;
   /** `host:port`, an IPv6 host in brackets; or the URL of a Unix socket. */
   readonly authority: string;
@@ -12,11 +12,14 @@ export interface Endpoint {
   readonly port: number;
   /** The path of a Unix socket. `host` is then the name that its certificate must have. */
   readonly path?: string;
-  /** What the text says of encryption; `null`: nothing. */
+  /** The scheme that decides whether TLS is used, or null if the text does not specify it. */
   readonly scheme: "http" | "https" | null;
 }
 
-/** Reads `127.0.0.1:2379`, `http://[::1]:2379`, `https://etcd.example:2379`, `unix:///run/q.sock`; a string says what is wrong with the text. */
+/**
+ * Parses an endpoint such as `127.0.0.1:2379`, `http://[::1]:2379`, `https://etcd.example:2379` or
+ * `unix:///run/q.sock`. If the text is invalid, returns the end of an error message instead.
+ */
 export function readEndpoint(text: string): Endpoint | string {
   // `unix:2379` is a host named unix.
   const path = /^unixs?:\d+\/?$/i.test(text) ? null : socketPathOf(text);
@@ -48,9 +51,9 @@ export function readEndpoint(text: string): Endpoint | string {
 }
 
 /**
- * One endpoint, several separated by commas, or a list of them; the same one twice counts once. A variable of the environment
- * that is not set gives none.
- * @throws QuorateError INVALID_ARGUMENT naming the endpoint that cannot be used
+ * Parses one endpoint, a comma-separated list or an array, and removes duplicates. Undefined, as from an unset
+ * environment variable, is treated as an empty list.
+ * @throws QuorateError INVALID_ARGUMENT if the list is empty or an endpoint is invalid
  */
 export function parseEndpoints(endpoints: string | readonly string[] = []): Endpoint[] {
   const texts = (typeof endpoints === "string" ? [endpoints] : endpoints)

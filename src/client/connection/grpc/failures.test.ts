@@ -6,23 +6,23 @@ import { failureOf, failureOfFault } from "./failures.ts";
 
 const ENDPOINT = "127.0.0.1:2379";
 
-test("an etcd that waited for its cluster in vain and says so in Go's words is left for another", () => {
+test("a Go context error from etcd becomes UNAVAILABLE and causes a failover", () => {
   for (const text of ["context deadline exceeded", "context canceled"]) {
     const failure = failureOf(GrpcStatus.unknown, text, ENDPOINT);
     assert.equal(failure.code, "UNAVAILABLE");
     assert.match(failure.message, /127\.0\.0\.1:2379: context/);
-    // A read goes on elsewhere, a write may have taken effect.
+    // A read is retried on another member. A write may have taken effect.
     assert.deepEqual(classifyFailure(failure), { mayTakeEffect: true, remedy: "elsewhere", suspectReason: "silent" });
   }
 });
 
-test("all else of an unknown status is handed on as it is", () => {
+test("any other error with the status UNKNOWN keeps that code and is not retried", () => {
   const failure = failureOf(GrpcStatus.unknown, "something else", ENDPOINT);
   assert.equal(failure.code, "UNKNOWN");
   assert.equal(classifyFailure(failure).remedy, "none");
 });
 
-test("what no member said leaves a write open, unless it certainly has not arrived", () => {
+test("a transport fault leaves a write's outcome unknown, unless the request certainly did not arrive", () => {
   const reasons = ["lost", "overdue", "broken"] as const;
   for (const reason of reasons) {
     const fault = { reason, status: GrpcStatus.internal, text: "so", mayHaveArrived: true };

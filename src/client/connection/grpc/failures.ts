@@ -1,16 +1,19 @@
-/** What a call over gRPC failed with, as a store understands it: who said so, and may the request have arrived? */
+/** Converts gRPC statuses and transport faults to `CallFailure`s, which record whether the request may have arrived. */
 import { GrpcStatus } from "../../../errors.ts";
 import type { CallFault } from "../../../shared/grpc/client/client-call.ts";
 import { CallFailure } from "../channel.ts";
 import { deadlineExceeded, unavailable } from "../no-response.ts";
 
-/** The member's answer is larger than it sends. */
+/** Matches the error for a response that exceeds the member's send limit. */
 const RESPONSE_TOO_LARGE = /^grpc: trying to send message larger than max/;
 const REQUEST_TOO_LARGE = /^grpc: received message(?: after decompression)? larger than max/;
-/** An error of Go's that etcd lets slip out as it is, with the status unknown: it has waited for its cluster in vain. */
+/**
+ * Matches Go context errors, which etcd returns with the status UNKNOWN when it gives up waiting for the rest of its
+ * cluster.
+ */
 const GO_CONTEXT_ERROR = /^context (deadline exceeded|canceled)$/;
 
-/** What a member said. @param endpoint for people */
+/** Converts a member's error status to a failure. `endpoint` is used only in the error message. */
 export function failureOf(status: number, text: string, endpoint: string): CallFailure {
   if (status === GrpcStatus.resourceExhausted && RESPONSE_TOO_LARGE.test(text)) return tooLarge(text, endpoint);
   if (status === GrpcStatus.resourceExhausted && REQUEST_TOO_LARGE.test(text)) {
@@ -19,13 +22,16 @@ export function failureOf(status: number, text: string, endpoint: string): CallF
     });
   }
   if (status === GrpcStatus.unknown && GO_CONTEXT_ERROR.test(text)) return unavailable(endpoint, text, true);
-  // What members say stays as it is: it is known by its text.
+  // Keep a member's own message unchanged, because the error code is looked up by its text.
   if (/^(etcdserver|quorate|auth): /.test(text)) return CallFailure.answered(status, text);
   if (status === GrpcStatus.deadlineExceeded) return deadlineExceeded(endpoint, true);
   return CallFailure.answered(status, `${endpoint}: ${text === "" ? `status ${status} with no message` : text}`);
 }
 
-/** What became of a call of which no member said how it ended. @param endpoint for people */
+/**
+ * Converts the fault of a call that ended without a status from the member. `endpoint` is used only in the error
+ * message.
+ */
 export function failureOfFault({ reason, status, text, mayHaveArrived }: CallFault, endpoint: string): CallFailure {
   switch (reason) {
     case "lost":
@@ -35,7 +41,7 @@ export function failureOfFault({ reason, status, text, mayHaveArrived }: CallFau
     case "tooLarge":
       return tooLarge(text, endpoint);
     case "broken":
-      // Its code is the status' name, whatever the text.
+      // Use the name of the status as the code, regardless of the text.
       return new CallFailure(CallFailure.answered(status, "").code, status, `${endpoint}: ${text}`, { mayHaveArrived });
   }
 }

@@ -53,13 +53,13 @@ function isFailure(mayHaveArrived: boolean, message: RegExp): (error: unknown) =
   };
 }
 
-test("a member that asks to go is left at once, but calls that it took are answered, also after close", async () => {
+test("GOAWAY reports the channel as lost immediately, but accepted calls get their responses even after close", async () => {
   const { t, createChannel: channel, lost } = createChannel();
   const [accepted, late] = [channel.call(method, "a", CALL_OPTIONS), channel.call(method, "b", CALL_OPTIONS)];
   const watch = new RecordedStream(channel);
   watch.stream.send("w");
   t.clock.runImmediates();
-  // As a store does.
+  // Close the channel when it is lost, as a store does.
   channel.onLost((reason) => {
     lost.push(reason);
     channel.close();
@@ -80,7 +80,7 @@ test("a member that asks to go is left at once, but calls that it took are answe
   assert.ok(t.server.wire.isClosed);
 });
 
-test("a stream that the member took does not hold a connection that is to end", async () => {
+test("after GOAWAY, close ends an accepted stream so that it does not keep the connection open", async () => {
   const { t, createChannel: channel } = createChannel();
   const watch = new RecordedStream(channel);
   watch.stream.send("w");
@@ -95,7 +95,7 @@ test("a stream that the member took does not hold a connection that is to end", 
   assert.ok(t.server.wire.isClosed);
 });
 
-test("closed, it fails all, and is not lost", async () => {
+test("close fails all calls and streams without calling the onLost handler", async () => {
   const { t, createChannel: channel, lost } = createChannel();
   const sent = channel.call(method, "a", CALL_OPTIONS);
   t.clock.runImmediates();
@@ -113,7 +113,7 @@ test("closed, it fails all, and is not lost", async () => {
   );
 });
 
-test("that it was lost is told also to who asks later", () => {
+test("an onLost handler registered after the loss is still called", () => {
   const { t, createChannel: channel, lost } = createChannel();
   t.server.wire.destroy();
   assert.equal(lost.length, 1);
@@ -122,7 +122,7 @@ test("that it was lost is told also to who asks later", () => {
   assert.equal(lost.length, 2);
 });
 
-test("replies wait while a stream is paused, and its end behind them", () => {
+test("a paused stream buffers its responses and its end, and delivers them in order on resume", () => {
   const { t, createChannel: channel } = createChannel();
   const { stream, replies, ends } = new RecordedStream(channel);
   t.clock.runImmediates();
@@ -137,7 +137,7 @@ test("replies wait while a stream is paused, and its end behind them", () => {
   assert.deepEqual([replies, ends], [["a", "b", "c"], [null]]);
 });
 
-test("a stream may be paused and given up by who takes its replies", () => {
+test("the reply handler can pause or cancel its stream", () => {
   const { t, createChannel: channel } = createChannel();
   const opened = new RecordedStream(channel);
   t.clock.runImmediates();
@@ -154,7 +154,7 @@ test("a stream may be paused and given up by who takes its replies", () => {
   assert.equal(t.server.request(1).reset, ErrorCode.cancel);
 });
 
-test("a reply that cannot be read ends its stream", () => {
+test("a malformed response ends the stream with MALFORMED_RESPONSE", () => {
   const { t, createChannel: channel } = createChannel();
   const { ends } = new RecordedStream(channel, () => assert.fail("garbage"));
   t.clock.runImmediates();
@@ -168,7 +168,7 @@ test("a reply that cannot be read ends its stream", () => {
   assert.equal(t.server.request(1).reset, ErrorCode.cancel);
 });
 
-test("what cannot be sent is refused, and certainly has not arrived", async () => {
+test("a request with invalid metadata or over the size limit fails without being sent", async () => {
   const { t, createChannel: channel } = createChannel();
   const metadata = { authorization: "a\nb" };
   await assert.rejects(channel.call(method, "a", { ...CALL_OPTIONS, metadata }), { code: "INVALID_ARGUMENT" });
@@ -184,7 +184,7 @@ test("what cannot be sent is refused, and certainly has not arrived", async () =
   assert.deepEqual(t.server.streamIds, []);
 });
 
-test("a signal gives a call up, and is let go of when the call is over", async () => {
+test("aborting a signal cancels a pending call, but not a completed one", async () => {
   const { t, createChannel: channel } = createChannel();
   const controller = new AbortController();
   const call = channel.call(method, "a", { ...CALL_OPTIONS, signal: controller.signal });

@@ -13,24 +13,27 @@ import { GrpcStream } from "./grpc-stream.ts";
 type Metadata = Readonly<Record<string, string>>;
 
 export interface GrpcChannelOptions {
-  /** For people. */
+  /** The endpoint for display in error messages. */
   readonly endpoint: string;
-  /** It has been greeted. */
+  /** The gRPC client. It must complete the HTTP/2 handshake before the channel is used. */
   readonly client: GrpcClient;
   readonly maxRequestBytes: number;
   readonly clock: Clock;
 }
 
 /**
- * A connection that stands. Once lost it stays so: calls fail without being sent. It is lost, too, when the member asks its
- * clients to go: calls that it took are answered still, also after `close`, but streams, which might never end, are not.
+ * A channel over an established gRPC connection. It never reconnects: once the connection is lost, calls fail without
+ * being sent.
+ *
+ * A GOAWAY from the member also counts as a loss. Unary calls that the member has accepted still get their responses,
+ * even after `close`. Streams might never finish, so `close` ends them.
  */
 export class GrpcChannel implements Channel {
   readonly endpoint: string;
   readonly #client: GrpcClient;
   readonly #maxRequestBytes: number;
   readonly #clock: Clock;
-  /** Those that are under way. */
+  /** The open streams. */
   readonly #streams = new Set<{ lose(reason: Error): void }>();
   #onLost: ((reason: Error) => void) | null = null;
 
@@ -134,7 +137,7 @@ export class GrpcChannel implements Channel {
     if (reason !== null) this.#clock.afterEvent(() => this.lose(reason));
   }
 
-  /** What the client's end calls: it takes no more calls. */
+  /** Reports the connection as lost. Called when the gRPC client shuts down and stops accepting calls. */
   lose(reason: Error): void {
     const handle = this.#onLost;
     this.#onLost = null;
@@ -148,7 +151,7 @@ export class GrpcChannel implements Channel {
     for (const stream of this.#streams) stream.lose(reason);
   }
 
-  /** The bytes to send, or why they cannot be sent. */
+  /** Returns the encoded request, or a failure if it cannot be encoded or is too large. */
   #encode<Request>(method: Method<Request, unknown>, request: Request): Uint8Array | CallFailure {
     let bytes: Uint8Array;
     try {

@@ -30,7 +30,7 @@ function identity(bytes: Buffer): Buffer {
 
 type Unary = grpc.handleUnaryCall<Buffer, Buffer>;
 
-/** A server of one service, at any port. */
+/** Starts a server with one test service on a free port. */
 async function serve(
   credentials = grpc.ServerCredentials.createInsecure(),
 ): Promise<{ server: grpc.Server; port: number }> {
@@ -91,7 +91,7 @@ function isFailure(code: string, mayHaveArrived: boolean, message = /./): (error
   };
 }
 
-test("an encrypted call to one who is not says what to use instead", async () => {
+test("connecting with TLS to a plaintext server fails with a hint to use http://", async () => {
   const { server, port } = await serve();
   await assert.rejects(
     dial(`https://127.0.0.1:${port}`),
@@ -112,7 +112,7 @@ describe("a channel over gRPC", () => {
   });
   after(() => server.forceShutdown());
 
-  test("carries calls, and what goes beside them", async () => {
+  test("sends unary calls with their metadata, and rejects calls after close", async () => {
     const channel = await dial(endpoint);
     assert.equal(channel.endpoint, endpoint);
     assert.equal(await channel.call(method("Echo"), "hello", { timeoutMs }), "hello");
@@ -122,7 +122,7 @@ describe("a channel over gRPC", () => {
     await assert.rejects(channel.call(method("Echo"), "late", { timeoutMs }), isFailure("UNAVAILABLE", false));
   });
 
-  test("says of each failure whether the request may have arrived", async () => {
+  test("reports for each kind of failure whether the request may have arrived", async () => {
     const channel = await dial(endpoint, { maxRequestBytes: 1_000, maxResponseBytes: 500 });
     const call = (name: string, request: string, signal?: AbortSignal): Promise<string> =>
       channel.call(method(name), request, { timeoutMs, ...(signal === undefined ? {} : { signal }) });
@@ -137,7 +137,7 @@ describe("a channel over gRPC", () => {
     await assert.rejects(call("Nothing", ""), isFailure("UNIMPLEMENTED", true));
     const controller = new AbortController();
     const sent = call("Hang", "", controller.signal);
-    // It was behind the request.
+    // This call is sent after the hanging one, so its response proves that the hanging one was sent.
     await call("Echo", "");
     const unsent = call("Hang", "", controller.signal);
     controller.abort();
@@ -151,7 +151,7 @@ describe("a channel over gRPC", () => {
     channel.close();
   });
 
-  test("carries streams, and how they end", async () => {
+  test("delivers stream responses, and handles a clean end, an error, cancellation and a lost connection", async () => {
     const channel = await dial(endpoint);
     const open = (): {
       send: (text: string) => void;
@@ -187,7 +187,7 @@ describe("a channel over gRPC", () => {
     endpoint = `127.0.0.1:${served.port}`;
   });
 
-  test("is lost with its connection, once, and makes no other", async () => {
+  test("reports a lost connection once and does not reconnect", async () => {
     const served = await serve();
     const channel = await dial(`127.0.0.1:${served.port}`);
     const lost: Error[] = [];
@@ -211,7 +211,7 @@ describe("a channel over gRPC", () => {
   });
 });
 
-describe("an attempt to connect says why it failed", () => {
+describe("a failed connection attempt reports the reason", () => {
   let silent: TcpServer;
   before(async () => {
     silent = createServer();
@@ -219,15 +219,15 @@ describe("an attempt to connect says why it failed", () => {
   });
   after(() => silent.close());
 
-  test("refused", async () => {
+  test("when the connection is refused", async () => {
     await assert.rejects(dial("127.0.0.1:1"), isFailure("UNAVAILABLE", false, /connection refused/));
   });
 
-  test("no such host", async () => {
+  test("when the host name is not found", async () => {
     await assert.rejects(dial("nowhere.invalid:2379"), isFailure("UNAVAILABLE", false, /host name not found/));
   });
 
-  test("nobody there who speaks gRPC, and leaves no socket behind", async () => {
+  test("when the server never completes the handshake, and closes the socket", async () => {
     const address = silent.address();
     assert.ok(address !== null && typeof address === "object");
     const closed: Promise<unknown>[] = [];
@@ -237,7 +237,7 @@ describe("an attempt to connect says why it failed", () => {
     assert.ok(closed.length > 0);
   });
 
-  test("given up", async () => {
+  test("when its signal is aborted", async () => {
     const endpoint = readEndpoint("127.0.0.1:1");
     assert.ok(typeof endpoint !== "string");
     await assert.rejects(
@@ -247,7 +247,7 @@ describe("an attempt to connect says why it failed", () => {
   });
 });
 
-test("options that cannot be used are named", async () => {
+test("invalid options are rejected with an error that names the problem", async () => {
   const invalid = (message: RegExp) => ({ code: "INVALID_ARGUMENT", message });
   assert.throws(() => dial("127.0.0.1:1", { maxRequestBytes: 0 }), invalid(/maxRequestBytes is 0/));
   assert.throws(() => dial("127.0.0.1:1", { tls: { cert: "x" } }), invalid(/cert and key/));
@@ -256,7 +256,7 @@ test("options that cannot be used are named", async () => {
 
 const hasOpenssl = spawnSync("openssl", ["version"]).status === 0;
 
-describe("encrypted", { skip: !hasOpenssl && "openssl is needed to create certificates" }, () => {
+describe("TLS", { skip: !hasOpenssl && "openssl is needed to create certificates" }, () => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-tls-"));
   let server: grpc.Server;
   let port: number;
@@ -316,14 +316,14 @@ describe("encrypted", { skip: !hasOpenssl && "openssl is needed to create certif
     rmSync(folder, { recursive: true });
   });
 
-  test("with a certificate of its own, for a server of another name", async () => {
+  test("connects with a client certificate and a serverName that differs from the host", async () => {
     const tls = { ca: pem("ca.pem"), cert: pem("client.pem"), key: pem("client.key"), serverName: "etcd.test" };
     const channel = await dial(`127.0.0.1:${port}`, { tls });
     assert.equal(await channel.call(method("Echo"), "hello", { timeoutMs: 2_000 }), "hello");
     channel.close();
   });
 
-  test("says whom it does not trust", async () => {
+  test("rejects a server certificate from an unknown CA or for another name, and reports why", async () => {
     await assert.rejects(dial(`https://127.0.0.1:${port}`), isFailure("UNAVAILABLE", false, /certificate/));
     await assert.rejects(
       dial(`127.0.0.1:${port}`, { tls: { ca: pem("ca.pem") } }),
@@ -331,7 +331,7 @@ describe("encrypted", { skip: !hasOpenssl && "openssl is needed to create certif
     );
   });
 
-  test("and plain do not understand each other", async () => {
+  test("a plaintext connection to a TLS server fails", async () => {
     await assert.rejects(dial(`http://127.0.0.1:${port}`), isFailure("UNAVAILABLE", false));
   });
 });

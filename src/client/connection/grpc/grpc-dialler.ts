@@ -1,9 +1,10 @@
 /**
- * Channels over gRPC on sockets: how programs on a real machine reach a cluster.
+ * Opens gRPC channels over real sockets.
  *
- * One dialler an endpoint, one connection a channel. A channel is made when the member has greeted: who only listens, or
- * speaks something else, is said so at once. Its socket keeps the process only while it is being connected and, unless
- * whoever uses it sees to that, while calls are under way.
+ * Each endpoint has one dialler, and each channel has one connection. A channel is returned only after the member
+ * completes the HTTP/2 handshake, so a server that is silent or speaks another protocol fails the connection attempt.
+ * The socket keeps the process alive only while it is connecting and, if `holdsProcess` is set, while calls are in
+ * flight.
  */
 import { connect, isIP, type Socket } from "node:net";
 import { GrpcClient } from "../../../shared/grpc/client/grpc-client.ts";
@@ -24,15 +25,15 @@ import { reasonOf } from "./reasons.ts";
 import { connectEncrypted, type Encryption, encryptionOf } from "./tls.ts";
 import { connectUnix } from "./unix-socket.ts";
 
-/** The system asks by itself whether the other end still lives after it was idle for this long, ms. */
+/** The idle time in ms after which the operating system sends TCP keepalive probes. */
 const SYSTEM_KEEPALIVE_MS = 10_000;
 const CANCELLED_MESSAGE = "the connection attempt was cancelled";
 
-/** How one endpoint is reached. */
+/** The settings for connecting to one endpoint. */
 interface DialConfig {
   readonly endpoint: Endpoint;
   readonly settings: GrpcSettings;
-  /** Null: plain. */
+  /** The TLS settings, or null for plaintext. */
   readonly encryption: Encryption | null;
   readonly holdsProcess: boolean;
   /** The `:authority` header, if the endpoint's name is not valid as one. */
@@ -40,9 +41,10 @@ interface DialConfig {
 }
 
 /**
- * @param holdsProcess whether a process does not end while calls are under way. Streams are such, also those that nobody
- *   waits for, as that of renewals
- * @throws QuorateError INVALID_ARGUMENT naming the option that cannot be used
+ * Creates a dialler for an endpoint.
+ * @param holdsProcess whether calls in flight keep the process alive. This includes open streams, even background ones
+ * such as the lease renewal stream.
+ * @throws QuorateError INVALID_ARGUMENT for an invalid option
  */
 export function grpcDialler(endpoint: Endpoint, options: GrpcOptions = {}, holdsProcess = true): Dialler {
   const settings = grpcSettings(options);
@@ -71,7 +73,7 @@ export function grpcDialler(endpoint: Endpoint, options: GrpcOptions = {}, holds
   };
 }
 
-/** Connects to a Unix socket. `name` stands for it in errors. The channel does not keep the process alive. */
+/** Connects to a Unix socket. Errors refer to it as `name`. The channel does not keep the process alive. */
 export function dialPath(
   path: string,
   name: string,
@@ -109,7 +111,10 @@ function addressDialler(config: DialConfig, ip: string): Dialler {
   };
 }
 
-/** Runs `make` within the time limit. Its signal is aborted if the attempt fails, and it must then close its sockets. */
+/**
+ * Runs `openChannel` with a timeout. If the attempt fails, the signal passed to `openChannel` is aborted, and it must
+ * close its sockets.
+ */
 async function dialWithTimeout(
   { endpoint: { authority } }: DialConfig,
   timeoutMs: number,
@@ -149,11 +154,11 @@ function dial(config: DialConfig, socket: Socket, failed: AbortSignal): Promise<
 function openSocket({ endpoint, encryption }: DialConfig, ip: string): Socket {
   const { port } = endpoint;
   const socket = encryption === null ? connect({ host: ip, port }) : connectEncrypted(endpoint, ip, encryption);
-  // Small frames leave at once, as whole turns of calls do.
+  // Disable Nagle's algorithm: frames are already batched per event-loop iteration.
   return socket.setNoDelay(true).setKeepAlive(true, SYSTEM_KEEPALIVE_MS);
 }
 
-/** On a socket that stands: says who we are, and has a channel once the member has said so, too. */
+/** Performs the HTTP/2 handshake on a connected socket, and passes the channel to `onConnected` when it completes. */
 function handshake(
   { endpoint, settings, encryption, holdsProcess, hostHeader }: DialConfig,
   socket: Socket,
@@ -162,7 +167,7 @@ function handshake(
 ): void {
   const { authority } = endpoint;
   const { maxRequestBytes, maxResponseBytes, keepaliveTimeMs, keepaliveTimeoutMs } = settings;
-  // Somebody may want to be talked to otherwise, or by other members only.
+  // A failed plaintext handshake often means that the server expects TLS, or that this is its peer port.
   const hint =
     encryption === null && hostHeader === undefined
       ? "; use https:// for a TLS server, and the client port rather than the peer port"
@@ -180,7 +185,7 @@ function handshake(
       onConnected(channel);
     },
     onShutdown: (reason) => {
-      // Says nothing new to who has the channel already.
+      // `fail` has no effect if the handshake has already completed.
       fail(`${reason.message}${hint}`, reason);
       channel.lose(reason);
     },
@@ -191,7 +196,7 @@ function handshake(
 
 let context: { readonly slab: Slab; readonly flushScheduler: FlushScheduler } | null = null;
 
-/** What all connections of the program share; made with the first. */
+/** Returns the slab and flush scheduler that all connections in the process share. They are created on first use. */
 function sharedContext(): { readonly slab: Slab; readonly flushScheduler: FlushScheduler } {
   context ??= { slab: new Slab(), flushScheduler: new FlushScheduler(nodeClock) };
   return context;

@@ -4,7 +4,7 @@ import type { CallFailure, OutboundStream, StreamEvents } from "../channel.ts";
 import { malformedResponse, unavailable } from "../no-response.ts";
 import { failureOf, failureOfFault } from "./failures.ts";
 
-/** A stream of a channel over gRPC: messages in and out, replies that wait while it is paused, and its end. */
+/** A stream on a gRPC channel. Encodes requests, decodes responses, and buffers responses while it is paused. */
 export class GrpcStream<Request, Response> implements OutboundStream<Request>, CallEvents {
   readonly #endpoint: string;
   readonly #method: Method<Request, Response>;
@@ -13,12 +13,14 @@ export class GrpcStream<Request, Response> implements OutboundStream<Request>, C
   #call: ClientCall | null = null;
   #isClosed = false;
   #isPaused = false;
-  /** Replies that came while it was paused: as many as the member was allowed to send already. */
+  /** Responses received while the stream is paused. The flow-control window limits their total size. */
   #buffered: Uint8Array[] = [];
-  /** The member's, behind those. */
+  /**
+   * The member's final status, if it arrived while the stream was paused. It is delivered after the buffered responses.
+   */
   #pendingEnd: { readonly failure: CallFailure | null } | null = null;
 
-  /** @param over called once, when nothing can come any more */
+  /** @param onClosed called once, when the stream ends or is cancelled */
   constructor(
     endpoint: string,
     method: Method<Request, Response>,
@@ -31,7 +33,7 @@ export class GrpcStream<Request, Response> implements OutboundStream<Request>, C
     this.#onClosed = onClosed;
   }
 
-  /** Once, at once. */
+  /** Attaches the underlying call. Call it once, immediately after construction. */
   attach(call: ClientCall): void {
     this.#call = call;
   }
@@ -63,19 +65,19 @@ export class GrpcStream<Request, Response> implements OutboundStream<Request>, C
     this.#call?.cancel();
   }
 
-  /** It cannot go on here: ends it on both sides. */
+  /** Cancels the call and ends the stream with `failure`, after a client-side error. */
   abandon(failure: CallFailure): void {
     this.#call?.cancel();
     this.#end(failure);
   }
 
-  /** The channel is closed, for this reason. */
+  /** Ends the stream with UNAVAILABLE because the channel was lost or closed. */
   lose(reason: Error): void {
     const mayHaveArrived = this.#call?.cancel() ?? false;
     this.#end(unavailable(this.#endpoint, reason.message, mayHaveArrived, reason));
   }
 
-  /** What the call tells, from here on. */
+  /** Receives a response from the underlying call. This method, `ended` and `failed` implement `CallEvents`. */
   message(bytes: Uint8Array): void {
     if (this.#isPaused) this.#buffered.push(bytes);
     else this.#deliver(bytes);

@@ -38,7 +38,7 @@ export interface GrpcOptions {
 }
 
 export const GRPC: Spec<GrpcOptions> = {
-  // JavaScript programs pass `true`, which has the effect of `{}`.
+  // JavaScript callers may pass `true`, which is equivalent to `{}`.
   tls: (value, call, name) => (value === true ? value : nested(TLS)(value, call, name)),
   keepaliveTimeMs: timerDuration,
   keepaliveTimeoutMs: timerDuration,
@@ -46,10 +46,13 @@ export const GRPC: Spec<GrpcOptions> = {
   maxRequestBytes: is.number(1, 2 ** 31 - 1),
 };
 
-/** The same, checked and whole. */
+/** Validated `GrpcOptions` with defaults applied. */
 export type GrpcSettings = Required<Omit<GrpcOptions, "tls">> & { readonly tls: TlsOptions | null };
 
-/** @throws QuorateError INVALID_ARGUMENT naming the option that cannot be used */
+/**
+ * Validates the options and applies defaults.
+ * @throws QuorateError INVALID_ARGUMENT for an invalid option
+ */
 export function grpcSettings(options: GrpcOptions): GrpcSettings {
   const {
     tls = null,

@@ -1,4 +1,4 @@
-/** What a system error means to a person, by its code. */
+/** Human-readable descriptions of system error codes. */
 const REASONS: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connection refused",
   ECONNRESET: "connection reset",
@@ -10,7 +10,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ERR_SSL_WRONG_VERSION_NUMBER: "the server does not use TLS: use http://",
 };
 
-/** Why a socket was not connected, in few words. */
+/** Returns a short description of a connection error. */
 export function reasonOf(error: Error & { readonly code?: string }): string {
   return REASONS[error.code ?? ""] ?? error.message;
 }

@@ -7,16 +7,16 @@ import { storeErrors } from "../errors.ts";
 import type { Endpoint } from "./endpoint.ts";
 import type { TlsOptions } from "./options.ts";
 
-/** How connections to one endpoint are encrypted. */
+/** The TLS settings for connections to one endpoint. */
 export interface Encryption {
   readonly context: SecureContext;
   readonly trust: Trust;
-  /** The name that the server's certificate must have; undefined: the endpoint's address. */
+  /** The name that the server's certificate must have, or undefined to use the endpoint's host. */
   readonly serverName: string | undefined;
   readonly insecureSkipVerify: boolean;
 }
 
-/** @throws QuorateError INVALID_ARGUMENT for certificates and keys that cannot be read */
+/** @throws QuorateError INVALID_ARGUMENT if a certificate or key cannot be parsed */
 export function encryptionOf({ ca, cert, key, serverName, insecureSkipVerify = false }: TlsOptions): Encryption {
   const pem = (text: string | Uint8Array | undefined): string | undefined =>
     typeof text === "object" ? new TextDecoder().decode(text) : text;
@@ -34,7 +34,7 @@ export function encryptionOf({ ca, cert, key, serverName, insecureSkipVerify = f
 /** Connects to `ip` or the Unix socket, and emits `secureConnect` once the certificate is verified against the endpoint's host. */
 export function connectEncrypted({ host, port, path }: Endpoint, ip: string, encryption: Encryption): TLSSocket {
   const { context, trust, serverName, insecureSkipVerify } = encryption;
-  // TLS forbids to announce an address as a name; without one Node checks the certificate against the address itself.
+  // SNI does not allow IP addresses. Without a server name, Node verifies the certificate against the IP address.
   const name = serverName ?? (isIP(host) === 0 ? host : undefined);
   const verification: ConnectionOptions = insecureSkipVerify
     ? { rejectUnauthorized: false, checkServerIdentity: () => undefined }

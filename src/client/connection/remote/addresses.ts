@@ -1,10 +1,12 @@
 import type { Clock } from "../../../environment.ts";
 import type { Dialler } from "../channel.ts";
 
-/** A name is resolved at most this often, ms. */
+/** The minimum interval between DNS lookups of a name, in ms. */
 const RESOLVE_INTERVAL_MS = 1_000;
 
-/** The addresses behind a store's endpoints. An endpoint stands for itself until its name has been resolved. */
+/**
+ * Tracks the resolved addresses of a store's endpoints. Until its name is resolved, an endpoint's own dialler is used.
+ */
 export class Addresses {
   readonly #clock: Clock;
   readonly #onChange: () => void;
@@ -18,7 +20,7 @@ export class Addresses {
     this.#byEndpoint = new Map(endpoints.map((endpoint) => [endpoint, [endpoint]]));
   }
 
-  /** One dialler for each address. It stays the same object while the name has that address. */
+  /** One dialler for each address. The same object is returned for as long as the name resolves to that address. */
   get current(): readonly Dialler[] {
     return [...this.#byEndpoint.values()].flat();
   }

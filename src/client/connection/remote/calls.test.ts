@@ -13,7 +13,7 @@ const throwing = (error: Error) => (): never => {
   throw error;
 };
 
-/** Three members; which is asked first is drawn, so all get the same script until one is known to be in use. */
+/** Creates three members with identical handlers, because the store picks its first member at random. */
 function threeMembers(world: StoreFixture): ScriptedMember[] {
   return world
     .members("a:1", "b:1", "c:1")
@@ -26,8 +26,8 @@ function connectedMember(members: readonly ScriptedMember[]): ScriptedMember {
   return used;
 }
 
-describe("which member is asked", () => {
-  test("one, for as long as it serves; the next when its connection is lost", async () => {
+describe("member selection", () => {
+  test("the store uses one member until its connection is lost, and then another", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     const store = world.store(members);
@@ -44,7 +44,7 @@ describe("which member is asked", () => {
     );
   });
 
-  test("one that has no leader is left for another, though it still answers", async () => {
+  test("the store leaves a member that responds but has no leader", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     const store = world.store(members);
@@ -63,7 +63,7 @@ describe("which member is asked", () => {
     assert.equal(first.callsOf(methods.put)[0]?.metadata["hasleader"], "true");
   });
 
-  test("a read leaves a member that does not answer half of its time, and finds another", async () => {
+  test("a read waits half of its timeout for a frozen member, and then fails over", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     const store = world.store(members);
@@ -77,7 +77,7 @@ describe("which member is asked", () => {
     assert.ok(world.clock.now() - startedAt < 2_200, "the next read does not wait for the frozen member");
   });
 
-  test("endpoints that do not answer at all cost a moment, not their time to connect", async () => {
+  test("endpoints that hang cause only a short delay, not a full connect timeout", async () => {
     for (let seed = 0; seed < 10; seed++) {
       const world = new StoreFixture(seed);
       const members = threeMembers(world);
@@ -87,7 +87,7 @@ describe("which member is asked", () => {
     }
   });
 
-  test("without any, a call is rejected when its time is over, with what each endpoint said", async () => {
+  test("if no member is reachable, a call fails at its timeout with each endpoint's error", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     for (const member of members) member.refusal = `no entry at ${member.endpoint}`;
@@ -113,7 +113,7 @@ describe("which member is asked", () => {
     assert.equal((await world.runUntil(reply)).header.revision, 6);
   });
 
-  test("attempts come with growing pauses, even if one member answers all at once that it cannot", async () => {
+  test("retries back off when the only reachable member immediately reports that it has no leader", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     for (const member of members.slice(1)) member.refusal = "gone";
@@ -146,7 +146,7 @@ describe("a write", () => {
     ["a client-side size limit error", failure("REQUEST_TOO_LARGE", GrpcStatus.invalidArgument, false), false],
   ];
   for (const [description, error, isOutcomeUnknown] of cases) {
-    test(`${description} ${isOutcomeUnknown ? "leaves its outcome unknown" : "is passed on"}, and it is never repeated`, async () => {
+    test(`is not retried after this failure: ${description} ${isOutcomeUnknown ? "leaves its outcome unknown" : "is passed on"}`, async () => {
       const world = new StoreFixture();
       const members = threeMembers(world);
       for (const member of members) member.on(methods.put, throwing(error));
@@ -160,7 +160,7 @@ describe("a write", () => {
     });
   }
 
-  test("that did not leave is made at another member", async () => {
+  test("that was not sent is retried on another member", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     const store = world.store(members);
@@ -174,7 +174,7 @@ describe("a write", () => {
     );
   });
 
-  test("that is not answered in its time has an unknown outcome; one that did not leave has none", async () => {
+  test("that times out fails with OUTCOME_UNKNOWN if it was sent, and with UNAVAILABLE if it was not", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     for (const member of members) member.on(methods.put, never);
@@ -191,7 +191,7 @@ describe("a write", () => {
     });
   });
 
-  test("that is given up, or whose store is closed, has an unknown outcome once it has left", async () => {
+  test("that was sent fails with OUTCOME_UNKNOWN if it is aborted or the store is closed", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     for (const member of members) member.on(methods.put, never);
@@ -216,7 +216,7 @@ describe("a write", () => {
     await assert.rejects(store.range(rangeRequest("a")), { code: "CLOSED" });
   });
 
-  test("that is given up before it leaves had no effect", async () => {
+  test("that was not sent fails with ABORTED or CLOSED if it is aborted or the store is closed", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     for (const member of members) member.refusal = "hangs";
@@ -234,7 +234,7 @@ describe("a write", () => {
 });
 
 describe("a read", () => {
-  test("goes on through every failure that another member may not have", async () => {
+  test("is retried after every error that another member might not return", async () => {
     const errors = [
       failure("UNAVAILABLE", GrpcStatus.unavailable, true),
       errorResponse(etcdErrors.timeout()),
@@ -257,7 +257,7 @@ describe("a read", () => {
     assert.deepEqual(errors, []);
   });
 
-  test("that all fail ends in time, with what was heard last", async () => {
+  test("that fails on every member times out with the last error as its cause", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     const last = errorResponse(etcdErrors.timeout());
@@ -267,7 +267,7 @@ describe("a read", () => {
     assert.equal(world.clock.now(), 1_000);
   });
 
-  test("of a revision that is compacted is refused at once", async () => {
+  test("of a compacted revision fails immediately", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     for (const member of members) member.on(methods.range, throwing(errorResponse(etcdErrors.compacted())));
@@ -279,8 +279,8 @@ describe("a read", () => {
   });
 });
 
-describe("what cannot be asked", () => {
-  test("is named", async () => {
+describe("invalid options and arguments", () => {
+  test("are rejected with INVALID_ARGUMENT", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     assert.throws(() => world.store([]), { code: "INVALID_ARGUMENT", message: /at least one/ });

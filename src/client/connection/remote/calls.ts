@@ -1,9 +1,9 @@
 /**
- * One request, one answer, from whichever member can give it.
+ * Runs unary calls, with retries and failover between members.
  *
- * A read is repeated on other members as long as its time lasts. A write is repeated only while it certainly has had no
- * effect: it never left, or a member said that it did nothing. Once it may have arrived, it is answered, refused, or
- * rejected with OUTCOME_UNKNOWN.
+ * A read is retried on other members until it times out. A write is retried only if it certainly had no effect: it was
+ * never sent, or the member reported that it did not apply it. Otherwise the write succeeds, fails with the member's
+ * error, or fails with OUTCOME_UNKNOWN.
  */
 import type { Clock, Random } from "../../../environment.ts";
 import { isError, type QuorateError } from "../../../errors.ts";
@@ -24,11 +24,11 @@ import type { RemoteLimits } from "./options.ts";
 import { writeError } from "./unknown-outcome.ts";
 
 /**
- * Less is no time for an attempt, ms: what is left goes to one as a whole, and a member that does not answer within it
- * is under no suspicion.
+ * The minimum useful duration of an attempt, in ms. The remaining time is not split into shorter attempts, and a member
+ * is not suspected for failing to respond within a shorter one.
  */
 export const MIN_ATTEMPT_MS = 400;
-/** A call that is refused with one fresh token after the other gives up. */
+/** A call fails after this many of its auth tokens have been rejected. */
 const MAX_TOKEN_REJECTIONS = 3;
 
 export interface CallsOptions {
@@ -38,27 +38,29 @@ export interface CallsOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly limits: RemoteLimits;
-  /** An attempt had no effect, and another one follows. */
+  /** Called when a failed attempt is going to be retried. */
   readonly onRetry: (description: string, endpoint: string, error: QuorateError) => void;
 }
 
 export interface CallKind {
-  /** It may be made twice. */
+  /** True if the call is safe to repeat. */
   readonly isRead: boolean;
-  /** Only a member with a leader can answer: one without shall say so at once. */
+  /** True if the call needs a leader. A member without one must then reject it immediately. */
   readonly needsLeader: boolean;
-  /** The revision in the answer's header is at least that of everything acknowledged before the request left. */
+  /** True if the revision in the response header covers every write acknowledged before the request was sent. */
   readonly isCurrent: boolean;
 }
 
 export const WRITE: CallKind = { isRead: false, needsLeader: true, isCurrent: true };
 
-/** One attempt: it rejects with a `CallFailure`, after `timeoutMs` at the latest, or at once when `ctx` is over. */
+/**
+ * Makes one attempt. It fails with a `CallFailure`, after `timeoutMs` at the latest, or immediately when `ctx` ends.
+ */
 export type Attempt<T> = (connected: Connected, token: string, timeoutMs: number, ctx: OperationContext) => Promise<T>;
 
 export interface TimedResponse<T> {
   readonly response: T;
-  /** When the request that was answered left, ms on the clock. */
+  /** When the successful attempt was sent, in ms on the store's clock. */
   readonly sentAt: number;
 }
 
@@ -69,7 +71,7 @@ export class Calls {
     this.#options = options;
   }
 
-  /** A unary call. */
+  /** Makes a unary call, and records the revision of its response. */
   async call<Request, Response extends { readonly header?: unknown }>(
     method: Method<Request, Response>,
     request: Request,
@@ -87,7 +89,7 @@ export class Calls {
     return result;
   }
 
-  /** What any exchange with a member goes by, however it is made. */
+  /** Runs `send` with authentication, retries and failover. Works for any kind of exchange with a member. */
   async attempt<T>(kind: CallKind, ctx: OperationContext, send: Attempt<T>): Promise<TimedResponse<T>> {
     const { members, credentials, clock, random, limits, onRetry } = this.#options;
     const backoff = new Backoff(random, limits.firstBackOffMs, limits.longestBackOffMs);
@@ -135,7 +137,7 @@ export class Calls {
       }
       const wasTried = tried.has(connected.member);
       tried.add(connected.member);
-      // There are others yet. The same one twice: the others cannot be reached.
+      // Try the remaining members without a delay. Getting the same member twice means that the others are unreachable.
       if (!wasTried && tried.size < members.size) continue;
       tried.clear();
       await ctx.sleep(backoff.next(), { background: true }).catch((error: unknown) => {
@@ -145,8 +147,8 @@ export class Calls {
   }
 
   /**
-   * How long this attempt may take. A read leaves half of its time to other members: one that is frozen does not
-   * answer at all. A write has only this.
+   * Returns the timeout of this attempt. A read reserves half of the remaining time for other members, in case this one
+   * is frozen. A write gets all of it, because it cannot be retried after a timeout.
    */
   #attemptMs({ isRead }: Pick<CallKind, "isRead">, ctx: OperationContext, tried: number): number {
     const { remainingMs } = ctx;
@@ -155,7 +157,7 @@ export class Calls {
     return Math.max(1, isLast ? remainingMs : halfMs);
   }
 
-  /** A login can be repeated, like a read. */
+  /** Returns the timeout of a login, which can be retried like a read. */
   #loginMs(ctx: OperationContext, tried: number): number {
     const attemptMs = this.#attemptMs({ isRead: true }, ctx, tried);
     return Math.max(MIN_LOGIN_MS, Number.isFinite(attemptMs) ? attemptMs : this.#options.limits.timeoutMs);
@@ -169,22 +171,25 @@ export class Calls {
 
 const NEEDS_LEADER: Readonly<Record<string, string>> = { hasleader: "true" };
 
-/** What goes beside a request. */
+/** Returns the gRPC metadata for a request. */
 export function metadataOf(token: string, needsLeader: boolean): Readonly<Record<string, string>> {
   if (token === "" && needsLeader) return NEEDS_LEADER;
   return {
     ...(token === "" ? {} : { authorization: token }),
-    // A member that is cut off refuses at once, instead of letting the call wait for a leader.
+    // Makes a partitioned member reject the call immediately instead of waiting for a leader.
     ...(needsLeader ? NEEDS_LEADER : {}),
   };
 }
 
-/** The caller gave it up: that says nothing about the member. */
+/** Returns true if the call was cancelled rather than timed out. A cancellation is no reason to suspect the member. */
 function isCancelled({ reason }: OperationContext): boolean {
   return reason !== null && reason.code !== "TIMEOUT";
 }
 
-/** What a call that had no effect is rejected with. */
+/**
+ * Returns the error for a call that had no effect: NO_LEADER if it timed out after a member reported no leader,
+ * otherwise `error`.
+ */
 function explainTimeout(ctx: OperationContext, error: unknown): unknown {
   const last = ctx.lastFailure;
   if (error === ctx.reason && ctx.reason?.code === "TIMEOUT" && last?.code === "NO_LEADER") {
@@ -193,7 +198,7 @@ function explainTimeout(ctx: OperationContext, error: unknown): unknown {
   return error;
 }
 
-/** Of a hand-made message or a generated one; 0 if there is none. */
+/** Returns the header revision of a response from a handwritten or generated codec, or 0 if it has no header. */
 function revisionOf(response: { readonly header?: unknown }): number {
   const header = response.header as Partial<ResponseHeader> | { readonly revision?: bigint } | undefined;
   return Number(header?.revision ?? 0);

@@ -12,7 +12,7 @@ test("a raw request that the encoding would truncate is rejected, also inside a 
   }
 });
 
-test("a misspelled call option is rejected with the right name", async () => {
+test("a misspelled call option is rejected, and the error suggests the correct name", async () => {
   const world = new StoreFixture();
   const put = world.store(world.members("a:1")).put(putRequest("k", "v"), { timeout: 5 } as never);
   await assert.rejects(world.runUntil(put), { code: "INVALID_ARGUMENT", message: /timeoutMs/ });

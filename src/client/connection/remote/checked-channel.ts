@@ -17,7 +17,10 @@ interface Header {
   readonly revision: number | bigint;
 }
 
-/** A channel that shows every response header to `ClusterIdentity`, and withholds responses of an earlier generation. */
+/**
+ * A channel that reports every response header to `ClusterIdentity`, and discards responses from an earlier cluster
+ * generation.
+ */
 export class CheckedChannel implements Channel {
   readonly endpoint: string;
   readonly #inner: Channel;
@@ -26,11 +29,11 @@ export class CheckedChannel implements Channel {
   readonly #isAdmitted: boolean;
   readonly #unlisten: () => void;
   #onLost: ((reason: Error) => void) | null = null;
-  /** Whether a response on this channel is being observed right now. */
+  /** True while `ClusterIdentity` is processing a response from this channel. */
   #isObserving = false;
   #acceptedToken: string | undefined;
 
-  /** @param isAdmitted whether `Admission` checked its cluster; if so, another cluster has to pass that check too */
+  /** @param isAdmitted whether `ClusterVerifier` checked its cluster; if so, another cluster has to pass that check too */
   constructor(inner: Channel, identity: ClusterIdentity, credentials: Credentials, isAdmitted: boolean) {
     this.endpoint = inner.endpoint;
     this.#inner = inner;
@@ -70,7 +73,8 @@ export class CheckedChannel implements Channel {
       return await this.call(method, { ...request, serializable: false }, { ...call, metadata });
     }
     const revision = isLinearizable ? Number(header.revision) : 0;
-    // A response that was in flight during a change counts only if it shows that change itself.
+    // A response that was in flight during a cluster change is accepted only if its own header is evidence of that
+    // change.
     const isLate = generation !== identity.generation;
     if (isLate && evidenceOfChange({ id, revision: minRevision }, header.clusterId, revision, minRevision) === null)
       throw this.#staleFailure();
@@ -101,7 +105,10 @@ export class CheckedChannel implements Channel {
     this.#inner.close();
   }
 
-  /** False: the response must not be used, and the channel is given up. */
+  /**
+   * Reports a response header to `ClusterIdentity`. Returns false, and reports the channel as lost, if the response
+   * must not be used.
+   */
   #observe(clusterId: bigint, revision: number, minRevision: number): boolean {
     if (this.#isAdmitted && this.#identity.isOther(clusterId)) {
       this.#onLost?.(this.#staleFailure());
@@ -114,8 +121,9 @@ export class CheckedChannel implements Channel {
   }
 
   /**
-   * An etcd token names a log index, and a member blocks requests until it has applied that index. After a restore the log
-   * starts again, so an old token causes timeouts instead of a refusal.
+   * Discards an unconfirmed token after a call got no response. An etcd token contains a log index, and a member blocks
+   * requests until it has applied that index. After a restore the log starts again, so an old token causes timeouts
+   * instead of a rejection.
    */
   #suspectToken(token: string | undefined, error: unknown): void {
     if (token === undefined || token === this.#acceptedToken || !(error instanceof CallFailure)) return;

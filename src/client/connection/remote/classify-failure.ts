@@ -1,10 +1,9 @@
 /**
- * What a failed call says: about the request (may it have taken effect?), and about the member that failed it (would
- * another do better?).
+ * Classifies a failed call: whether the request may have taken effect, and whether another member might succeed.
  *
- * A refusal says that nothing was done only where etcd's code shows that it comes before the proposal, or in place of applying
- * it. All else leaves a write open: the four time outs, a member that stops, a call given up, a change of leader, and
- * every answer that a connection's end or a proxy may have made up.
+ * An error counts as having no effect only if etcd's source shows that it is returned before the proposal, or instead
+ * of applying it. All other errors leave a write's outcome unknown: the four timeouts, a stopping member, a cancelled
+ * call, a leader change, and any status that a closed connection or a proxy may have generated.
  */
 import { GrpcStatus } from "../../../errors.ts";
 import type { CallFailure } from "../channel.ts";
@@ -12,14 +11,14 @@ import { QuotaRejection } from "../no-space.ts";
 import type { SuspectReason } from "./member.ts";
 
 export interface FailureClass {
-  /** The request may have taken effect, or may still take it. */
+  /** True if the request may have taken effect, or may do so later. */
   readonly mayTakeEffect: boolean;
   /**
-   * `request`: it would fail anywhere. `token`: another proof of who we are is needed. `elsewhere`: another member, or
-   * the same a little later, may do it.
+   * How to recover. `none`: the request would fail on any member. `token`: a new auth token is needed. `elsewhere`: the
+   * request may succeed on another member, or on the same one later.
    */
   readonly remedy: "none" | "token" | "elsewhere";
-  /** What the member is under suspicion of. */
+  /** The reason to suspect the member, or null if there is none. */
   readonly suspectReason: SuspectReason | null;
 }
 
@@ -31,15 +30,19 @@ const leaderless: FailureClass = { mayTakeEffect: false, remedy: "elsewhere", su
 const needsToken: FailureClass = { mayTakeEffect: false, remedy: "token", suspectReason: null };
 const unknown: FailureClass = { mayTakeEffect: true, remedy: "none", suspectReason: null };
 
-/** By code, where the status alone says too little. Paths are those of etcd 3.7 under `server/etcdserver/`. */
+/**
+ * Classes by error code, for errors whose status is not specific enough. Paths refer to `server/etcdserver/` in etcd
+ * 3.7.
+ */
 const BY_CODE: Readonly<Record<string, FailureClass>> = {
-  // From the interceptor, before the handler runs (api/v3rpc/interceptor.go). Elsewhere only lease renewals and reads get them.
+  // Returned by the interceptor, before the handler runs (api/v3rpc/interceptor.go). After that point, only lease
+  // renewals and reads get these errors.
   NO_LEADER: leaderless,
   NOT_SUPPORTED_FOR_LEARNER: leaderless,
   NOT_CAPABLE: retryLater,
   // Before the proposal (processInternalRaftRequestOnce in v3_server.go).
   TOO_MANY_REQUESTS: retryLater,
-  // etcd returns it only for reads (read/read.go) and lease lookups. That is not documented, so a write stays open.
+  // etcd returns it only for reads (read/read.go) and lease lookups. That is not documented, so a write's outcome is unknown.
   LEADER_CHANGED: lost,
   // While waiting for the result of a proposal (processInternalRaftRequestOnce, parseProposeCtxErr in server.go).
   SERVER_STOPPED: { mayTakeEffect: true, remedy: "elsewhere", suspectReason: "stopping" },
@@ -68,7 +71,7 @@ const BY_TEXT: readonly (readonly [text: string, failureClass: FailureClass])[] 
 
 export function classifyFailure(failure: CallFailure): FailureClass {
   if (!failure.mayHaveArrived) {
-    // What cannot be sent as it is cannot be sent to another either.
+    // An invalid request would fail on any other member too.
     return failure.status === GrpcStatus.invalidArgument ? refused : retryLater;
   }
   if (failure instanceof QuotaRejection) return refused;

@@ -15,7 +15,7 @@ class ThreeMemberWorld extends StoreFixture {
   readonly c = new AddressedMember(3, this.clock);
   readonly all = [this.a, this.b, this.c];
 
-  /** A store that has read from `a` while the others were down. */
+  /** Returns a store that has read from `a` while the other members were down. */
   async storeOnA(): Promise<RemoteStore> {
     stop(this.b, this.c);
     const store = this.store(this.all);
@@ -59,7 +59,7 @@ describe("endpoints of two clusters", () => {
   });
 
   for (const leader of [1n, 0n]) {
-    test(`never get a write while the store's own cluster ${leader === 0n ? "elects a leader" : "works"}`, async () => {
+    test(`never cause a write to the other cluster while the store's own cluster ${leader === 0n ? "elects a leader" : "works"}`, async () => {
       const world = new ThreeMemberWorld();
       const store = await world.storeOnA();
       Object.assign(world.b, { clusterId: 2n, refusal: null });
@@ -116,7 +116,7 @@ describe("a new generation", () => {
     });
   }
 
-  test("withholds a late response of the old cluster", async () => {
+  test("discards a late response from the old cluster", async () => {
     const world = new ThreeMemberWorld();
     const store = await world.storeOnA();
     const old = { header: world.a.header(), result: { prevKv: null } };

@@ -1,5 +1,5 @@
 /**
- * Which cluster a store uses, and whether that cluster still has the history that the store has seen.
+ * Tracks which cluster a store uses, and whether that cluster still has the history that the store has seen.
  *
  * Three observations prove a replacement or a restore: another cluster ID, a linearizable revision below one seen before
  * the request was sent, and a revision bump. Each starts a new generation and notifies the listeners synchronously, before
@@ -9,8 +9,8 @@ import type { QuorateError } from "../../../errors.ts";
 import { clusterChanged } from "../cluster-change.ts";
 
 /**
- * A step this large between two responses is taken for a restore with a revision bump. A client that really missed so many
- * writes has had no contact for hours, and so loses nothing by starting a new generation.
+ * A revision jump of at least this size between two responses is treated as a restore with a revision bump. A client
+ * that really missed so many writes has been disconnected for hours, and loses nothing by starting a new generation.
  */
 const BUMP_REVISIONS = 500_000_000;
 
@@ -22,7 +22,7 @@ export class ClusterIdentity {
   /** A key that the user was last allowed to read, for reads that only need the cluster's revision. */
   readableKey = "\0";
 
-  /** 0n: not known yet. */
+  /** The cluster ID, or 0n if it is not known yet. */
   get id(): bigint {
     return this.#id;
   }
@@ -42,14 +42,17 @@ export class ClusterIdentity {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Proxies send the ID 0n in headers that they generate; it matches any cluster. */
+  /**
+   * Returns true if `clusterId` belongs to a different cluster. The ID 0n, which proxies send in headers that they
+   * generate, matches any cluster.
+   */
   isOther(clusterId: bigint): boolean {
     return clusterId !== this.#id && clusterId !== 0n && this.#id !== 0n;
   }
 
   /**
    * Records the header of a response.
-   * @param floor for a linearizable response, the value of `revision` when its request was sent
+   * @param minRevision for a linearizable response, the value of `revision` when its request was sent
    */
   observe(clusterId: bigint, revision: number, minRevision = 0): void {
     if (clusterId === 0n) return;

@@ -16,14 +16,14 @@ export interface MemberStatus {
   readonly sizeBytes: number;
   /** Null if the server does not report its quota, as in etcd 3.4. */
   readonly quotaBytes: number | null;
-  /** Active alarms and other problems, in the server's words. */
+  /** Active alarms and other problems, as the server reports them. */
   readonly errors: readonly string[];
   readonly roundTripMs: number;
 }
 
 /** A member of the cluster. */
 export interface ClusterMember {
-  /** In hexadecimal. */
+  /** The member ID, in hexadecimal. */
   readonly id: string;
   readonly name: string;
   readonly clientUrls: readonly string[];

@@ -9,7 +9,10 @@ import type { RemoteStore } from "./remote-store.ts";
 import { errorResponse } from "./testing/scripted-member.ts";
 import { header, putRequest, putResponse, rangeResponse, StoreFixture } from "./testing/store-fixture.ts";
 
-/** A cluster at one revision, and the member that is asked at another; what it was asked for, in order. */
+/**
+ * A store whose member can lag behind the cluster's revision. Records whether each read was linearizable ("cluster") or
+ * serializable ("here").
+ */
 class LaggingMember {
   readonly world = new StoreFixture();
   clusterRevision = 10;
@@ -45,8 +48,8 @@ class LaggingMember {
   }
 }
 
-describe("a read is", () => {
-  test("linearizable unless told otherwise", async () => {
+describe("a read", () => {
+  test("is linearizable by default", async () => {
     const lagging = new LaggingMember();
     lagging.memberRevision = 3;
     assert.equal(await lagging.read({}), 10);
@@ -54,14 +57,14 @@ describe("a read is", () => {
     assert.deepEqual(lagging.reads, ["cluster", "cluster"]);
   });
 
-  test("serializable: whatever the member has", async () => {
+  test("with serializable consistency returns the member's state even if it is stale", async () => {
     const lagging = new LaggingMember();
     await lagging.read({});
     lagging.memberRevision = 3;
     assert.equal(await lagging.read({ consistency: "serializable" }), 3);
   });
 
-  test("of the session: of the member, unless it is behind what was written or read", async () => {
+  test("with session consistency uses the member's state unless it is behind an earlier read or write", async () => {
     const lagging = new LaggingMember();
     lagging.memberRevision = 3;
     assert.equal(await lagging.read({ consistency: "session" }), 3, "nothing was read before");
@@ -78,7 +81,7 @@ describe("a read is", () => {
     assert.equal(await lagging.read({ consistency: "session" }), 21, "reads are monotonic");
   });
 
-  test("no staler than a bound: held against what the cluster said, and when it was asked", async () => {
+  test("with maxStalenessMs uses the member's state only if it has a revision that was current within the bound", async () => {
     const lagging = new LaggingMember();
     const bound = { consistency: { maxStalenessMs: 1_000 } };
     lagging.memberRevision = 3;
@@ -96,7 +99,7 @@ describe("a read is", () => {
     assert.equal(await lagging.read(bound), 15, "the member is behind the revision of the last linearizable read");
   });
 
-  test("of a revision that the member does not have yet, made of the cluster", async () => {
+  test("of a revision that the member lacks falls back to a linearizable read, unless it is serializable", async () => {
     const lagging = new LaggingMember();
     lagging.memberRevision = 3;
     const at = rangeRequest("a", { revision: 8 });
@@ -113,7 +116,7 @@ describe("a read is", () => {
 describe("a transaction", () => {
   const readOnly: TxnRequest = { compare: [], success: [{ type: "range", request: rangeRequest("a") }], failure: [] };
 
-  test("that only reads takes a consistency, whatever its ranges say", async () => {
+  test("that only reads uses the consistency option, regardless of its ranges' serializable fields", async () => {
     const lagging = new LaggingMember();
     lagging.memberRevision = 3;
     const revisionOf = async (consistency: "linearizable" | "serializable"): Promise<number> =>
@@ -122,7 +125,7 @@ describe("a transaction", () => {
     assert.equal(await revisionOf("linearizable"), 10);
   });
 
-  test("that only compares is the cluster's, too, though etcd would take it for one that may be old", async () => {
+  test("without operations is linearizable by default, although etcd would treat it as serializable", async () => {
     const lagging = new LaggingMember();
     lagging.memberRevision = 3;
     const compareOnly: TxnRequest = { compare: [], success: [], failure: [] };
@@ -132,7 +135,7 @@ describe("a transaction", () => {
     assert.deepEqual(lagging.reads, ["cluster", "here"]);
   });
 
-  test("that writes, or has another in it, is the cluster's", async () => {
+  test("that writes or contains a nested transaction is always linearizable", async () => {
     const lagging = new LaggingMember();
     const put = { type: "put", request: putRequest("a", "1") } as const;
     for (const request of [
@@ -145,7 +148,7 @@ describe("a transaction", () => {
   });
 });
 
-test("what is known of freshness is bounded, and never says more than it may", () => {
+test("Freshness never returns a revision older than the one that was current at the given time", () => {
   const freshness = new Freshness();
   for (let i = 1; i <= 1_000; i++) freshness.observeLinearizable(i, 10 * i);
   assert.equal(freshness.revisionAt(1_001), null);
@@ -154,7 +157,7 @@ test("what is known of freshness is bounded, and never says more than it may", (
     const revision = freshness.revisionAt(time);
     assert.ok(revision !== null && revision >= 10 * time, `${revision} at ${time}`);
   }
-  // An answer that comes late says what it said when it was asked for.
+  // A late response counts for the time at which its request was sent.
   freshness.observeLinearizable(500.5, 5_007);
   assert.equal(freshness.revisionAt(500.2), 5_007);
   assert.equal(freshness.seen, 10_000);

@@ -1,9 +1,9 @@
 /**
- * How fresh a read is, made from etcd's two kinds of reads: of the cluster (linearizable), or of the member that is
- * asked (serializable).
+ * Implements the consistency levels with etcd's two kinds of read: linearizable, and serializable (from the member's
+ * local state).
  *
- * The weaker kinds ask the member first, and look at the revision in the header of its answer: it is that of the state
- * that was read. Where that is too old, or not known to be new enough, the cluster is asked.
+ * The weaker levels try a serializable read first and check the revision in its response header, which is the revision
+ * of the state that was read. If that is too old, or no sufficient revision is known, they use a linearizable read.
  */
 import type { Clock } from "../../../environment.ts";
 import { QuorateError } from "../../../errors.ts";
@@ -13,10 +13,13 @@ import { storeErrors } from "../errors.ts";
 import type { Consistency } from "../store.ts";
 import type { Freshness } from "./freshness.ts";
 
-/** Asks a member, or the cluster. */
+/** Performs a serializable or linearizable read. */
 export type Read<Response> = (serializable: boolean) => Promise<Response>;
 
-/** @throws QuorateError what `read` throws; INVALID_ARGUMENT for a consistency that does not exist */
+/**
+ * Performs a read at the given consistency level.
+ * @throws QuorateError any error of `read`; INVALID_ARGUMENT for an invalid consistency level
+ */
 export async function readWithConsistency<Response extends { readonly header: ResponseHeader }>(
   consistency: Consistency,
   freshness: Freshness,
@@ -29,14 +32,14 @@ export async function readWithConsistency<Response extends { readonly header: Re
     const response = await read(true);
     if (response.header.revision >= needed) return response;
   } catch (error) {
-    // It names a revision that the member does not have yet, but perhaps the cluster.
+    // FUTURE_REVISION: this member does not have the requested revision yet, but the cluster may.
     if (!(error instanceof QuorateError && error.code === "FUTURE_REVISION") || consistency === "serializable")
       throw error;
   }
   return read(false);
 }
 
-/** The revision that a member's answer must have at least; null: only the cluster can answer. */
+/** Returns the minimum revision that a serializable response must have, or null if a linearizable read is required. */
 function revisionNeeded(consistency: Consistency, freshness: Freshness, clock: Clock): number | null {
   if (typeof consistency === "object" && consistency !== null) {
     const { maxStalenessMs } = consistency;
@@ -58,34 +61,38 @@ function revisionNeeded(consistency: Consistency, freshness: Freshness, clock: C
   }
 }
 
-/** Whether it writes nothing, whatever its comparisons come to. */
+/** Returns true if neither branch of the transaction writes. */
 export function isRead({ success, failure }: TxnRequest): boolean {
   const reads = (op: RequestOp): boolean => op.type === "range" || (op.type === "txn" && isRead(op.request));
   return success.every(reads) && failure.every(reads);
 }
 
-/** Whether nothing of it is wanted but what its comparisons come to. */
+/** Returns true if the transaction has no operations in either branch. */
 export function isCompareOnly({ success, failure }: TxnRequest): boolean {
   return success.length + failure.length === 0;
 }
 
 /**
- * The same transaction with an operation that reads next to nothing. etcd tells by the operations how fresh an answer has to
- * be: one without any is answered from what the member has, also by one that is cut off from all others.
+ * Returns the transaction with a cheap count-only read as its success branch. etcd derives a transaction's consistency
+ * from its operations, so it serves one without operations from local state, even on a partitioned member.
  */
 export function withCountOnlyRead({ compare, failure }: TxnRequest): TxnRequest {
-  // Who may compare a key may also count it.
+  // Permission to compare a key implies permission to count it.
   const request = rangeRequest(compare[0]?.key ?? "\0", { countOnly: true });
   return { compare, success: [{ type: "range", request }], failure };
 }
 
-/** Whether a member can answer it alone: it has operations, and all of them are ranges. */
+/**
+ * Returns true if a member can serve the transaction from local state: it has operations, and all of them are ranges.
+ */
 export function canBeSerializable({ success, failure }: TxnRequest): boolean {
   const operations = [...success, ...failure];
   return operations.length > 0 && operations.every(({ type }) => type === "range");
 }
 
-/** The same transaction with all its ranges serializable, or none. */
+/**
+ * Returns a copy of the transaction with `serializable` set to the given value on every range, including nested ones.
+ */
 export function withSerializable(request: TxnRequest, serializable: boolean): TxnRequest {
   const set = (op: RequestOp): RequestOp => {
     if (op.type === "range") return { type: "range", request: { ...op.request, serializable } };

@@ -8,7 +8,7 @@ import { putRequest, putResponse, rangeResponse, StoreFixture } from "./testing/
 
 const user = { name: "root", password: "secret" };
 
-/** A member that takes only the tokens it gave last. */
+/** Creates a member that accepts only the last token that it issued. */
 function memberWithAuth(world: StoreFixture): { member: ScriptedMember; revokeToken: () => void } {
   const [member] = world.members("a:1");
   assert.ok(member !== undefined);
@@ -38,7 +38,7 @@ function memberWithAuth(world: StoreFixture): { member: ScriptedMember; revokeTo
   };
 }
 
-test("one token serves all calls, and another is asked for once when it is not taken any more", async () => {
+test("calls share one token, and share one new login when it is rejected", async () => {
   const world = new StoreFixture();
   const { member, revokeToken } = memberWithAuth(world);
   const store = world.store([member], { user });
@@ -52,7 +52,7 @@ test("one token serves all calls, and another is asked for once when it is not t
   assert.equal(member.callsOf(methods.authenticate).length, 2);
 });
 
-test("a write that was refused for its token is made with another: the refusal came before any effect", async () => {
+test("a write whose token is rejected is retried with a new token, and fails if the rejections continue", async () => {
   const world = new StoreFixture();
   const { member, revokeToken } = memberWithAuth(world);
   const store = world.store([member], { user });
@@ -66,7 +66,7 @@ test("a write that was refused for its token is made with another: the refusal c
   await assert.rejects(world.runUntil(store.put(putRequest("a", "3"))), { code: "UNAUTHENTICATED", retryable: false });
 });
 
-test("a wrong password, and no user where one is needed, are said at once", async () => {
+test("a wrong password or missing credentials fail immediately with UNAUTHENTICATED", async () => {
   const world = new StoreFixture();
   const { member } = memberWithAuth(world);
   const wrong = world.store([member], { user: { name: "root", password: "guess" } });
@@ -81,7 +81,7 @@ test("a wrong password, and no user where one is needed, are said at once", asyn
   assert.ok(world.clock.now() < 100);
 });
 
-test("a cluster without authentication takes everybody; when it is switched on, a token is asked for", async () => {
+test("no token is sent while authentication is disabled, and the store logs in once it is enabled", async () => {
   const world = new StoreFixture();
   const { member } = memberWithAuth(world);
   const store = world.store([member], { user });
@@ -103,7 +103,7 @@ test("a cluster without authentication takes everybody; when it is switched on, 
   await world.runUntil(store.range(rangeRequest("a")));
 });
 
-test("a slow login has as long as the call that waits for it", async () => {
+test("a slow login may use the full timeout of the call that waits for it", async () => {
   const world = new StoreFixture();
   const { member } = memberWithAuth(world);
   member.on(
@@ -116,7 +116,7 @@ test("a slow login has as long as the call that waits for it", async () => {
   assert.equal(member.callsOf(methods.authenticate).length, 2);
 });
 
-test("a login that one member never responds to is repeated at another", async () => {
+test("a login that gets no response from one member is retried on another", async () => {
   const world = new StoreFixture();
   const members = world.members("a:1", "b:1");
   let logins = 0;

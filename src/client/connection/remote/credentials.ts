@@ -7,17 +7,20 @@ import type { Connected } from "./member.ts";
 import type { UserCredentials } from "./options.ts";
 
 /**
- * Who this store is, for clusters that ask: a user's name and password, exchanged for a token that all calls carry.
- * A token ends (etcd's simple ones after five minutes without use, at each member by itself): when a member does not
- * take it any more it is exchanged anew, once for all calls that wait for it.
+ * Exchanges a username and password for the auth token that every call carries. Tokens expire: each etcd member drops a
+ * simple token after five minutes without use. When a member rejects the token, the store logs in again, and the
+ * waiting calls share that login.
  *
- * A cluster without authentication takes everybody: no token is sent then.
+ * If the cluster has authentication disabled, no token is sent.
  */
 export class Credentials {
   readonly #user: UserCredentials | null;
-  /** "": none is needed, or there is no user. */
+  /** The current token. Empty if authentication is disabled or no user is configured, and null if a login is needed. */
   #token: string | null;
-  /** By channel, so that a member that does not respond delays no login at another. */
+  /**
+   * The logins in flight. They are tracked per channel, so that an unresponsive member does not delay a login on
+   * another.
+   */
   readonly #logins = new Map<Channel, Promise<string>>();
 
   constructor(user: UserCredentials | null) {
@@ -25,7 +28,7 @@ export class Credentials {
     this.#token = user === null ? "" : null;
   }
 
-  /** What was exchanged last; null: nothing yet, or it is not taken any more. */
+  /** The token from the last login. Empty if none is needed, and null before the first login or after a rejection. */
   get token(): string | null {
     return this.#token;
   }
@@ -35,9 +38,9 @@ export class Credentials {
   }
 
   /**
-   * The token to send to any member; `connected` is asked if there is none.
-   * @param timeoutMs for the login, unless one is already in flight on that channel
-   * @throws QuorateError UNAUTHENTICATED if the user or its password is wrong; CallFailure if the exchange failed
+   * Returns the token, which can be sent to any member. If there is none, logs in on the given channel first.
+   * @param timeoutMs the login's timeout, unless a login is already in flight on that channel
+   * @throws QuorateError UNAUTHENTICATED if the username or password is wrong; CallFailure if the login call failed
    */
   async tokenFor(
     { channel }: Pick<Connected, "channel">,
@@ -47,7 +50,10 @@ export class Credentials {
     return this.#token ?? (await ctx.race(this.#sharedLogin(channel, timeoutMs)));
   }
 
-  /** A member does not take this one. @throws QuorateError UNAUTHENTICATED if there is no user to get another for */
+  /**
+   * Discards a token that a member rejected, unless it has already been replaced.
+   * @throws QuorateError UNAUTHENTICATED if no user is configured
+   */
   onTokenRejected(token: string, failure: QuorateError): void {
     if (this.#user === null) {
       throw storeErrors.unauthenticated(
@@ -97,7 +103,10 @@ export class Credentials {
 /** A login serves all calls that wait for it, so a store gives it this long even if the call that starts it has less. */
 export const MIN_LOGIN_MS = 5_000;
 
-/** Beside its own text for a wrong password, etcd sends raw ones as of unknown status: `auth: ...`. */
+/**
+ * Returns true if the member rejected the credentials. Besides its standard wrong-password error, etcd sends raw `auth:
+ * ...` errors with the status UNKNOWN.
+ */
 function isLoginRejected(failure: CallFailure): boolean {
   return (
     failure.code === "AUTH_FAILED" ||

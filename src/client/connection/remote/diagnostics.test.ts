@@ -9,7 +9,7 @@ import { DiagnosticsRecorder } from "../testing/diagnostics-recorder.ts";
 import { errorResponse } from "./testing/scripted-member.ts";
 import { putRequest, putResponse, StoreFixture } from "./testing/store-fixture.ts";
 
-test("a call, each attempt that was repeated, and the states of a store are told of", async () => {
+test("a store publishes calls, retries and state changes", async () => {
   const world = new StoreFixture();
   const { diagnostics, on } = bound(new DiagnosticsRecorder());
   const members = world.members("a:1", "b:1");
@@ -40,7 +40,7 @@ test("a call, each attempt that was repeated, and the states of a store are told
   assert.ok(states.includes("leaderless") || states.filter((is) => is === "connected").length > 1);
 });
 
-test("a call that failed is told of with its error", async () => {
+test("a failed call is published with its error", async () => {
   const world = new StoreFixture();
   const { diagnostics, on } = bound(new DiagnosticsRecorder());
   const members = world.members("a:1");

@@ -9,7 +9,7 @@ import { putRequest, StoreFixture, watchRequest } from "./testing/store-fixture.
 import { WatchCluster } from "./testing/watch-cluster.ts";
 import { consume, receivedRequests, response } from "./testing/watch-fixture.ts";
 
-test("an idle member keeps its watch stream and reports later progress, and a frozen one loses it", async () => {
+test("a watch stream stays open and reports progress on an idle member, and is replaced if the member freezes", async () => {
   const world = new StoreFixture();
   const members = world.members("a:1", "b:1");
   const cluster = new WatchCluster(members, world.random);
@@ -59,7 +59,7 @@ test("ErrNotPrimary moves renewals and later calls to another member", async () 
   assert.notEqual((await world.runUntil(store.put(putRequest("a", "v")))).header.memberId, header.memberId);
 });
 
-test("a denied renewal does not fail the others on its stream", async () => {
+test("a denied renewal does not fail other renewals on the same stream", async () => {
   const world = new StoreFixture();
   const member = new AddressedMember(1, world.clock);
   const denied = CallFailure.answered(GrpcStatus.permissionDenied, "etcdserver: permission denied");

@@ -1,14 +1,16 @@
 /**
- * What this store knows about how new an answer is, from nothing but the revisions in the headers of answers.
+ * Tracks how fresh a response is, using only the revisions in response headers.
  *
- * - Every answer that was given to a caller was read: the highest of their revisions is what `session` asks for.
- * - An answer that only a member with a leader can give, sent at a time t with revision r: everything that was
- *   acknowledged to anybody before t has a revision of at most r (a linearizable read, or a write, comes after all of
- *   these). So a state at revision r or later is no staler than t. These pairs are what a bound on staleness is held
- *   against.
+ * - The highest revision that was returned to a caller is the minimum for a read with `session` consistency.
+ * - If a linearizable read or a write is sent at time t and returns revision r, then every write acknowledged to any
+ *   client before t has a revision of at most r. A state at revision r or later is therefore no older than t.
+ *   Bounded-staleness reads are checked against these (t, r) samples.
  */
 
-/** Pairs kept; when there are more, every second one goes: a bound is then met a little less often. */
+/**
+ * Above this number, every second sample is dropped. Staleness bounds still hold, but slightly fewer responses can be
+ * shown to meet them.
+ */
 const MAX_SAMPLES = 128;
 
 interface Sample {
@@ -21,23 +23,25 @@ export class Freshness {
   /** Ascending by `sentAt`. */
   #samples: Sample[] = [];
 
-  /** The highest revision that was read or written through this store; 0: nothing was. */
+  /** The highest revision that was read or written through this store, or 0 if there is none. */
   get seen(): number {
     return this.#seen;
   }
 
-  /** A caller is given something as of this revision. */
+  /** Records that a caller received data at `revision`. */
   observe(revision: number): void {
     if (revision > this.#seen) this.#seen = revision;
   }
 
-  /** The store knows less than it did: what was known of it is of other data. */
+  /** Discards all samples and restarts from `revision`, after the cluster was restored or replaced. */
   reset(revision: number): void {
     this.#seen = revision;
     this.#samples = [];
   }
 
-  /** `note` for an answer that holds everything acknowledged before `sentAt`, ms on the store's clock. */
+  /**
+   * Like `observe`, for a response that reflects every write acknowledged before `sentAt` (ms on the store's clock).
+   */
   observeLinearizable(sentAt: number, revision: number): void {
     if (revision === 0) return;
     this.observe(revision);
@@ -45,14 +49,17 @@ export class Freshness {
     let position = samples.length;
     while (position > 0 && (samples[position - 1] as Sample).sentAt > sentAt) position--;
     const previous = samples[position - 1];
-    // The same revision, asked for later, says more.
+    // A later sample with the same revision supersedes the earlier one.
     if (previous?.revision === revision && position === samples.length) samples[position - 1] = { sentAt, revision };
     else samples.splice(position, 0, { sentAt, revision });
     if (samples.length > MAX_SAMPLES)
       this.#samples = samples.filter((_, index) => index % 2 === (samples.length - 1) % 2);
   }
 
-  /** The revision from which on a state holds everything acknowledged before `time`; null: not known. */
+  /**
+   * Returns the lowest revision that is known to include every write acknowledged before `time`, or null if none is
+   * known.
+   */
   revisionAt(time: number): number | null {
     let lowest: number | null = null;
     for (let index = this.#samples.length - 1; index >= 0; index--) {

@@ -32,7 +32,7 @@ export class InFlightCalls {
 
   /**
    * Returns the context of a new call. The caller must `release` it when the call has finished.
-   * @param what names the call in error messages: `put "a"`
+   * @param description names the call in error messages: `put "a"`
    * @param timeoutMs `Infinity` for no timeout
    * @throws QuorateError `CLOSED`, `ABORTED`, or `INVALID_ARGUMENT` if the timeout is out of range
    */

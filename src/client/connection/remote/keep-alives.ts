@@ -1,8 +1,8 @@
 /**
- * Renewals of leases: all of them share one stream, which a member answers in the order of its questions.
+ * Lease renewals. All renewals share one stream, on which the member responds in request order.
  *
- * A stream that fails, or leaves a question without an answer for too long, fails everything that waits on it: renewals
- * may be asked again, at another member.
+ * If the stream fails or a response takes too long, every pending renewal on it fails. Renewals are safe to retry on
+ * another member.
  *
  * etcd's gRPC proxy forwards only the first request for a lease on a stream. It then renews the lease on its own schedule,
  * even for a client that hangs, and delays responses by up to a third of the TTL. So there each renewal has its own stream.
@@ -16,16 +16,19 @@ import type { LeaseRenewal } from "../store.ts";
 import { type Attempt, MIN_ATTEMPT_MS, metadataOf } from "./calls.ts";
 import type { Connected } from "./member.ts";
 
-/** The proxy sends renewals every 500 ms. One that takes this long has joined an earlier stream's schedule, ms. */
+/**
+ * Timeout for a renewal through the proxy. The proxy sends renewals every 500 ms, so a renewal that takes this long is
+ * following an earlier stream's schedule.
+ */
 const PROXY_ATTEMPT_MS = 1_500;
 
 export interface Renewal extends LeaseRenewal {
-  /** The revision of the member that responded; 0: not known. */
+  /** The revision of the member that responded, or 0 if unknown. */
   readonly revision: number;
 }
 
 interface PendingRenewal {
-  /** Its position among the requests of the stream. */
+  /** The renewal's position among the requests of the stream. */
   readonly sequence: number;
   readonly sentAt: number;
   resolve(renewal: Renewal): void;
@@ -41,7 +44,7 @@ export class KeepAlives {
     this.#clock = clock;
   }
 
-  /** One renewal, as an attempt of `Calls.attempt`. */
+  /** Returns a function for `Calls.attempt` that sends one renewal. */
   renew(id: LeaseId): Attempt<Renewal> {
     return (connected, token, timeoutMs, ctx) => {
       if (!this.#isProxy.has(connected)) this.#detectProxy(connected, token, timeoutMs);
@@ -67,7 +70,7 @@ export class KeepAlives {
     this.#stream = null;
   }
 
-  /** The proxy answers MemberList itself, without a header. */
+  /** The proxy responds to MemberList itself, without a header. */
   #detectProxy(connected: Connected, token: string, timeoutMs: number): void {
     this.#isProxy.set(connected, false);
     connected.channel.call(memberList, {}, { timeoutMs, metadata: metadataOf(token, false) }).then(
@@ -98,7 +101,7 @@ class KeepAliveStream {
   readonly token: string;
   readonly #clock: Clock;
   readonly #outbound: OutboundStream<{ readonly ID: bigint }>;
-  /** Those of one lease in the order in which they were sent, which is that of their answers. */
+  /** The pending renewals of each lease, in the order in which they were sent. Responses arrive in the same order. */
   readonly #pending = new Map<LeaseId, PendingRenewal[]>();
   #sent = 0;
   #endError: CallFailure | null = null;
@@ -131,7 +134,8 @@ class KeepAliveStream {
     if (queue === undefined) this.#pending.set(id, [renewal]);
     else queue.push(renewal);
     const abandon = (error: CallFailure): void => {
-      // Its answer may still come, and is then taken for nobody: the order of the others holds.
+      // The renewal stays in the queue, so that a late response is discarded instead of being matched to a later
+      // request.
       reject(error);
       if (this.#clock.now() - renewal.sentAt >= MIN_ATTEMPT_MS) this.close(error);
     };

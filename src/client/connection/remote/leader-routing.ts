@@ -6,7 +6,7 @@ import type { Clock } from "../../../environment.ts";
 import type { Members } from "./members.ts";
 import type { ClusterVerifier } from "./verify-cluster.ts";
 
-/** Limits the surveys during a series of elections. */
+/** The minimum time between searches for the leader, which limits their cost during a series of elections. */
 const SURVEY_INTERVAL_MS = 1_000;
 
 export class LeaderRouting {

@@ -5,7 +5,7 @@ import * as methods from "../../../shared/wire/methods.ts";
 import { failure, type ScriptedMember, type ScriptedStream } from "./testing/scripted-member.ts";
 import { StoreFixture } from "./testing/store-fixture.ts";
 
-/** Answers renewals with a time to live of 9 s, `afterMs` later. */
+/** Makes the member respond to each renewal after `afterMs` with a TTL of 9 s, or of 0 for lease 404. */
 function serveRenewals(member: ScriptedMember, world: StoreFixture, afterMs = 0): void {
   member.onStream = (stream: ScriptedStream) => {
     stream.onRequest = ({ ID }: { ID: bigint }) => {
@@ -24,7 +24,7 @@ const countStreams = (members: readonly ScriptedMember[]): number =>
   members.reduce((sum, { streams }) => sum + streams.length, 0);
 
 describe("a renewal", () => {
-  test("tells when its question left, and how long the lease holds from then on", async () => {
+  test("returns the time at which its request was sent, and the TTL from that time", async () => {
     const world = new StoreFixture();
     const members = twoMembers(world);
     for (const member of members) serveRenewals(member, world, 300);
@@ -35,7 +35,7 @@ describe("a renewal", () => {
     assert.deepEqual(await world.runUntil(store.keepLeaseAlive(404n)).then(({ ttlSeconds }) => ttlSeconds), 0);
   });
 
-  test("shares one stream with all others, and gets its own answer", async () => {
+  test("shares one stream with other renewals and receives its own response", async () => {
     const world = new StoreFixture();
     const members = twoMembers(world);
     const store = world.store(members);
@@ -47,7 +47,7 @@ describe("a renewal", () => {
     assert.equal(countStreams(members), 1);
   });
 
-  test("is asked again elsewhere when its stream breaks, and tells when the answered question left", async () => {
+  test("is retried when its stream breaks, and returns the send time of the successful attempt", async () => {
     const world = new StoreFixture();
     const members = twoMembers(world);
     let openedStreams = 0;
@@ -62,7 +62,7 @@ describe("a renewal", () => {
     assert.ok(sentAt >= 200, `sentAt is ${sentAt}, but the first attempt got no response`);
   });
 
-  test("leaves a member that does not answer while there is time for another", async () => {
+  test("fails over from an unresponsive member after half of its timeout", async () => {
     const world = new StoreFixture();
     const members = twoMembers(world);
     const store = world.store(members);
@@ -75,7 +75,7 @@ describe("a renewal", () => {
     assert.ok(sentAt - startedAt >= 1_500 && sentAt - startedAt < 1_600, `${sentAt - startedAt} ms`);
   });
 
-  test("given up does not take the next one's answer", async () => {
+  test("that was aborted does not pass its late response to the next renewal", async () => {
     const world = new StoreFixture();
     const members = twoMembers(world);
     for (const member of members) serveRenewals(member, world, 200);
@@ -93,7 +93,7 @@ describe("a renewal", () => {
     assert.equal(countStreams(members), 1);
   });
 
-  test("ends with the store", async () => {
+  test("fails with CLOSED when the store is closed", async () => {
     const world = new StoreFixture();
     const members = twoMembers(world);
     for (const member of members) member.onStream = () => undefined;
@@ -106,7 +106,7 @@ describe("a renewal", () => {
 });
 
 describe("a grant", () => {
-  test("tells when it left, and what was granted", async () => {
+  test("returns the lease ID, the granted TTL and the time at which the request was sent", async () => {
     const world = new StoreFixture();
     const [member] = world.members("a:1");
     assert.ok(member !== undefined);
@@ -117,7 +117,7 @@ describe("a grant", () => {
     assert.equal((await world.runUntil(store.grantLease(5, 9n))).id, 9n);
   });
 
-  test("is a write: nobody knows what became of one that was not answered", async () => {
+  test("fails with OUTCOME_UNKNOWN if its response is lost, as does a revocation", async () => {
     const world = new StoreFixture();
     const [member] = world.members("a:1");
     assert.ok(member !== undefined);

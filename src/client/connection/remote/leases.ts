@@ -11,7 +11,10 @@ import { type CallKind, type Calls, WRITE } from "./calls.ts";
 import type { ClusterIdentity } from "./cluster-identity.ts";
 import { KeepAlives } from "./keep-alives.ts";
 
-/** Answered by the leader, but with the header of the member that was asked. */
+/**
+ * Lease renewals and lookups are served by the leader, but the response header comes from the member that received the
+ * request.
+ */
 const LEASE_QUERY: CallKind = { isRead: true, needsLeader: true, isCurrent: false };
 
 /** The calls of etcd's Lease service. */

@@ -4,14 +4,14 @@ import { Backoff } from "../backoff.ts";
 import type { Channel, Dialler } from "../channel.ts";
 import type { RemoteLimits } from "./options.ts";
 
-/** A member that can be talked to now. */
+/** An open connection to a member. */
 export interface Connected {
   readonly member: Member;
   readonly channel: Channel;
 }
 
 /**
- * How it is with the connection. `resting`: the last attempt failed, and the next one is not due yet.
+ * The state of the connection to a member. `resting` is the backoff period after a failed attempt or a lost connection.
  */
 export type ConnectionState =
   | { readonly type: "idle" }
@@ -20,7 +20,7 @@ export type ConnectionState =
   | { readonly type: "resting"; readonly timer: Scheduled }
   | { readonly type: "closed" };
 
-/** What was wrong with an answer, or with its absence. */
+/** Why a member is suspected: it has no leader, is shutting down, or did not respond in time. */
 export type SuspectReason = "leaderless" | "stopping" | "silent";
 
 export interface MemberPorts {
@@ -28,11 +28,11 @@ export interface MemberPorts {
   readonly random: Random;
   readonly limits: RemoteLimits;
   dial(dialler: Dialler, signal: AbortSignal): Promise<Channel>;
-  /** Its standing, or what is thought of it, is another than before. */
+  /** Called when the member's connection state changes, or when it becomes suspected or is cleared. */
   onChange(): void;
 }
 
-/** One address: its connection, and what calls have learned about it. */
+/** One member address: its connection, and its health as observed by calls. */
 export class Member {
   readonly dialler: Dialler;
   readonly #ports: MemberPorts;
@@ -41,7 +41,7 @@ export class Member {
   #connectionState: ConnectionState = { type: "idle" };
   #suspectReason: SuspectReason | null = null;
   #suspectedUntil = Number.NEGATIVE_INFINITY;
-  /** Why it could not be used last. */
+  /** The most recent error that made this member unusable, or null if there has been none. */
   error: Error | null = null;
 
   constructor(dialler: Dialler, ports: MemberPorts) {
@@ -49,7 +49,8 @@ export class Member {
     this.dialler = dialler;
     this.#ports = ports;
     this.#reconnectBackoff = new Backoff(random, limits.firstBackOffMs, limits.longestBackOffMs);
-    // Longer: a member is left alone for a while, not only for a pause, if there is another.
+    // Longer than the reconnect backoff, so that calls avoid a suspected member for a while if another one is
+    // available.
     this.#suspicionBackoff = new Backoff(random, 10 * limits.firstBackOffMs, 5 * limits.longestBackOffMs);
   }
 
@@ -65,12 +66,12 @@ export class Member {
     return this.#connectionState.type === "up" ? this.#connectionState.connected : null;
   }
 
-  /** Calls should rather go elsewhere for now. */
+  /** True while calls should prefer other members. */
   get isSuspected(): boolean {
     return this.#suspectedUntil > this.#ports.clock.now();
   }
 
-  /** It said so, and nothing has shown the contrary since. */
+  /** True if the member reported that it has no leader, and nothing has contradicted that since. */
   get isLeaderless(): boolean {
     return this.#suspectReason === "leaderless";
   }
@@ -79,7 +80,7 @@ export class Member {
     return this.#suspectedUntil;
   }
 
-  /** Begins to connect, if it may. */
+  /** Starts a connection attempt if the member is idle. */
   dial(): void {
     if (this.#connectionState.type !== "idle") return;
     const attempt = new AbortController();
@@ -95,12 +96,12 @@ export class Member {
     if (this.connected !== connected) return;
     this.error = error;
     this.#suspectReason = reason;
-    // Calls that fail together are one reason to doubt, not many.
+    // Calls that fail together advance the backoff only once.
     if (!this.isSuspected) this.#suspectedUntil = this.#ports.clock.now() + this.#suspicionBackoff.next();
     this.#ports.onChange();
   }
 
-  /** It did what only a member with a leader can. */
+  /** Clears the suspicion after the member has served a request that requires a leader. */
   clearSuspicion(connected: Connected): void {
     if (this.connected !== connected) return;
     this.#suspicionBackoff.reset();
@@ -139,7 +140,7 @@ export class Member {
       if (this.connected !== connected) return;
       channel.close();
       this.error = reason;
-      // One that loses each connection at once is no better than one that refuses them.
+      // Back off here too, in case the member drops every connection immediately.
       this.#backOff();
     });
     this.#ports.onChange();
@@ -161,7 +162,7 @@ export class Member {
     this.#ports.onChange();
   }
 
-  /** A call was answered over its connection: the next one that is lost is the first again. */
+  /** Resets the reconnect backoff after a call has received a response on this connection. */
   resetBackoff(connected: Connected): void {
     if (this.connected === connected) this.#reconnectBackoff.reset();
   }

@@ -1,9 +1,10 @@
 /**
- * Which member is used: one at a time, for as long as it serves, so that calls of one program see one member's view.
+ * Chooses the member that calls go to. A store uses one member for as long as it works, so that a client's calls see
+ * one member's state.
  *
- * The first is drawn by chance, so that many programs spread. When it is lost, or says that it has no leader, is
- * stopping or does not answer in time, the next one takes its place at once, and it is left alone for a while. If none
- * is left, endpoints are tried again with growing pauses, for as long as the store is open.
+ * The first member is chosen at random, which spreads clients over the cluster. If it disconnects, has no leader, is
+ * stopping or does not respond in time, the store fails over to the next member immediately and avoids the failed one
+ * for a while. If no member is left, the endpoints are retried with exponential backoff until the store is closed.
  *
  * Each address of a host name counts as a member. Names are resolved again whenever no member is usable.
  */
@@ -27,7 +28,7 @@ export interface MembersOptions {
 
 export class Members {
   readonly #options: MembersOptions;
-  /** The one in use, or to be tried, is the first. */
+  /** The members in order of preference. The first is the one in use, or the next to be tried. */
   #order: readonly Member[] = [];
   readonly #addresses: Addresses;
   readonly #waiters = new Set<() => void>();
@@ -51,7 +52,7 @@ export class Members {
     return this.#order.length;
   }
 
-  /** How often `prefer` has changed the member in use. */
+  /** The number of times that `prefer` has changed the member in use. */
   get moves(): number {
     return this.#moves;
   }
@@ -65,14 +66,15 @@ export class Members {
     this.#onChange();
   }
 
-  /** Begins to connect. */
+  /** Starts connecting. */
   start(): void {
     this.#onChange();
   }
 
   /**
-   * A member to talk to: the one in use, unless it is among `without`. If nothing better can be had, one that is.
-   * @throws QuorateError UNAVAILABLE instead of TIMEOUT if none was reached, else why `ctx` is over
+   * Waits for a connection to a member. Returns the member in use unless it is in `excluded`. Falls back to a suspected
+   * or excluded member if no other is connected or can be dialled.
+   * @throws QuorateError the error that ended `ctx`, or `UNAVAILABLE` instead of `TIMEOUT` if no member was reached
    */
   async getConnection(ctx: OperationContext, excluded: ReadonlySet<Member> = NONE): Promise<Connected> {
     for (;;) {
@@ -93,19 +95,19 @@ export class Members {
     }
   }
 
-  /** What there is to say of each endpoint, in the order of their use. */
+  /** Returns each endpoint with its last error, in order of preference. */
   reports(): EndpointReport[] {
     // Addresses of one name that failed in the same way are reported once.
     const reports = this.#order.map(({ endpoint, error }) => ({ endpoint, error }));
     return [...new Map(reports.map((report) => [`${report.endpoint} ${report.error?.message}`, report])).values()];
   }
 
-  /** It failed a call or a stream in a way that others may not. */
+  /** Marks a member as suspected after it failed a call or stream that another member might have served. */
   suspect(connected: Connected, reason: SuspectReason, error: Error): void {
     connected.member.suspect(connected, reason, error);
   }
 
-  /** It answered; `withLeader`: what only a member with a leader can. */
+  /** Records a response from a member. `withLeader` is true if only a member with a leader could have sent it. */
   recordResponse(connected: Connected, withLeader: boolean): void {
     connected.member.resetBackoff(connected);
     if (withLeader) connected.member.clearSuspicion(connected);
@@ -123,7 +125,8 @@ export class Members {
     for (const member of this.#order) {
       if (!excluded.has(member) && !member.isSuspected && member.connected !== null) return member.connected;
     }
-    // Better to wait for a connection than to ask again who has failed, but not for one that nobody is making.
+    // Prefer waiting for a new connection to reusing a member that has failed, but only if a connection attempt is in
+    // progress.
     if (this.#dialNext(excluded)) return null;
     const up = this.#order.filter(({ connected }) => connected !== null);
     const eligible = up.filter((member) => !excluded.has(member));
@@ -131,7 +134,10 @@ export class Members {
     return best?.connected ?? null;
   }
 
-  /** Sees to it that a connection is being made to a member that may be of use. False: there is none to make. */
+  /**
+   * Ensures that a connection attempt to a member outside `excluded` is in progress. Returns false if no member can be
+   * dialled.
+   */
   #dialNext(excluded: ReadonlySet<Member>): boolean {
     const candidates = this.#order.filter((member) => !excluded.has(member) && member !== this.#preferred);
     if (candidates.some(({ connectionState }) => connectionState.type === "dialling")) return true;
@@ -156,7 +162,10 @@ export class Members {
     return this.#order.some((member) => member.connected !== null && !member.isSuspected);
   }
 
-  /** A member came, went, or is thought of otherwise. */
+  /**
+   * Updates the member in use and the store's state, and wakes waiting calls. Runs whenever an address, a connection or
+   * a suspicion changes.
+   */
   #onChange(): void {
     if (this.#closed) return;
     this.#syncAddresses();

@@ -86,7 +86,10 @@ const DEFAULTS: RemoteLimits = {
   watchesPerStream: 10_000,
 };
 
-/** @throws QuorateError INVALID_ARGUMENT naming the option that cannot be used */
+/**
+ * Validates the options and returns the limits, with defaults applied.
+ * @throws QuorateError `INVALID_ARGUMENT`, which names the invalid option
+ */
 export function resolveLimits(options: RemoteStoreOptions): RemoteLimits {
   return { ...DEFAULTS, ...pick<Partial<RemoteLimits>>(checkOptions("RemoteStore", options, REMOTE_STORE), LIMITS) };
 }

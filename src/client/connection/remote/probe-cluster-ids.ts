@@ -15,13 +15,13 @@ export interface MemberReport {
   /** The member's own revision, which may lag. */
   readonly revision: number;
   readonly hasLeader: boolean;
-  /** Set if the member reports that it is the leader. */
+  /** The member's term if it reports that it is the leader, otherwise undefined. */
   readonly leaderInTerm?: number | undefined;
 }
 
 export interface SurveyOptions {
   readonly clock: Clock;
-  /** For each connection attempt and each request, ms. */
+  /** Timeout for each connection attempt and each request, in ms. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }
@@ -36,8 +36,8 @@ const REFUSALS: ReadonlySet<GrpcStatus> = new Set([
 ]);
 
 /**
- * Null: the server does not reveal its cluster.
- * @throws CallFailure if it does not respond
+ * Asks one member for its cluster ID and status. Returns null if the server does not reveal its cluster.
+ * @throws CallFailure if the server does not respond
  */
 export async function identify(
   { endpoint, address = endpoint }: Dialler,
@@ -64,7 +64,10 @@ async function identifyByStatus(channel: Channel, { timeoutMs, signal }: SurveyO
   return { clusterId, memberId, revision: Number(revision), hasLeader: leader !== 0n, leaderInTerm };
 }
 
-/** With authentication enabled, Status may need a token. The refusal of a watch has a header even without one. */
+/**
+ * With authentication enabled, Status may require a token. The response that rejects a watch has a header even without
+ * a token.
+ */
 async function identifyByWatchProbe(channel: Channel, options: SurveyOptions): Promise<Identity> {
   try {
     return { ...(await probe(channel, true, options)), hasLeader: true };
@@ -94,7 +97,7 @@ function probe(channel: Channel, needsLeader: boolean, { clock, timeoutMs }: Sur
 
 /**
  * Identifies every address of `endpoints` over a temporary connection. Unreachable addresses are left out.
- * @param known a report that the caller already has; it is the first of the result
+ * @param known a report that the caller already has; it comes first in the result
  * @param progress called with each new report and the number of addresses found so far
  */
 export async function survey(

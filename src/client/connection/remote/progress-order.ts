@@ -2,10 +2,11 @@ import { status } from "../../../shared/wire/methods.ts";
 import type { Channel } from "../channel.ts";
 
 /**
- * Whether a member's word on how far a watch stream has come is true for every watch of it.
+ * Returns true if the member's stream-wide progress notifications are valid for every watch on the stream.
  *
- * etcd before 3.4.25 and 3.5.8 answers at once, past changes that still wait to be sent (etcd issue 15220): who resumes
- * from that number loses them. By the version in the member's status, the only sign there is.
+ * etcd before 3.4.25 and 3.5.8 responds to a progress request immediately, ahead of events that are still waiting to be
+ * sent (etcd issue 15220). A client that resumes from that revision loses those events. The only way to detect this is
+ * the version in the member's status.
  */
 export async function reportsProgressInOrder(channel: Channel, token: string, timeoutMs: number): Promise<boolean> {
   const metadata = token === "" ? {} : { authorization: token };

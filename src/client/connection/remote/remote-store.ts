@@ -1,12 +1,12 @@
 /**
- * A store whose keyspace is elsewhere: a cluster of Quorate or of etcd, reached over channels.
+ * A store that connects to a Quorate or etcd cluster over channels.
  *
- * For: everything that `store.ts` promises, made from etcd v3's calls alone. Calls go to one member for as long as it
- * serves (`members.ts`), are repeated or not as `calls.ts` says, watches and renewals share streams (`watches.ts`,
- * `keep-alives.ts`).
+ * It implements the contract in `store.ts` using only the etcd v3 API. Calls go to one member for as long as it works
+ * (`members.ts`), and `calls.ts` decides which of them are retried. Watches and lease renewals share streams
+ * (`watches.ts`, `keep-alives.ts`).
  *
- * Must not know how bytes travel, nor a clock or timer besides its own: the same code runs over sockets and in virtual
- * time. Every time and size that it goes by is in `options.ts`.
+ * This code must not depend on a transport, or use any clock or timer but the injected one, because it runs both over
+ * sockets and in virtual time. Its configurable timeouts and size limits are in `options.ts`.
  */
 
 import type { Clock, Random } from "../../../environment.ts";
@@ -274,7 +274,9 @@ export class RemoteStore implements ObservedStore {
     this.#end(null);
   }
 
-  /** Closes it for a reason that nobody asked for: all that there was to talk to is gone for good. */
+  /**
+   * Closes the store after a fatal error, such as the permanent loss of its server. Calls in flight fail with `CLOSED`.
+   */
   protected fail(reason: Error): void {
     this.#end(reason);
   }
@@ -291,12 +293,12 @@ export class RemoteStore implements ObservedStore {
     this.#verifier.close();
   }
 
-  /** A linearizable read made only for its header, from which `ClusterIdentity` learns of a restore. */
+  /** Makes a linearizable read only for its response header, which lets `ClusterIdentity` detect a restore. */
   async #readRevision(key: string, ctx: OperationContext): Promise<void> {
     await this.#calls.call(methods.range, rangeRequest(key || "\0", { countOnly: true }), LINEARIZABLE_READ, ctx);
   }
 
-  /** `#readRevision` in the background, retried until the cluster responds. */
+  /** Runs `#readRevision` in the background, and retries until the cluster responds. */
   #checkRevision(key: string = this.#identity.readableKey): void {
     if (this.#isCheckingRevision) return;
     this.#isCheckingRevision = true;
@@ -368,7 +370,7 @@ export class RemoteStore implements ObservedStore {
   }
 }
 
-/** A key in an error message. Made for each call, so that most are not decoded. */
+/** Formats a key for error messages. This runs on every call, so ASCII keys skip UTF-8 decoding. */
 function formatKey(key: string): string {
   const start = key.slice(0, 64);
   const text = /[\u0080-\u00ff]/.test(start) ? textOf(start) : start;

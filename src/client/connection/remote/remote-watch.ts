@@ -3,42 +3,52 @@ import type { WatchEvent } from "../../../shared/wire/kv.ts";
 import type { Watch, WatchBatch, WatchRequest } from "../store.ts";
 import type { Freshness } from "./freshness.ts";
 
-/** About what an event, and a batch, cost beside their keys and values, bytes. */
+/** The approximate memory cost of an event or a batch in addition to its keys and values. */
 const OVERHEAD_BYTES = 96;
 
 export interface RemoteWatchPorts {
   readonly freshness: Freshness;
   readonly bufferBytes: number;
-  /** It was held back, and has room again. */
+  /** Called when a paused watch has buffer space again. */
   onDrained(watch: RemoteWatch): void;
-  /** Its consumer wants no more. */
+  /** Called when the consumer stops iterating. */
   onStopped(watch: RemoteWatch): void;
-  /** It has ended, for whatever reason. */
+  /** Called when the watch has ended, for any reason. */
   onEnd(): void;
 }
 
 /**
- * One watch, over all the streams that it lives through: how far it has come, and what its consumer has not taken yet.
+ * One watch, which may outlive several streams. It tracks the revision to resume from and buffers batches for the
+ * consumer.
  *
- * It takes whole revisions only, each once, in order: what comes again after a resumption, or below its start, is
- * dropped here.
+ * It delivers whole revisions, in order and exactly once. Revisions that are repeated after a resumption, or that
+ * precede the start revision, are dropped here.
  */
 export class RemoteWatch implements Watch {
   readonly request: WatchRequest;
   readonly ready: Promise<number>;
   readonly #ports: RemoteWatchPorts;
   readonly #ready = Promise.withResolvers<number>();
-  /** The first revision that it has not told of; 0: to be learned from the member where it is created. */
+  /**
+   * The first revision that has not been received yet. 0 until a member reports its revision, if the request has no
+   * start revision.
+   */
   #nextRevision: number;
-  /** What the store had seen when it began: a watch from now on does not tell of that. */
+  /**
+   * The highest revision that the store had seen when the watch was created. A watch without a start revision begins
+   * after it.
+   */
   readonly #seenAtStart: number;
   #queue: WatchBatch[] = [];
   #bytes = 0;
   #end: { readonly error: QuorateError | null } | null = null;
   #wake: (() => void) | null = null;
-  /** It is on no stream until its consumer has taken some of what is there. */
+  /**
+   * True while the watch is on no stream because its buffer filled up. It resumes once the consumer has drained half of
+   * the buffer.
+   */
   isPaused = false;
-  /** Another token was tried because a member refused it. */
+  /** True if a member denied this watch, and it is being retried with a new auth token. */
   deniedOnce = false;
 
   constructor(request: WatchRequest, ports: RemoteWatchPorts) {
@@ -47,11 +57,11 @@ export class RemoteWatch implements Watch {
     this.#nextRevision = request.startRevision;
     this.#seenAtStart = ports.freshness.seen;
     this.ready = this.#ready.promise;
-    // Who does not ask whether it is ready is told by the iteration.
+    // Avoids an unhandled rejection. A caller that does not await `ready` gets the error from the iterator.
     this.ready.catch(() => undefined);
   }
 
-  /** Where to go on from; 0: from the present revision of the member that is asked. */
+  /** The revision to resume from. 0 means the next revision of the member on which the watch is created. */
   get nextRevision(): number {
     return this.#nextRevision;
   }
@@ -60,37 +70,40 @@ export class RemoteWatch implements Watch {
     return this.#end !== null;
   }
 
-  /** It holds all that it may for its consumer. */
+  /** True if the buffer has reached its size limit. */
   get isFull(): boolean {
     return this.#bytes >= this.#ports.bufferBytes;
   }
 
-  /** A member has it in place, and had come to this revision before. */
+  /** Called when a member has created the watch. `revision` is the member's revision at that time. */
   onCreated(revision: number): void {
     this.deniedOnce = false;
     if (this.#nextRevision === 0) this.#nextRevision = Math.max(revision, this.#seenAtStart) + 1;
     this.#ready.resolve(this.#nextRevision);
   }
 
-  /** All of its changes of one revision. */
+  /** Buffers the events of one revision. `events` must be complete. */
   addEvents(revision: number, events: readonly WatchEvent[]): void {
     if (this.#end !== null || revision < this.#nextRevision) return;
     this.#nextRevision = revision + 1;
     this.#push({ revision, events }, OVERHEAD_BYTES + events.reduce((sum, event) => sum + sizeOf(event), 0));
   }
 
-  /** Nothing is missing up to this revision. */
+  /** Records that all events up to and including `revision` have been received. */
   recordProgress(revision: number): void {
     if (this.#end !== null || this.#nextRevision === 0 || revision < this.#nextRevision) return;
     this.#nextRevision = revision + 1;
     if (!this.request.progress) return;
-    // Of marks behind each other the last says all.
+    // Of consecutive progress notifications, only the latest is needed.
     if (this.#queue.at(-1)?.events.length === 0) this.#queue.pop();
     else this.#bytes += OVERHEAD_BYTES;
     this.#push({ revision, events: [] }, 0);
   }
 
-  /** Ends it: with an error once its consumer has taken what is there, or at once. */
+  /**
+   * Ends the watch. With an error, the consumer first receives the buffered batches. With null, they are discarded. If
+   * `ready` is still pending, it rejects with `readyError`.
+   */
   end(error: QuorateError | null, readyError: QuorateError): void {
     if (this.#end !== null) return;
     this.#end = { error };
@@ -144,13 +157,13 @@ export class RemoteWatch implements Watch {
   #onConsumed({ revision, events }: WatchBatch): void {
     this.#ports.freshness.observe(revision);
     this.#bytes -= OVERHEAD_BYTES + events.reduce((sum, event) => sum + sizeOf(event), 0);
-    // Filled anew only once it is half empty, so that not every batch costs a new watch.
+    // Resume only once the buffer is half empty, so that the watch is not recreated for every batch.
     if (!this.isPaused || this.#bytes > this.#ports.bufferBytes / 2) return;
     this.isPaused = false;
     this.#ports.onDrained(this);
   }
 
-  /** Discards what its consumer has not taken yet. */
+  /** Discards the buffered batches. */
   clear(): void {
     this.#queue = [];
     this.#bytes = 0;

@@ -6,7 +6,7 @@ import { States } from "./states.ts";
 import { errorResponse } from "./testing/scripted-member.ts";
 import { putRequest, putResponse, StoreFixture } from "./testing/store-fixture.ts";
 
-test("the states of a store, from the present one to the last", async () => {
+test("states() yields the current state and then every change until the store is closed", async () => {
   const world = new StoreFixture();
   const [member] = world.members("a:1");
   assert.ok(member !== undefined);
@@ -49,7 +49,7 @@ test("the states of a store, from the present one to the last", async () => {
   assert.deepEqual(late, ["closed"]);
 });
 
-test("who waits for another state may stop", async () => {
+test("an iterator can be stopped while it waits for the next state", async () => {
   const states = new States().subscribe(() => ({ is: "connected", endpoint: "a:1" }));
   assert.equal((await states.next()).done, false);
   const waiting = states.next();

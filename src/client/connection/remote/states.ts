@@ -1,10 +1,13 @@
 import { stoppable } from "../stoppable.ts";
 import type { StoreState } from "../store.ts";
 
-/** States that wait for one consumer; older ones go when there are more: what counts is where the store stands. */
+/**
+ * The number of states buffered for one consumer. The oldest is dropped on overflow, because the latest state matters
+ * most.
+ */
 const MAX_BUFFERED_STATES = 64;
 
-/** Hands every change of a store's state to everyone who iterates. */
+/** Broadcasts a store's state changes to all iterators. */
 export class States {
   readonly #consumers = new Set<(state: StoreState) => void>();
 
@@ -12,7 +15,7 @@ export class States {
     for (const consumer of this.#consumers) consumer(state);
   }
 
-  /** From the state on that is the present one when it is first asked; ends after `closed`. */
+  /** Yields the state at the time of the first `next()` call, and then every change. Ends after `closed`. */
   subscribe(getState: () => StoreState): AsyncGenerator<StoreState, void, undefined> {
     return stoppable(undefined, (signal) => this.#iterate(getState, signal));
   }

@@ -4,13 +4,13 @@ import { storeErrors } from "../errors.ts";
 import { classifyFailure } from "./classify-failure.ts";
 
 /**
- * What the caller of a write is told when an attempt failed for good: that it had no effect, and why, or that nobody
- * knows.
+ * Returns the error for a write that will not be retried: `reason` if the write certainly had no effect, otherwise
+ * `OUTCOME_UNKNOWN`.
  *
- * @param why the reason to give up: the failure itself, or that the call is over
+ * @param reason why the write is abandoned: the failure itself, or the error that ended the call's context
  */
 export function writeError(description: string, failure: unknown, reason: QuorateError): QuorateError {
-  // What a channel never should reject with says nothing about the request.
+  // A channel should only reject with a `CallFailure`. Any other error leaves the outcome unknown.
   const mayHaveApplied = !(failure instanceof CallFailure) || classifyFailure(failure).mayTakeEffect;
   return mayHaveApplied ? storeErrors.outcomeUnknown(description, reason) : reason;
 }

@@ -1,10 +1,10 @@
 /**
  * Checks the cluster behind a new connection before any request is sent over it.
  *
- * - At the start, all addresses are surveyed. Two cluster IDs close the store: clients that share the endpoint list would
- *   otherwise choose different clusters and hold the same lock.
- * - Later, a member of another cluster is refused while the store's own cluster exists. Once that is gone, the other
- *   cluster is taken as its replacement, unless the two were seen working at the same time.
+ * - At startup, all addresses are asked for their cluster ID. If two IDs differ, the store is closed: clients that
+ *   share the endpoint list could otherwise choose different clusters and hold the same lock.
+ * - Later, a member of another cluster is rejected while the store's own cluster exists. Once that cluster is gone, the
+ *   other one is accepted as its replacement, unless both were seen with a leader at the same time.
  */
 import type { Clock } from "../../../environment.ts";
 import type { QuorateError } from "../../../errors.ts";
@@ -16,7 +16,7 @@ import type { Credentials } from "./credentials.ts";
 import type { RemoteLimits } from "./options.ts";
 import { identify, type MemberReport, type SurveyOptions, survey } from "./probe-cluster-ids.ts";
 
-/** How long the first survey waits for the remaining addresses once a majority agrees, ms. */
+/** How long the first survey waits for the remaining addresses once a majority agrees. */
 const STRAGGLER_MS = 50;
 
 export interface ClusterVerifierOptions {
@@ -25,16 +25,16 @@ export interface ClusterVerifierOptions {
   readonly credentials: Credentials;
   readonly clock: Clock;
   readonly limits: RemoteLimits;
-  /** The endpoints mix clusters, and the store cannot tell which one is meant. */
+  /** Called if the endpoints belong to different clusters, so that the store cannot tell which one is intended. */
   readonly onClusterMismatch: (error: QuorateError) => void;
-  /** Starts a linearizable read, which tells a lagging member from a restored cluster. */
+  /** Starts a linearizable read, which distinguishes a lagging member from a restored cluster. */
   readonly checkRevision: () => void;
 }
 
 export class ClusterVerifier {
   readonly #options: ClusterVerifierOptions;
   readonly #closing = new AbortController();
-  /** Clusters that had a leader while ours had one too, with the error that says so. */
+  /** The IDs of clusters that had a leader at the same time as ours, each with its `CLUSTER_MISMATCH` error. */
   readonly #foreignClusters = new Map<bigint, QuorateError>();
   #firstSurvey: Promise<void> | null = null;
   /** The leader according to the first survey. */
@@ -44,7 +44,7 @@ export class ClusterVerifier {
     this.#options = options;
   }
 
-  /** `Dialler.dial` with the check. */
+  /** Connects like `Dialler.dial`, and verifies the member's cluster before returning the channel. */
   async dial(dialler: Dialler, signal: AbortSignal): Promise<Channel> {
     const { identity, credentials, limits } = this.#options;
     const channel = await dialler.dial(limits.dialTimeoutMs, signal);
@@ -90,7 +90,7 @@ export class ClusterVerifier {
     const isReconnection = identity.revision > 0;
     // A member without a leader may be left over from before a restore.
     identity.observe(report.clusterId, report.hasLeader ? report.revision : 0);
-    // With a user, the read also finds out whether the token has survived.
+    // If the store has credentials, the read also checks that its auth token is still valid.
     if (isReconnection && (report.revision < identity.revision || credentials.hasUser)) checkRevision();
   }
 
@@ -121,7 +121,8 @@ export class ClusterVerifier {
     const reports = await survey(diallers, candidate, this.#surveyOptions(this.#closing.signal));
     const others = reports.filter(({ clusterId }) => clusterId !== candidate.clusterId);
     const working = others.filter(({ hasLeader }) => hasLeader);
-    // Members without a leader may be holding an election. Only a minority of them counts as left over.
+    // Members without a leader may be holding an election. They are treated as remnants of the old cluster only if they
+    // are a minority.
     if (working.length === 0 && others.length < reports.length / 2) return;
     const error = clusterMismatch(reports);
     if (candidate.hasLeader && working.some(({ clusterId }) => clusterId === identity.id)) {
@@ -136,8 +137,9 @@ export class ClusterVerifier {
 }
 
 /**
- * IDs are derived from the configuration, so servers that were each started with the defaults have equal IDs. One member
- * with two addresses would report revisions that never decrease; `between` was requested between the other two reports.
+ * Returns true if two separate servers have the same member ID. IDs are derived from the configuration, so this happens
+ * when each is started with the defaults. A single member with two addresses would report revisions that never
+ * decrease, because `between` was requested after `before` and before `after`.
  */
 function isDuplicate(before: MemberReport, between: MemberReport, after: MemberReport | null): boolean {
   return (

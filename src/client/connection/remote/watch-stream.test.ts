@@ -4,8 +4,8 @@ import type { ScriptedStream } from "./testing/scripted-member.ts";
 import { watchRequest } from "./testing/store-fixture.ts";
 import { connectionError, consume, put, receivedRequests, response, watchFixture } from "./testing/watch-fixture.ts";
 
-describe("progress", () => {
-  test("moves the point of resumption, and is told to those who asked", async () => {
+describe("a progress notification", () => {
+  test("advances the resume revision, and is delivered only to watches that requested progress", async () => {
     const { world, members, stream, cluster } = watchFixture();
     cluster.revision = 20;
     const store = world.store(members);
@@ -39,7 +39,7 @@ describe("progress", () => {
     ["3.5.8", true],
     ["3.6.0-rc.1", true],
   ] as const) {
-    test(`of a whole stream is ${trusted ? "" : "not "}believed of etcd ${version}`, async () => {
+    test(`for the whole stream is ${trusted ? "" : "not "}trusted from etcd ${version}`, async () => {
       const { world, members, stream } = watchFixture(1, version);
       const { batches } = consume(world.store(members).watch(watchRequest("a", { startRevision: 5, progress: true })));
       await world.advance(10);
@@ -52,7 +52,7 @@ describe("progress", () => {
     });
   }
 
-  test("of a whole stream says nothing of a watch that was put in place after the question", async () => {
+  test("for the whole stream does not apply to a watch created after the progress request", async () => {
     const { world, members, stream } = watchFixture();
     const store = world.store(members);
     const first = consume(store.watch(watchRequest("a", { startRevision: 5, progress: true })));
@@ -68,8 +68,8 @@ describe("progress", () => {
   });
 });
 
-describe("a stream that has gone deaf", () => {
-  test("is asked, and left for another member when it does not answer", async () => {
+describe("a silent stream", () => {
+  test("is probed, and its watches move to another member if there is no response", async () => {
     const { world, members, stream, streams } = watchFixture();
     const { batches } = consume(
       world.store(members, { watchSilenceMs: 4_000 }).watch(watchRequest("a", { startRevision: 5 })),
@@ -88,7 +88,7 @@ describe("a stream that has gone deaf", () => {
     assert.deepEqual(batches, ["6:a"]);
   });
 
-  test("is given more time each time, and the first again once it is heard", async () => {
+  test("gets a longer timeout each time it is replaced, until an event resets the timeout", async () => {
     const { world, members, streams, stream } = watchFixture();
     consume(world.store(members, { watchSilenceMs: 1_000 }).watch(watchRequest("a", { startRevision: 5 })));
     await world.advance(8_000);
@@ -99,7 +99,7 @@ describe("a stream that has gone deaf", () => {
     assert.ok(streams.length > count + 2);
   });
 
-  test("is none while it answers", async () => {
+  test("stays open while the member responds to progress requests", async () => {
     const { world, members, streams } = watchFixture();
     for (const member of members) {
       const opened = member.onStream;
@@ -117,7 +117,7 @@ describe("a stream that has gone deaf", () => {
     assert.equal(streams.length, 1);
   });
 
-  test("closes after a while without a watch", async () => {
+  test("is closed after a while if it has no watches", async () => {
     const { world, members, stream } = watchFixture();
     const controller = new AbortController();
     const watch = world

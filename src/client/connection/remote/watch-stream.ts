@@ -1,17 +1,19 @@
 /**
- * One stream of etcd's Watch service, which all watches of a store share, as long as it lives.
+ * One stream of etcd's Watch service, shared by a store's watches until it ends.
  *
- * Requests and answers:
- * - A member uses the watch IDs that the client chooses, and responds to creations in order, refusals included. etcd's gRPC
- *   proxy does neither. So creations are sent one at a time until a response shows that the chosen ID was used, and events
- *   are always routed by the ID in that response. IDs are never reused.
- * - A quiet stream is tested with a progress request. The proxy ignores those, and so does a member while any watch starts
- *   above its revision, which is the normal state of an idle cluster. `watchProbe` takes their place then.
- * - A watch that begins behind the member's revision would keep the member from saying how far it has come, and that
- *   answer is how a stream that has gone deaf is told from one that has nothing to say. So it is created again at the
- *   member's next revision; what it does not want is dropped by the watch.
- * - What a member says for the stream as a whole (id -1) is believed only of members that say it in order with the
- *   changes (etcd 3.4.25, 3.5.8 and later), and only for watches that were in place when the oldest open question left.
+ * Protocol details:
+ * - A member uses the watch IDs that the client chooses, and responds to create requests in order, including those it
+ *   rejects. etcd's gRPC proxy does neither. So create requests are sent one at a time until a response shows that the
+ *   chosen ID was used, and events are always routed by the ID in that response. IDs are never reused.
+ * - An idle stream is tested with a progress request. The proxy ignores those, and so does a member while any watch
+ *   starts above its revision, which is the normal state of an idle cluster. In these cases `watchProbe` is sent
+ *   instead.
+ * - A watch that starts at a future revision would stop the member from responding to progress requests, which
+ *   distinguish a dead stream from an idle one. Such a watch is recreated at the member's next revision, and
+ *   `RemoteWatch` drops the events before its start revision.
+ * - A stream-wide progress notification (watch ID -1) is trusted only if the member sends it in order with events (etcd
+ *   3.4.25, 3.5.8 and later). It applies only to watches that were active when the oldest outstanding progress request
+ *   was sent.
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 import { GrpcStatus } from "../../../errors.ts";
@@ -29,13 +31,16 @@ interface Entry {
   /** The ID that the server uses; null until that is known. */
   id: number | null;
   readonly watch: RemoteWatch;
-  /** The revision it was asked from; 0: from the member's. */
+  /** The start revision in the create request. 0 means the member's next revision. */
   readonly startRevision: number;
-  /** How many creations had been answered before its own; null: it is not in place. */
+  /**
+   * The position of this watch's create response among those of the stream, counted from 1. Null until the watch is
+   * active.
+   */
   creationNumber: number | null;
-  /** Its consumer is gone, or it is held back: what still comes for it is dropped. */
+  /** True once the watch was stopped, paused or recreated. Further responses for this entry are ignored. */
   dropped: boolean;
-  /** Changes of one revision, of which there may be more. */
+  /** The events of a revision that may continue in the next fragment. */
   partialEvents: WatchEvent[];
 }
 
@@ -43,28 +48,34 @@ interface Entry {
 interface Creation {
   readonly chosenId: number;
   readonly sentAt: number;
-  /** Null: a probe. */
+  /** Null for a probe. */
   readonly entry: Entry | null;
 }
 
 export interface WatchStreamPorts {
   readonly clock: Clock;
-  /** How long it may be silent though asked, ms. */
+  /** How long the stream may stay silent despite probes before it is abandoned. */
   readonly silenceMs: number;
-  /** The stream is over, and these watches go on elsewhere. Null: the member ended it, or it has long had no watch. */
+  /**
+   * Called when the stream has ended and `watches` need another one. `error` is null if the member ended the stream
+   * normally, or if it was idle without watches.
+   */
   onEnd(stream: WatchStream, watches: readonly RemoteWatch[], error: CallFailure | null): void;
-  /** `more`: something other than that a watch is in place. */
+  /**
+   * Called for every response. `provesLiveness` is false for a response to a watch's create request, and true for all
+   * others.
+   */
   onResponse(stream: WatchStream, provesLiveness: boolean): void;
-  /** The member will not go on with this one. */
+  /** Called when the member rejects or cancels a watch. */
   onCanceled(stream: WatchStream, watch: RemoteWatch, reason: Cancellation): void;
-  /** The watch has taken all that it may. */
+  /** Called when a watch was removed from the stream because its buffer is full. */
   onBufferFull(watch: RemoteWatch): void;
-  /** The cluster may have lost revisions that the watch has seen. */
+  /** Called when the cluster may have lost revisions that the watch has seen. */
   checkRevision(watch: RemoteWatch): void;
 }
 
 export interface Cancellation {
-  /** 0: that is not why. */
+  /** 0 unless the watch was canceled by a compaction. */
   readonly compactRevision: number;
   readonly reason: string;
 }
@@ -83,7 +94,7 @@ export class WatchStream {
   #revision = 0;
   #nextId = 1;
   #createResponses = 0;
-  /** For each question for progress that may still be answered: how many creations had been answered when it left. */
+  /** For each outstanding progress request, the value of `#createResponses` when it was sent. */
   #progressRequests: number[] = [];
   #trustsProgress = false;
   #lastResponseAt: number;
@@ -103,7 +114,7 @@ export class WatchStream {
     this.#checkLiveness();
   }
 
-  /** Watches on it. */
+  /** The number of watches on the stream. */
   get size(): number {
     return this.#byWatch.size;
   }
@@ -112,7 +123,7 @@ export class WatchStream {
     return this.#isClosed;
   }
 
-  /** The member tells of progress in order with the changes. */
+  /** Enables stream-wide progress notifications, once the member is known to send them in order with events. */
   trustProgress(): void {
     this.#trustsProgress = true;
   }
@@ -121,7 +132,7 @@ export class WatchStream {
     this.#create(watch, watch.nextRevision);
   }
 
-  /** The watch wants, or may take, no more from here. */
+  /** Removes a watch from the stream and cancels it on the server. */
   drop(watch: RemoteWatch): void {
     const entry = this.#byWatch.get(watch);
     if (entry !== undefined) this.#drop(entry);
@@ -171,7 +182,8 @@ export class WatchStream {
           startRevision: BigInt(startRevision),
           prevKv,
           filters: without.map((type) => (type === "put" ? Filter.NOPUT : Filter.NODELETE)),
-          // For every watch: one that hears of nothing would otherwise resume from a revision compacted long since.
+          // Always set, because a watch without events could otherwise resume from a revision that was compacted long
+          // ago.
           progressNotify: true,
           fragment: true,
         },
@@ -266,9 +278,9 @@ export class WatchStream {
       if (revision !== event.kv.modRevision) this.#flushRevision(entry);
       entry.partialEvents.push(event);
     }
-    // The rest of its last revision may be in the next fragment.
+    // The events of the last revision may continue in the next fragment.
     if (!fragment) this.#flushRevision(entry);
-    // Its consumer has this turn to take it: only what stays is too much.
+    // Give the consumer this event-loop iteration to drain the buffer before pausing the watch.
     if (entry.watch.isFull) this.#ports.clock.soon(() => this.#pauseIfFull(entry));
   }
 
@@ -278,7 +290,7 @@ export class WatchStream {
     this.#ports.onBufferFull(entry.watch);
   }
 
-  /** The watch is given a revision that is complete. */
+  /** Passes the collected events to the watch. Their revision must be complete. */
   #flushRevision(entry: Entry): void {
     const [first] = entry.partialEvents;
     if (first === undefined) return;
@@ -295,10 +307,11 @@ export class WatchStream {
     }
   }
 
-  /** Asks when it has been quiet for a while, and gives the stream up when that does not help. */
+  /** Probes the stream after half of `silenceMs` without a response, and ends it after all of `silenceMs`. */
   #checkLiveness(): void {
     const { clock, silenceMs } = this.#ports;
-    // A creation that the proxy leaves unanswered blocks all later ones, however busy the other watches are.
+    // A create request to which the proxy does not respond blocks all later ones, even if other watches are receiving
+    // events.
     const blockedAt = this.#server === "proxy" ? this.#creating[0]?.sentAt : undefined;
     const quietMs = clock.now() - Math.min(this.#lastResponseAt, blockedAt ?? this.#lastResponseAt);
     if (quietMs >= silenceMs) {
@@ -307,7 +320,7 @@ export class WatchStream {
     }
     const isQuiet = quietMs >= silenceMs / 2;
     if (isQuiet) this.#probe();
-    // A timer that comes a rounding error early asks once more, no worse.
+    // If the timer fires slightly early because of rounding, the only effect is one extra probe.
     const untilMs = (isQuiet ? silenceMs : silenceMs / 2) - quietMs;
     this.#timer = clock.after(Math.max(1, untilMs), () => this.#checkLiveness());
   }

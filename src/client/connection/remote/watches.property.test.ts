@@ -12,7 +12,7 @@ import { WatchCluster } from "./testing/watch-cluster.ts";
 const STEPS = 120;
 const KEYS = ["a", "b", "c", "d", "e", "f", "g", "h"];
 
-/** A consumer that stops taking whenever it is told to. */
+/** A watch consumer that can be paused and resumed. */
 class Consumer {
   readonly batches: WatchBatch[] = [];
   error: unknown = null;
@@ -34,7 +34,7 @@ class Consumer {
     this.#resume();
   }
 
-  /** Changes up to here were taken. */
+  /** The revision of the last batch consumed, or 0 if there is none. */
   get lastRevision(): number {
     return this.batches.at(-1)?.revision ?? 0;
   }
@@ -100,7 +100,7 @@ async function runScenario(seed: number): Promise<void> {
     else if (roll < 87) (random.chance(0.5) ? consumer : other).pause();
     else if (roll < 90) consumer.resume();
     else if (roll < 92) {
-      // Nothing is forgotten that has still to be told.
+      // Compact only revisions that both consumers have received.
       const safe = Math.min(consumer.lastRevision, other.lastRevision);
       if (safe > 1) cluster.commit({ type: "compact", revision: safe });
     }
@@ -113,7 +113,7 @@ async function runScenario(seed: number): Promise<void> {
     each.frozen = false;
   }
   for (const member of cluster.members) member.catchUp(Number.POSITIVE_INFINITY);
-  // A last write, so that all are woken.
+  // A final write wakes all watches.
   cluster.commit({ type: "put", request: putRequest("a", "last") });
   for (const member of cluster.members) member.catchUp(1);
   await world.advance(120_000);
@@ -139,7 +139,7 @@ function formatBatch({ revision, events }: WatchBatch): string {
   return `${revision}: ${events.map(({ type, kv }) => `${type} ${kv.key}=${kv.value}@${kv.modRevision}.${kv.version}`).join(", ")}`;
 }
 
-test("a watch over streams that fail at any point gives exactly the changes of the keyspace, in order", async () => {
+test("a watch delivers every change exactly once and in order, even if its streams fail at random points", async () => {
   await fc.assert(
     fc.asyncProperty(fc.integer({ min: 0, max: 2 ** 31 }), (seed) => runScenario(seed)),
     { numRuns: Number(process.env["QUORATE_RUNS"] ?? 40), examples: [[1], [2], [3]] },

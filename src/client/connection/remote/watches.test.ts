@@ -17,7 +17,7 @@ import {
 } from "./testing/watch-fixture.ts";
 
 describe("a watch", () => {
-  test("from now on begins behind the revision of the member that has it in place", async () => {
+  test("without a start revision begins after the member's current revision", async () => {
     const { world, members, stream } = watchFixture();
     const watch = world.store(members).watch(watchRequest("a"));
     assert.equal(await world.runUntil(watch.ready), 11);
@@ -28,7 +28,7 @@ describe("a watch", () => {
     assert.deepEqual(batches, ["11:ab", "12:a"]);
   });
 
-  test("from now on does not tell of what this store had seen before, though the member lags", async () => {
+  test("without a start revision skips revisions that the store has already seen, even if the member lags", async () => {
     const { world, members, stream, cluster } = watchFixture();
     const store = world.store(members);
     await world.runUntil(store.range(rangeRequest("a")));
@@ -42,7 +42,7 @@ describe("a watch", () => {
     assert.deepEqual(batches, ["11:c"]);
   });
 
-  test("from a revision to come is made where the member is, so that it can tell of progress, and waits", async () => {
+  test("from a future revision is recreated at the member's next revision, and drops events before its start", async () => {
     const { world, members, stream } = watchFixture();
     const watch = world.store(members).watch(watchRequest("a", { startRevision: 20 }));
     assert.equal(await world.runUntil(watch.ready), 20);
@@ -62,7 +62,7 @@ describe("a watch", () => {
     assert.deepEqual(batches, ["20:a", "21:a"]);
   });
 
-  test("goes on at another member, behind the last revision it gave, and gives nothing twice", async () => {
+  test("resumes after its last revision when the connection breaks, and delivers no duplicates", async () => {
     const { world, members, stream } = watchFixture();
     const watch = world.store(members).watch(watchRequest("a", { startRevision: 5 }));
     const { batches } = consume(watch);
@@ -78,7 +78,7 @@ describe("a watch", () => {
     assert.deepEqual(batches, ["6:a", "7:a", "8:a"]);
   });
 
-  test("puts fragments together, and forgets half a revision when the stream breaks", async () => {
+  test("reassembles fragments, and discards a partial revision when the stream breaks", async () => {
     const { world, members, stream } = watchFixture();
     const { batches } = consume(world.store(members).watch(watchRequest("a", { startRevision: 5 })));
     await world.advance(10);
@@ -99,7 +99,7 @@ describe("a watch", () => {
     assert.deepEqual(batches, ["6:a", "7:bcd", "8:a", "9:ab"]);
   });
 
-  test("ends with COMPACTED, once all before is taken, if what it must tell of is gone", async () => {
+  test("delivers its buffered events and then ends with COMPACTED if its next revision was compacted", async () => {
     const { world, members, stream } = watchFixture();
     const watch = world.store(members).watch(watchRequest("a", { startRevision: 5 }));
     await world.runUntil(watch.ready);
@@ -115,7 +115,7 @@ describe("a watch", () => {
     assert.deepEqual(batches, ["6:a"]);
   });
 
-  test("ends with COMPACTED if the cluster has come less far than it told, as after a backup was restored", async () => {
+  test("ends with COMPACTED if the cluster's revision goes backwards, as after a restore from a backup", async () => {
     const { world, members, stream, cluster } = watchFixture();
     const store = world.store(members);
     const { batches, done } = consume(store.watch(watchRequest("a", { startRevision: 5 })));
@@ -137,7 +137,7 @@ describe("a watch", () => {
     );
   });
 
-  test("goes on if what is gone is only what it did not need", async () => {
+  test("continues if only revisions before its start were compacted", async () => {
     const { world, members, stream } = watchFixture();
     const watch = world.store(members).watch(watchRequest("a", { startRevision: 20 }));
     await world.runUntil(watch.ready);
@@ -152,7 +152,7 @@ describe("a watch", () => {
     assert.deepEqual(batches, ["20:a"]);
   });
 
-  test("ends with the reason if a member refuses it, whatever id the refusal has, and the others go on", async () => {
+  test("ends with the member's reason if it is rejected, whatever ID the rejection has, and other watches continue", async () => {
     const { world, members, stream } = watchFixture();
     const store = world.store(members);
     for (const member of members) {
@@ -192,7 +192,7 @@ describe("a watch", () => {
     assert.equal(stream.length, 1);
   });
 
-  test("ends when its consumer stops, its signal is aborted or the store is closed, and leaves nothing on the stream", async () => {
+  test("ends and is canceled on the server when its consumer stops, its signal is aborted or the store is closed", async () => {
     const { world, members, stream, streams } = watchFixture();
     const store = world.store(members);
     const controller = new AbortController();
@@ -225,7 +225,7 @@ describe("a watch", () => {
     assert.throws(() => store.watch(watchRequest("a")), { code: "CLOSED" });
   });
 
-  test("is refused what cannot be watched", () => {
+  test("throws for an invalid key, a negative start revision or an aborted signal", () => {
     const { world, members } = watchFixture();
     const store = world.store(members);
     assert.throws(() => store.watch(watchRequest("\u0100")), { code: "INVALID_ARGUMENT", message: /not a byte/ });
@@ -234,8 +234,8 @@ describe("a watch", () => {
   });
 });
 
-describe("a consumer that does not take", () => {
-  test("holds back its own watch only, which goes on behind what it took", async () => {
+describe("a slow consumer", () => {
+  test("pauses only its own watch, which resumes after the last buffered revision", async () => {
     const { world, members, stream } = watchFixture();
     const store = world.store(members, { watchBufferBytes: 1_000 });
     const slow = store.watch(watchRequest("a", { startRevision: 5 }));
@@ -265,8 +265,8 @@ describe("a consumer that does not take", () => {
   });
 });
 
-describe("a stream that ends", () => {
-  test("for lack of a leader is opened at the other member, all watches at once", async () => {
+describe("a watch stream", () => {
+  test("that ends for lack of a leader is reopened on another member with all its watches", async () => {
     const { world, members, stream, streams } = watchFixture();
     const store = world.store(members);
     const watches = Array.from({ length: 100 }, (_, i) => store.watch(watchRequest(`k${i}`, { startRevision: 5 })));
@@ -281,7 +281,7 @@ describe("a stream that ends", () => {
     );
   });
 
-  test("again and again is opened with growing pauses", async () => {
+  test("that fails repeatedly is reopened with increasing backoff", async () => {
     const world = new StoreFixture();
     const [member] = world.members("a:1");
     assert.ok(member !== undefined);
@@ -291,7 +291,7 @@ describe("a stream that ends", () => {
     assert.ok(member.streams.length > 5 && member.streams.length < 20, `${member.streams.length} streams in 10 s`);
   });
 
-  test("because the member knows no watches ends them", async () => {
+  test("that fails with UNIMPLEMENTED ends its watches", async () => {
     const world = new StoreFixture();
     const [member] = world.members("a:1");
     assert.ok(member !== undefined);
@@ -302,7 +302,7 @@ describe("a stream that ends", () => {
     await assert.rejects(world.runUntil(done), { code: "UNIMPLEMENTED" });
   });
 
-  test("shares its watches with others when there are too many for one", async () => {
+  test("holds at most watchesPerStream watches, and further watches open new streams", async () => {
     const { world, members, streams } = watchFixture();
     const store = world.store(members, { watchesPerStream: 10 });
     const watches = Array.from({ length: 25 }, (_, i) => store.watch(watchRequest(`k${i}`)));
@@ -314,8 +314,8 @@ describe("a stream that ends", () => {
   });
 });
 
-describe("a watch whose token is not taken any more", () => {
-  test("goes on with another, and ends if that is refused too", async () => {
+describe("a watch whose auth token is rejected", () => {
+  test("retries with a new token, and ends with PERMISSION_DENIED if that is rejected too", async () => {
     const world = new StoreFixture();
     const member = new ScriptedMember("a:1", world.clock);
     let tokens = 0;

@@ -1,9 +1,10 @@
 /**
- * All watches of a store: on which stream each is, and where those go whose stream has ended.
+ * Manages a store's watches: assigns them to streams, and moves them when a stream ends.
  *
- * A watch is on one stream, or waits for one, or is held back because its consumer does not take what it has: then the
- * member is told to stop, and it goes on behind its last revision when there is room again. So one slow consumer costs
- * bounded memory, and holds up none of the others. If what it missed is compacted meanwhile, it ends with COMPACTED.
+ * A watch is on a stream, waiting for one, or paused because its buffer is full. A paused watch is canceled on the
+ * member, and resumes after its last revision once the consumer catches up. A slow consumer therefore uses bounded
+ * memory and does not delay other watches. If the revisions that it missed are compacted in the meantime, the watch
+ * ends with COMPACTED.
  *
  * A member whose revision is below a watch's either lags or was restored from a backup. A linearizable read decides which
  * (`cluster-identity.ts`). After a restore, all watches end with COMPACTED.
@@ -28,13 +29,13 @@ import { reportsProgressInOrder } from "./progress-order.ts";
 import { RemoteWatch } from "./remote-watch.ts";
 import { type Cancellation, WatchStream } from "./watch-stream.ts";
 
-/** After so many silent streams behind each other the time that is granted grows no more: 16 times the first. */
+/** The silence timeout doubles for each consecutive silent stream, up to 16 times its initial value. */
 const MAX_DOUBLINGS = 4;
 const DESCRIPTION = "watch";
 /** Reasons with which etcd's gRPC proxy refuses a watch while it cannot reach the cluster. */
 const PROXY_OUTAGE =
   /code = (Unavailable|DeadlineExceeded|Canceled)|context (deadline|canceled)|timed out|leader changed/;
-/** Another stream would end the same way. */
+/** Statuses that are not retried, because a new stream would fail in the same way. */
 const FATAL_STATUSES: ReadonlySet<GrpcStatus> = new Set([
   GrpcStatus.invalidArgument,
   GrpcStatus.permissionDenied,
@@ -58,14 +59,17 @@ export class Watches {
   readonly #options: WatchesOptions;
   readonly #backOff: Backoff;
   readonly #all = new Set<RemoteWatch>();
-  /** With `Members.moves` as of their opening: streams from before a move get no new watches. */
+  /**
+   * Maps each stream to the value of `Members.moves` when it was opened. A stream that was opened before a switch to
+   * the leader gets no new watches.
+   */
   readonly #streams = new Map<WatchStream, number>();
-  /** On no stream, and wanting one. */
+  /** The watches that are waiting for a stream. */
   #waiting = new Set<RemoteWatch>();
   #isAssigning = false;
-  /** The last stream ended, or could not be opened. */
+  /** Set after a failure, so that the next stream is opened only after a backoff. */
   #needsBackoff = false;
-  /** The last streams that ended for being silent, with no other between. */
+  /** The number of streams that have timed out since the last response that proved a stream to be alive. */
   #consecutiveTimeouts = 0;
 
   constructor(options: WatchesOptions) {
@@ -98,7 +102,10 @@ export class Watches {
     return watch;
   }
 
-  /** Ends all: with an error if there is a reason that nobody asked for. */
+  /**
+   * Ends all watches. They end normally if `reason` is null, which means that the application closed the store, and
+   * otherwise with `CLOSED`.
+   */
   close(reason: Error | null): void {
     const error = storeErrors.closed(DESCRIPTION, reason);
     for (const watch of this.#removeAll()) watch.end(reason === null ? null : error, error);
@@ -126,7 +133,7 @@ export class Watches {
     for (const watch of watches) if (!watch.hasEnded) this.#waiting.add(watch);
     if (this.#isAssigning || this.#waiting.size === 0) return;
     this.#isAssigning = true;
-    // After this turn: what is begun together goes out together.
+    // Deferred to a microtask, so that watches created together are sent together.
     void Promise.resolve()
       .then(() => this.#assignStreams())
       .finally(() => {
@@ -135,7 +142,7 @@ export class Watches {
       });
   }
 
-  /** Gives every watch that waits a stream. */
+  /** Assigns every waiting watch to a stream. */
   async #assignStreams(): Promise<void> {
     const { inFlight } = this.#options;
     if (inFlight.closed) return;
@@ -169,7 +176,10 @@ export class Watches {
     }
   }
 
-  /** Null: it did not work this time. @throws QuorateError if it never will */
+  /**
+   * Opens a stream. Returns null after a failure that can be retried.
+   * @throws QuorateError if retrying cannot help
+   */
   async #open(ctx: OperationContext): Promise<WatchStream | null> {
     const { members, credentials, clock, limits } = this.#options;
     if (this.#needsBackoff) await ctx.sleep(this.#backOff.next(), { background: true });
@@ -177,7 +187,7 @@ export class Watches {
     try {
       const connected = await members.getConnection(ctx);
       const token = await credentials.tokenFor(connected, ctx, Math.max(MIN_LOGIN_MS, limits.timeoutMs));
-      // The connection was lost while the token was on its way.
+      // The connection was lost during authentication.
       if (connected.member.connected !== connected) return null;
       const stream = new WatchStream(connected, token, {
         clock,
@@ -206,7 +216,7 @@ export class Watches {
   #detectProgressOrder(stream: WatchStream, { channel }: Connected, token: string): void {
     reportsProgressInOrder(channel, token, this.#options.limits.timeoutMs).then(
       (inOrder) => inOrder && stream.trustProgress(),
-      // It may not be asked, or not now: then its word is not believed.
+      // If the status request is denied or fails, stream-wide progress notifications stay untrusted.
       () => undefined,
     );
   }
@@ -226,7 +236,8 @@ export class Watches {
 
   #onCanceled(stream: WatchStream, watch: RemoteWatch, { compactRevision, reason }: Cancellation): void {
     const { credentials, clock, limits } = this.#options;
-    // What is still to be told may be there all the same, if a member that lags was asked for earlier changes.
+    // On a lagging member, the watch may have been created at an earlier revision than it needs. A compaction is fatal
+    // only if it removed revisions that the watch needs.
     if (compactRevision === 0 ? /has been compacted/.test(reason) : compactRevision > watch.nextRevision) {
       this.#fail([watch], storeErrors.compacted(watch.nextRevision, compactRevision));
     } else if (compactRevision > 0 || reason === "" || /no leader|server stopped/.test(reason)) {
@@ -235,7 +246,7 @@ export class Watches {
     } else if (PROXY_OUTAGE.test(reason)) {
       clock.after(limits.longestBackOffMs, () => this.#enqueue([watch]));
     } else if (/permission denied|auth token|auth store|user name is empty/.test(reason)) {
-      // etcd 3.4 says of a token that it does not know any more no more than that.
+      // etcd 3.4 also reports a token that it has forgotten as "permission denied", so retry once with a new token.
       const denied = storeErrors.permissionDenied(`watch of ${JSON.stringify(textOf(watch.request.key))}: ${reason}`);
       if (!credentials.hasUser || watch.deniedOnce) return this.#fail([watch], denied);
       watch.deniedOnce = credentials.token === stream.token;

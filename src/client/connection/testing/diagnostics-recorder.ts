@@ -8,7 +8,10 @@ export interface RecordedMessage<N extends Name = Name> {
   readonly message: DiagnosticMessages[N];
 }
 
-/** Somebody who listens to all channels but some, and writes down what is told. */
+/**
+ * Records the messages published to the diagnostics channels. Channels in `excluded` report that they have no
+ * subscribers.
+ */
 export class DiagnosticsRecorder {
   readonly messages: RecordedMessage[] = [];
   readonly diagnostics: Diagnostics;
@@ -25,7 +28,7 @@ export class DiagnosticsRecorder {
     this.diagnostics = Object.fromEntries(entries) as Diagnostics;
   }
 
-  /** What was told on one channel. */
+  /** Returns the messages that were published to one channel. */
   on<N extends Name>(name: N): DiagnosticMessages[N][] {
     return this.messages
       .filter((entry): entry is RecordedMessage<N> => entry.name === name)

@@ -1,20 +1,20 @@
 /**
- * What may go wrong between one `MemoryStore` and its server, to order. Every fault is one that a real store may show
- * within its contract (`store.ts`).
+ * Injects faults between one `MemoryStore` and its server. The contract in `store.ts` allows a real store to show each
+ * of them.
  */
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 
 /**
- * Writes that are answered with `OUTCOME_UNKNOWN`:
- * - `lost`: it never takes effect;
- * - `applied`: it has taken effect;
- * - `{ lateMs }`: it takes effect that long after the caller was told.
+ * What happens to a write that fails with `OUTCOME_UNKNOWN`:
+ * - `lost`: it is never applied;
+ * - `applied`: it is applied as usual;
+ * - `{ lateMs }`: it is applied `lateMs` later than usual, typically after the caller has seen the error.
  */
 export type UnknownOutcome = "lost" | "applied" | { readonly lateMs: number };
 
 export class MemoryFaults {
-  /** Milliseconds that a message takes, one way; asked for each. */
+  /** Returns the one-way latency. Called for each message. */
   latencyMs: () => number = () => 0.5;
   readonly #clock: Clock;
   readonly #unknownOutcomes: UnknownOutcome[] = [];
@@ -25,12 +25,12 @@ export class MemoryFaults {
     this.#clock = clock;
   }
 
-  /** The outcomes of the next writes, one each. */
+  /** Makes the next writes fail with `OUTCOME_UNKNOWN`. Each write uses one of `outcomes`. */
   nextWrites(...outcomes: readonly UnknownOutcome[]): void {
     this.#unknownOutcomes.push(...outcomes);
   }
 
-  /** No member can be reached for so long: writes are refused, all else waits. */
+  /** Makes the cluster unreachable for `forMs`. Writes fail with `UNAVAILABLE`, and reads and watches wait. */
   refuse(forMs: number): void {
     this.#refusedUntil = Math.max(this.#refusedUntil, this.#clock.now() + forMs);
   }
@@ -42,9 +42,9 @@ export class MemoryFaults {
     for (const end of listeners) end(error);
   }
 
-  // For the store
+  // Used by `MemoryStore`
 
-  /** Milliseconds until members can be reached. */
+  /** The time until the cluster is reachable again, or 0 if it is reachable. */
   get refusedForMs(): number {
     return Math.max(0, this.#refusedUntil - this.#clock.now());
   }

@@ -1,6 +1,6 @@
 /**
- * What stands behind all `MemoryStore`s of a test: one keyspace, its leases and its watches, without consensus and
- * without a network. Commands are carried out one after the other when they arrive; leases end on time on `clock`.
+ * The server shared by a test's `MemoryStore`s: one keyspace with leases and watches, without consensus or a network.
+ * Commands are applied in order of arrival, and leases expire punctually according to `clock`.
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 import { type Command, encodeCommand } from "../../../server/state-machine/command.ts";
@@ -11,17 +11,17 @@ import type { LeaseId, ResponseHeader } from "../../../shared/wire/kv.ts";
 
 export type SuccessfulResult = Exclude<CommandResult, { type: "error" }>;
 
-/** Changes that lagging watches are told of at once. */
+/** The batch size for sending past events to lagging watches. */
 const CATCH_UP_BATCH_SIZE = 1_000;
-/** Leases ended at once. */
+/** The maximum number of leases that expire in one batch. */
 const MAX_EXPIRIES = 1_000;
 
 export class MemoryServer {
-  /** The true time: leases end by it, and messages take their time by it. */
+  /** The reference clock, which determines lease expiry and message latency. */
   readonly clock: Clock;
   readonly keyspace: Keyspace = new Keyspace();
   readonly hub: WatchHub = new WatchHub(this.keyspace);
-  /** It has no successor, so that nobody has to know what is left of a long lease. */
+  /** Lease checkpoints are disabled, because no other leader ever takes over and needs the remaining TTLs. */
   readonly #lessor = new Lessor({ checkpointIntervalMs: Number.POSITIVE_INFINITY });
   #expiry: Scheduled | null = null;
 
@@ -34,7 +34,7 @@ export class MemoryServer {
     return { clusterId: 1n, memberId: 1n, revision: this.keyspace.revision, raftTerm: 1 };
   }
 
-  /** @throws QuorateError what a member answers; nothing was changed then */
+  /** Applies a command. @throws QuorateError the error that a member would return, in which case nothing has changed */
   execute(command: Command): SuccessfulResult {
     if (command.type === "compact") this.hub.publish();
     const result = this.keyspace.apply(encodeCommand(command));
@@ -47,29 +47,29 @@ export class MemoryServer {
     return result;
   }
 
-  /** Seconds that the lease lives from now on; 0: there is no such lease. */
+  /** Renews a lease and returns its TTL in seconds, or 0 if the lease does not exist. */
   renew(id: LeaseId): number {
     const ttl = this.#lessor.renew(id, this.clock.now()) ?? 0;
     this.#scheduleExpiry();
     return ttl;
   }
 
-  /** Whole seconds that are left of a lease; -1: there is no such lease. */
+  /** Returns the remaining TTL of a lease in whole seconds, or -1 if the lease does not exist. */
   secondsLeft(id: LeaseId): number {
     return this.#lessor.remaining(id, this.clock.now()) ?? -1;
   }
 
-  /** Tells watches that began in the past what they missed. */
+  /** Sends past events to the watches that started at an earlier revision. */
   catchUp(): void {
     while (this.hub.catchUp(CATCH_UP_BATCH_SIZE));
   }
 
-  /** A fault: ends a lease before its time, as an operator does who revokes it. */
+  /** Fault injection: ends a lease early, as if an operator had revoked it. */
   expire(id: LeaseId): void {
     this.execute({ type: "leaseRevoke", id });
   }
 
-  /** A fault: forgets all versions before `revision`, by default all old ones. */
+  /** Fault injection: discards the history before `revision`, which defaults to the current revision. */
   compact(revision: number = this.keyspace.revision): void {
     this.execute({ type: "compact", revision });
   }

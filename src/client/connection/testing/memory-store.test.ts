@@ -9,7 +9,7 @@ const RANGE: RangeRequest = rangeRequest("a");
 const PUT: PutRequest = { key: "a", value: "1", lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
 const WATCH: WatchRequest = { key: "a", rangeEnd: "", startRevision: 0, prevKv: false, without: [], progress: false };
 
-/** Values told by a watch, for as long as it lasts. */
+/** Collects the values that a watch delivers until it ends. */
 function follow(watch: Watch): { readonly values: string[]; readonly end: Promise<unknown> } {
   const values: string[] = [];
   const end = (async () => {
@@ -27,7 +27,7 @@ test("clients share one keyspace", async () => {
   assert.equal(read.kvs[0]?.modRevision, put.header.revision);
 });
 
-test("a write with an unknown outcome was made, was not made, or is made later", async () => {
+test("a write with an unknown outcome is lost, applied, or applied later", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const code = (value: string): Promise<unknown> =>
@@ -44,7 +44,7 @@ test("a write with an unknown outcome was made, was not made, or is made later",
   assert.equal(await value(), "late");
 });
 
-test("while no member can be reached, writes are refused without effect and reads wait", async () => {
+test("while the cluster is unreachable, writes fail without effect and reads wait", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   store.faults.refuse(3_000);
@@ -56,7 +56,7 @@ test("while no member can be reached, writes are refused without effect and read
   await assert.rejects(world.runUntil(store.range(RANGE)), { code: "TIMEOUT" });
 });
 
-test("a write that is given up after it has left has an unknown outcome", async () => {
+test("a write that is aborted after it was sent has an unknown outcome", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const controller = new AbortController();
@@ -66,7 +66,7 @@ test("a write that is given up after it has left has an unknown outcome", async 
   await assert.rejects(world.runUntil(store.put(PUT, { signal: controller.signal })), { code: "ABORTED" });
 });
 
-test("a lease ends on time, with its keys, unless it is renewed", async () => {
+test("a lease expires after its TTL and its keys are deleted, unless it is renewed", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const { id, ttlSeconds } = await world.runUntil(store.grantLease(5));
@@ -82,7 +82,7 @@ test("a lease ends on time, with its keys, unless it is renewed", async () => {
   assert.equal((await world.runUntil(store.leaseState(id, false))).ttlSeconds, -1);
 });
 
-test("a long lease costs nothing while nobody does anything", async () => {
+test("a long lease causes no timer events before it expires", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const { id } = await world.runUntil(store.grantLease(700));
@@ -94,7 +94,7 @@ test("a long lease costs nothing while nobody does anything", async () => {
   assert.equal((await world.runUntil(store.leaseState(id, false))).ttlSeconds, -1);
 });
 
-test("a watch tells each change once and in order, from the past on", async () => {
+test("a watch delivers each change once and in order, including past changes", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const first = await world.runUntil(store.put(PUT));
@@ -110,7 +110,7 @@ test("a watch tells each change once and in order, from the past on", async () =
   assert.equal(await world.runUntil(all.end), undefined);
 });
 
-test("a watch that is cut or whose past is compacted ends with an error", async () => {
+test("a watch ends with an error if it is disconnected or its start revision was compacted", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   for (const value of ["1", "2", "3"]) await world.runUntil(store.put({ ...PUT, value }));
@@ -123,7 +123,7 @@ test("a watch that is cut or whose past is compacted ends with an error", async 
   assert.equal(((await world.runUntil(old.end)) as { code: string }).code, "COMPACTED");
 });
 
-test("a paused process hears of its answers when it goes on, a dead one never", async () => {
+test("a paused process receives its responses when it resumes, and a killed process never does", async () => {
   const world = new MemoryWorld();
   const [one, two] = [world.client(), world.client()];
   let responses = 0;
@@ -142,7 +142,7 @@ test("a paused process hears of its answers when it goes on, a dead one never", 
   assert.equal(responses, 1);
 });
 
-test("a transaction that only reads is a read", async () => {
+test("a read-only transaction waits for an unreachable cluster, like a read", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   store.faults.refuse(1_000);
@@ -161,7 +161,7 @@ test("a transaction that only reads is a read", async () => {
   assert.equal((await world.runUntil(store.txn(request))).succeeded, true);
 });
 
-test("a request that a member refuses is refused, with the same code", async () => {
+test("invalid requests are rejected with the same error codes as on a member", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const put = { type: "put" as const, request: PUT };

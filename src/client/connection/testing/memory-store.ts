@@ -1,14 +1,13 @@
 /**
- * A store in the memory of one process, for tests: the real keyspace without consensus, in whatever time `Clock` tells,
- * with faults to order. One `MemoryServer` has any number of stores, each a client with a clock, a pace and faults of
- * its own.
+ * An in-memory store for tests. It uses the real keyspace without consensus, runs on any `Clock`, and supports fault
+ * injection. Any number of stores can share one `MemoryServer`, each a client with its own clock, latency and faults.
  *
  *     MemoryStore ──latency──▶ ┐
  *     MemoryStore ──latency──▶ ├ MemoryServer: Keyspace, Lessor, WatchHub
  *     MemoryStore ──latency──▶ ┘
  *
- * It keeps the contract of `store.ts` to the letter: what its faults show is what any store may show, and it refuses the
- * requests that a member refuses.
+ * It follows the contract in `store.ts` exactly: any store may show the faults that it injects, and it rejects the same
+ * requests as a member.
  */
 import type { Clock, Random } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -49,10 +48,12 @@ import type { MemoryServer } from "./memory-server.ts";
 import { MemoryWatch } from "./memory-watch.ts";
 
 export interface MemoryStoreOptions {
-  /** The client's own; replies reach it through this one, so that a paused process hears of them later. */
+  /**
+   * The client's clock. Responses are delivered through it, so a paused process receives them only after it resumes.
+   */
   readonly clock: Clock;
   readonly random: Random;
-  /** Of calls that give none; ms, default 5000. */
+  /** Timeout for calls without their own `timeoutMs`. Default 5000. */
   readonly timeoutMs?: number;
 }
 
@@ -127,7 +128,7 @@ export class MemoryStore implements Store {
   grantLease(ttlSeconds: number, id: LeaseId = 0n, options: CallOptions = {}): Promise<LeaseGrant> {
     const sentAt = this.clock.now();
     return this.#write(options, () => {
-      // Positive, as etcd's own.
+      // Generated IDs are positive, as in etcd.
       const leaseId = id === 0n ? (this.random.uint64() >> 1n) | 1n : id;
       const applied = this.#server.execute({ type: "leaseGrant", id: leaseId, ttl: ttlSeconds });
       return { id: leaseId, ttlSeconds: (applied as { ttl: number }).ttl, sentAt };
@@ -246,7 +247,7 @@ export class MemoryStore implements Store {
     return { ...result, header: this.#server.header };
   }
 
-  /** Repeated as long as its time lasts. */
+  /** Runs a read. While the cluster is unreachable, the read waits until its timeout. */
   #read<T>(options: CallOptions, run: () => T, onSent: () => void = () => undefined): Promise<T> {
     return this.#call(options, (call) => {
       const attempt = (): void => {
@@ -263,7 +264,7 @@ export class MemoryStore implements Store {
     });
   }
 
-  /** Leaves once. */
+  /** Sends a write at most once. */
   #write<T>(options: CallOptions, run: () => T): Promise<T> {
     return this.#call(options, (call) => {
       if (this.faults.refusedForMs > 0) {
@@ -279,7 +280,7 @@ export class MemoryStore implements Store {
           try {
             run();
           } catch {
-            // Refused: it has no effect, and nobody hears of it.
+            // A rejected write has no effect, and the caller sees only `OUTCOME_UNKNOWN`.
           }
         };
         const { clock } = this.#server;
@@ -291,7 +292,7 @@ export class MemoryStore implements Store {
     });
   }
 
-  /** There, done, and back. */
+  /** Simulates a round trip: request latency, execution on the server, and response latency. */
   #roundTrip<T>(run: () => T, call: PendingCall<T>): void {
     const { clock } = this.#server;
     const reply = (respond: () => void): void => {
@@ -307,7 +308,11 @@ export class MemoryStore implements Store {
     });
   }
 
-  /** @param start sets it going; gives what to say when its time is over or it is given up; null: its own error */
+  /**
+   * Runs a call with its timeout and signal.
+   * @param start starts the call. Returns a function that creates the error for a timeout, or null for the default. If
+   * that function is `outcomeUnknown`, it also applies when the call is aborted or the store is closed.
+   */
   #call<T>(
     options: CallOptions,
     start: (call: PendingCall<T>) => ((reason: string) => QuorateError) | null,
@@ -351,7 +356,7 @@ export class MemoryStore implements Store {
     });
   }
 
-  /** A way to the client on which nothing overtakes. */
+  /** Returns a function that delivers messages to the client with latency, in FIFO order. */
   #orderedDelivery(): (run: () => void) => void {
     const { clock } = this.#server;
     let last = 0;

@@ -1,4 +1,4 @@
-/** A watch of a `MemoryStore`: batches of one revision each, which travel in order and wait until they are taken. */
+/** A watch of a `MemoryStore`. It buffers one batch per revision, in order, until the consumer reads it. */
 import type { QuorateError } from "../../../errors.ts";
 import type { WatchEvent } from "../../../shared/wire/kv.ts";
 import { storeErrors } from "../errors.ts";
@@ -12,10 +12,10 @@ export class MemoryWatch implements Watch {
   #end: { readonly error: QuorateError | null } | null = null;
   #wake: (() => void) | null = null;
 
-  /** @param onEnd called once when it is over, for whatever reason */
+  /** @param onEnd called once when the watch ends, for any reason */
   constructor(onEnd: () => void) {
     this.ready = this.#ready.promise;
-    // Whoever does not ask must not be punished for it.
+    // Avoids an unhandled rejection if the caller does not await `ready`.
     this.ready.catch(() => undefined);
     this.#onEnd = onEnd;
   }
@@ -28,7 +28,7 @@ export class MemoryWatch implements Watch {
     this.#ready.resolve(revision);
   }
 
-  /** Takes events of one or more whole revisions. */
+  /** Buffers the events of one or more whole revisions. An empty `events` is a progress notification for `revision`. */
   push(events: readonly WatchEvent[], revision: number): void {
     if (this.#end !== null) return;
     let begin = 0;

@@ -1,6 +1,6 @@
 /**
- * Several clients of one keyspace in virtual time, each a process of its own that can be paused or killed and whose
- * clock may run fast or slow.
+ * Several clients of one keyspace, in virtual time. Each is a separate simulated process that can be paused or killed,
+ * and whose clock can run fast or slow.
  */
 
 import { assert } from "../../../errors.ts";
@@ -15,13 +15,13 @@ import { MemoryStore } from "./memory-store.ts";
 
 export interface MemoryClient {
   readonly store: MemoryStore;
-  /** `pause`, `resume`, `kill`. */
+  /** Pauses, resumes or kills the client. */
   readonly process: VirtualProcess;
-  /** `rate`, `jump`. */
+  /** Changes the speed of the client's clock, or makes it jump. */
   readonly rate: ClockRate;
 }
 
-/** A promise that a test waits for must settle within this virtual time, ms. */
+/** A promise that a test waits for must settle within this much virtual time. */
 const MAX_RUN_MS = 600_000;
 
 export class MemoryWorld {
@@ -43,12 +43,12 @@ export class MemoryWorld {
     return { store: new MemoryStore(this.server, { clock, random }), process, rate };
   }
 
-  /** Lets time pass. */
+  /** Advances virtual time by `ms`. */
   async advance(ms: number): Promise<void> {
     await this.timeline.run(ms);
   }
 
-  /** Lets time pass until the promise settles. */
+  /** Advances virtual time until `promise` settles, and returns its result. */
   async runUntil<T>(promise: Promise<T>): Promise<T> {
     let settled = false;
     const onSettled = (): void => {

@@ -1,25 +1,28 @@
 /**
- * Sees all holders of all clients in true time, and says when a recipe broke its promise.
+ * Tracks the holders of all clients in the simulation's global time, and throws if a recipe violates mutual exclusion.
  *
- * What a holder may do is bounded by what its process knows: one that is paused does nothing, so only its clock counts;
- * one that runs must have been told by its signal, before anybody else is let in.
+ * A holder is judged by what its process can know. A paused process cannot act, so only its own clock counts. A running
+ * process must have had its signal aborted before another client is granted the resource.
  */
 import type { VirtualProcess } from "../../../simulator/virtual/process.ts";
 import type { Hold } from "../hold.ts";
 
-/** Something that is held in a test, and what it excludes. */
+/** A grant of a resource to a client, with the properties that determine which other grants it excludes. */
 export interface Holding {
   readonly client: string;
   readonly process: VirtualProcess;
   readonly hold: Hold;
-  /** Permits, or 1. */
+  /** The number of permits for a semaphore, otherwise 1. */
   readonly weight: number;
-  /** Whether it shares with others that do: a reader. */
+  /** True for a read lock, which can be held together with other shared grants. */
   readonly shared: boolean;
 }
 
 interface Held extends Holding {
-  /** As it was when it was got: not looked at through a getter that compares the clock. */
+  /**
+   * The signal, captured at the time of the grant. Reading `hold.signal` later would check the clock and could itself
+   * abort the signal.
+   */
   readonly signal: AbortSignal;
 }
 
@@ -35,7 +38,10 @@ export class ExclusionChecker {
   #highest = 0n;
   grants = 0;
 
-  /** @param limit the most weight at once. @param ordered whether fences must grow from grant to grant */
+  /**
+   * @param limit the maximum total weight held at once
+   * @param ordered whether fencing tokens must increase with each grant
+   */
   constructor(
     name: string,
     { limit = 1, ordered = true }: { readonly limit?: number; readonly ordered?: boolean } = {},
@@ -45,7 +51,7 @@ export class ExclusionChecker {
     this.#ordered = ordered;
   }
 
-  /** Somebody was let in just now. */
+  /** Records a new grant. @throws Violation if it conflicts with a current holder or is out of order */
   recordGrant(holding: Holding): void {
     const { client, hold, weight, shared } = holding;
     if (!hold.held) return;
@@ -57,7 +63,7 @@ export class ExclusionChecker {
       );
     }
     if (hold.fence > this.#highest) this.#highest = hold.fence;
-    // A dead process does nothing more, whatever its last thought was.
+    // A killed process cannot act, even if it still considered itself a holder.
     this.#held = this.#held.filter(({ process, hold: other }) => process.alive && isHeld(other));
     let taken = weight;
     for (const other of this.#held) {
@@ -73,12 +79,12 @@ export class ExclusionChecker {
   }
 }
 
-/** By its own clock. */
+/** Returns true if the hold is still valid according to the holder's own clock. */
 function isHeld(hold: Hold): boolean {
   return hold.held;
 }
 
-/** A resource that refuses smaller fences than it has seen: what fences are for. */
+/** A resource that rejects a write whose fencing token is lower than the highest that it has seen. */
 export class FencedResource {
   readonly name: string;
   #highest = 0n;
@@ -88,7 +94,9 @@ export class FencedResource {
     this.name = name;
   }
 
-  /** A write of one who has just made sure that it holds the lock: it must not come too late. */
+  /**
+   * Records a write by a client that has just checked that it holds the lock. @throws Violation if its token is stale
+   */
   write(hold: Hold): void {
     if (hold.fence < this.#highest) {
       throw new Violation(

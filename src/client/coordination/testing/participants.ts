@@ -1,4 +1,4 @@
-/** Participants of a recipe in a test: clients of one keyspace in virtual time, each with a session of its own. */
+/** Test fixture for recipes: clients that share one keyspace in virtual time, each with its own session. */
 
 import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
 import { type MemoryClient, MemoryWorld } from "../../connection/testing/memory-world.ts";
@@ -10,23 +10,23 @@ export interface Participant extends MemoryClient {
 }
 
 export class Participants extends MemoryWorld {
-  /** A client with a session of this time to live; ms, default 6000. */
+  /** Creates a client whose session has the given TTL. */
   join(ttlMs = 6_000): Participant {
     const client = this.client();
     return { ...client, source: new SharedSession(client.store, { ttlMs }) };
   }
 
-  /** Keys that exist now under a prefix. */
+  /** Returns the keys that currently exist under a prefix. */
   keys(prefix = ""): string[] {
     const { key, rangeEnd } = prefixRange(byteStringOfText(prefix));
     return this.server.keyspace.range(rangeRequest(key, { rangeEnd })).kvs.map((kv) => textOf(kv.key));
   }
 }
 
-/** What becomes of a promise, to be looked at while time passes. */
+/** Records the result of a promise, so that a test can inspect it while advancing virtual time. */
 export class Outcome<T> {
   value: T | undefined;
-  /** Of its error; undefined: there is none so far. */
+  /** The code (or else the message) of the rejection. Undefined unless the promise has been rejected. */
   code: string | undefined;
   readonly settled: Promise<void>;
 

@@ -1,8 +1,9 @@
 /**
- * A random life of several programs that use all recipes at once, from one seed.
+ * A seeded random simulation of several clients that use all recipes concurrently. It has two phases:
  *
- *     faults for a while: pauses beyond the lease, deaths, unknown outcomes, outages, cut watches, compactions, slow ways
- *     ──▶ calm: everybody must get on, and leave nothing behind
+ * 1. Faults: pauses longer than the lease, crashes, unknown outcomes, outages, broken watches, compactions and high
+ *    latency.
+ * 2. No faults: every client must make progress, and no holder or waiter keys may remain at the end.
  */
 
 import { assert, QuorateError } from "../../../errors.ts";
@@ -25,27 +26,27 @@ import { type Participant, Participants } from "./participants.ts";
 
 const CLIENTS = 4;
 const FAULTS_MS = 40_000;
-/** Within which everybody must get on when the faults have stopped. */
+/** Every client must make progress within this time after the faults stop. */
 const RECOVERY_MS = 90_000;
 const TTL_MS = 3_000;
 const PERMITS = 3;
-/** Each add has a digit of its own, so that the sum tells which were made, and how often. */
+/** Addition n adds `BASE ** n`, so digit n of the sum shows how many times it was applied. */
 const BASE = 4n;
-/** What a call may be rejected with while there are faults. */
+/** The error codes that calls may fail with because of the injected faults. */
 const EXPECTED_CODES = new Set(
   `TIMEOUT ABORTED SESSION_LOST UNAVAILABLE RELEASED FENCED OUTCOME_UNKNOWN HANDED_OVER`.split(" "),
 );
 
 export interface SwarmResult {
   readonly seed: number;
-  /** By recipe. */
+  /** The number of grants per recipe. */
   readonly grants: Readonly<Record<string, number>>;
   readonly adds: { readonly acknowledged: number; readonly unknown: number };
   readonly events: number;
   readonly revision: number;
 }
 
-/** What one add became. */
+/** The outcome of one counter addition. */
 type AddOutcome = "in flight" | "acknowledged" | "unknown";
 
 interface SwarmClient extends Participant {
@@ -64,7 +65,7 @@ class Swarm {
   readonly group = new ExclusionChecker("group");
   readonly resource = new FencedResource("resource");
   readonly addOutcomes: AddOutcome[] = [];
-  /** How often each client got on with each recipe since the faults stopped. */
+  /** The number of operations completed since the faults stopped, per client and recipe. */
   readonly progress = new Map<string, number>();
   violation: Error | null = null;
   stopping = false;
@@ -77,7 +78,7 @@ class Swarm {
     this.random = streamFrom(this.world.random);
   }
 
-  /** A program starts, and does everything at once. */
+  /** Starts a client that runs all recipes concurrently. */
   startClient(): void {
     const participant = this.world.join(TTL_MS);
     const client: SwarmClient = {
@@ -99,7 +100,7 @@ class Swarm {
     this.#loop(client, "high-rate counter", () => this.#add(client, highRateCounter));
   }
 
-  /** Whether everybody who lives has got on with everything since the faults stopped. */
+  /** Returns true if every live client has completed an operation of every recipe since the faults stopped. */
   allMadeProgress(): boolean {
     return this.clients.every(({ name }) =>
       RECIPES.every((recipe) => (this.progress.get(`${name} ${recipe}`) ?? 0) > 0),
@@ -133,7 +134,7 @@ class Swarm {
     });
   }
 
-  /** Some wait for as long as it takes, some give up. */
+  /** Returns call options with either a random timeout or none. There is no timeout after the faults have stopped. */
   #randomTimeout(client: SwarmClient): { readonly timeoutMs?: number } {
     if (this.faultsStopped || client.random.chance(0.6)) return {};
     return { timeoutMs: client.random.between(1, 5_000) };
@@ -200,7 +201,7 @@ class Swarm {
     await this.#release(client, leadership);
   }
 
-  /** All want to be the same member, and say the same of themselves. */
+  /** All clients try to join with the same member ID and the same value. */
   async #useGroup(client: SwarmClient): Promise<void> {
     const member = await new Group(client.source, "g")
       .join("a", "", this.#randomTimeout(client))
@@ -238,7 +239,7 @@ class Swarm {
       : hold[Symbol.asyncDispose]());
   }
 
-  /** One fault, somewhere. */
+  /** Injects a random fault into a random client or the server. */
   injectFault(): void {
     const client = this.clients[this.random.below(this.clients.length)];
     assert(client !== undefined, "there is always a client");
@@ -277,7 +278,7 @@ class Swarm {
 
 const RECIPES = ["mutex", "read", "write", "semaphore", "election", "group", "counter", "high-rate counter"];
 
-/** @throws Violation, or whatever a recipe should not have said */
+/** Runs one simulation. @throws Error if a guarantee is violated or a recipe fails with an unexpected error */
 export async function runSwarm(seed: number): Promise<SwarmResult> {
   const swarm = new Swarm(seed);
   const { world, random } = swarm;
@@ -321,7 +322,7 @@ export async function runSwarm(seed: number): Promise<SwarmResult> {
     `seed ${seed}: a client made no progress after the faults stopped: ${[...swarm.progress].join(", ")}`,
   );
   swarm.stopping = true;
-  // Those who hold let go; the leases of the dead end.
+  // Let the holders release, and the leases of killed clients expire.
   await timeline.run(30_000);
   check();
   const left = ["lock/", "rw/", "semaphore/s//line/", "election/", "group/"].flatMap((prefix) => world.keys(prefix));
@@ -343,7 +344,7 @@ export async function runSwarm(seed: number): Promise<SwarmResult> {
   };
 }
 
-/** Each acknowledged add once, each other at most once. */
+/** Checks that each acknowledged addition was applied exactly once, and every other addition at most once. */
 function checkSum(seed: number, sum: bigint, addOutcomes: readonly AddOutcome[]): void {
   let rest = sum;
   for (const [index, outcome] of addOutcomes.entries()) {

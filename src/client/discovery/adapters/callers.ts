@@ -2,7 +2,7 @@ import type { Caller, CallerOptions } from "../registry/caller.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
 import { closed } from "../registry/errors.ts";
 
-/** A caller for each service that is called, begun with the first call. */
+/** Holds one `Caller` per service, created on first use. */
 export class Callers implements AsyncDisposable {
   readonly #services: ServiceDiscovery;
   readonly #options: CallerOptions;
@@ -14,7 +14,11 @@ export class Callers implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** @throws QuorateError `INVALID_ARGUMENT` if the name is none; `CLOSED`: a watch that is begun now would never end */
+  /**
+   * Returns the caller for `service`, creating it if needed.
+   * @throws QuorateError `INVALID_ARGUMENT` for an invalid service name; `CLOSED` after disposal, because a new
+   * caller's watch would never be stopped
+   */
   of(service: string): Caller {
     if (this.#isClosed) throw closed("the service discovery adapter");
     let caller = this.#callers.get(service);

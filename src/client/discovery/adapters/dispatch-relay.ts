@@ -1,19 +1,20 @@
 /**
- * One request of undici on its way: what happens to its attempts, told to its handler as if there was only one.
+ * Relays the events of one undici request to its handler, so that several attempts look like a single one.
  *
- *     handler:   started ─────────────────────────────▶ answered ─▶ data … ─▶ complete
- *                   ▲                                       ▲
- *     attempts:  started ─▶ failed │ started ─▶ failed │ started ─▶ answered       (nothing of the first two but "started")
+ *     handler:   started ────────────────────────────────────────▶ response ─▶ data … ─▶ complete
+ *                   ▲                                                 ▲
+ *     attempts:  started ─▶ failed │ started ─▶ failed │ started ─▶ response
  *
- * Handlers come in two forms: `onConnect`, `onHeaders`, … and, of undici 7 and later, `onRequestStart`, `onResponseStart`, …
+ * The handler sees only the first start event, and no errors from attempts that are retried. Both handler APIs are
+ * supported: `onConnect`, `onHeaders`, … and, since undici 7, `onRequestStart`, `onResponseStart`, …
  */
 
-/** What a handler may have. Each part of undici gives what it has, and asks for what it needs. */
+/** An undici dispatch handler. The callbacks that it implements vary with the undici version and API. */
 export type Handler = Readonly<Record<string, unknown>>;
 
 type Callback = (...args: readonly unknown[]) => unknown;
 
-/** What a handler of the newer form is given to steer its request. */
+/** The object that undici 7 and later pass to a handler to pause, resume or abort its request. */
 interface Controller {
   readonly paused?: boolean;
   readonly rawHeaders?: unknown;
@@ -23,12 +24,12 @@ interface Controller {
   resume?(): void;
 }
 
-/** Names of what is told before an answer has come, at most once for all attempts. */
+/** Callbacks that signal the start of a request. The handler receives at most one across all attempts. */
 const START_CALLBACKS = new Set(["onConnect", "onRequestStart"]);
-/** With these an answer has come: from here on there is no other attempt. */
+/** Callbacks that signal the arrival of a response, after which the request is not retried. */
 const RESPONSE_CALLBACKS = new Set(["onHeaders", "onUpgrade", "onResponseStart", "onRequestUpgrade"]);
 const ERROR_CALLBACKS = new Set(["onError", "onResponseError"]);
-/** All that undici tells handlers. */
+/** All handler callbacks that undici invokes. */
 const ALL_CALLBACKS = [
   ...START_CALLBACKS,
   ...RESPONSE_CALLBACKS,
@@ -46,9 +47,9 @@ export class DispatchRelay {
   readonly #handler: Handler;
   readonly #abortController = new AbortController();
   #isStarted = false;
-  /** The attempt whose events are told; older ones have nothing to say any more. */
+  /** The number of the current attempt. Events from earlier attempts are ignored. */
   #attempt = 0;
-  /** Steers the attempt that is under way. */
+  /** The controller of the attempt in flight. */
   #controller: Controller | null = null;
   #abortReason: unknown = undefined;
 
@@ -56,20 +57,20 @@ export class DispatchRelay {
     this.#handler = handler as Handler;
   }
 
-  /** Aborted when the one who asks has given up. */
+  /** Aborted when the handler aborts the request. */
   get signal(): AbortSignal {
     return this.#abortController.signal;
   }
 
-  /** What the one who asks has given up with. */
+  /** The reason with which the handler aborted the request. */
   get abortReason(): unknown {
     return this.#abortReason;
   }
 
   /**
-   * Makes an attempt. Resolves when it is answered: then the handler is told all else as it comes.
-   * @param send sends the request, with what is to be told of it
-   * @param signal ends the attempt
+   * Makes one attempt. Resolves when the response starts to arrive; later events go straight to the handler.
+   * @param send dispatches the request with the given handler
+   * @param signal aborts the attempt
    */
   attempt(send: (handler: Handler) => void, signal: AbortSignal): Promise<void> {
     const attemptNumber = ++this.#attempt;
@@ -101,7 +102,7 @@ export class DispatchRelay {
     return promise;
   }
 
-  /** No attempt has succeeded. */
+  /** Reports the final error to the handler when no attempt has succeeded. */
   fail(error: unknown): void {
     this.#attempt++;
     this.#getCallback("onResponseError")?.(this.#proxyController, error);
@@ -117,7 +118,7 @@ export class DispatchRelay {
     const [first, ...rest] = args;
     const controller: Controller =
       name === "onConnect" ? { abort: first as Controller["abort"] } : (first as Controller);
-    // The one who asked has given up before there was anything to be aborted.
+    // The attempt or the whole request was aborted before undici provided a controller, so abort it here.
     if (attemptNumber !== this.#attempt || this.#abortController.signal.aborted)
       return controller.abort(this.#abortReason);
     this.#controller = controller;
@@ -132,7 +133,7 @@ export class DispatchRelay {
     this.#controller?.abort(reason);
   }
 
-  /** Handlers see one controller, whichever attempt it steers. */
+  /** Replaces the attempt's controller in `args`, so that the handler sees the same controller for all attempts. */
   #withProxyController(args: readonly unknown[]): readonly unknown[] {
     return args[0] === this.#controller ? [this.#proxyController, ...args.slice(1)] : args;
   }

@@ -1,8 +1,9 @@
 /**
- * Names of services for `@grpc/grpc-js`: a client of `quorate:shop` calls the instances of "shop" in turn, as they come and
- * go. Calls that are under way with an instance that drains come to their end; new ones go elsewhere.
+ * A name resolver for `@grpc/grpc-js`. A channel to `quorate:shop` balances calls round-robin over the current
+ * instances of the service "shop". When an instance drains, its in-flight calls complete and new calls go to other
+ * instances.
  *
- * Written for grpc-js from 1.14 on, which its program hands in: this package does not bring it along.
+ * Requires grpc-js 1.14 or later. The application passes the module in, because this package does not depend on it.
  */
 
 import { isError } from "../../../errors.ts";
@@ -36,7 +37,7 @@ const RESOLVER: Spec<GrpcResolverOptions> = {
   filter: callerFilter,
 };
 
-/** The parts of `quorate:shop`. */
+/** A parsed channel target, such as `quorate:shop`. */
 interface Target {
   readonly path: string;
 }
@@ -52,7 +53,7 @@ interface Endpoint {
   readonly addresses: readonly { readonly host: string; readonly port: number }[];
 }
 
-/** Is told of the addresses of one channel's target, or why there are none. */
+/** The grpc-js callback that receives the addresses of a channel's target, or a resolution error. */
 type Listener = (
   endpoints: StatusOr<readonly Endpoint[]>,
   attributes: object,
@@ -60,7 +61,7 @@ type Listener = (
   note: string,
 ) => boolean;
 
-/** The option of a channel by which a program chooses itself how calls are spread. */
+/** The channel option with which an application sets its own load balancing policy. */
 const SERVICE_CONFIG = "grpc.service_config";
 const ROUND_ROBIN_CONFIG = {
   ok: true,
@@ -89,12 +90,12 @@ export function registerQuorateResolver(
   options = checkOptions("registerQuorateResolver", options, RESOLVER);
   const { scheme = "quorate", filter = {} } = options;
 
-  /** grpc-js makes one of these for each channel. */
+  /** grpc-js creates one resolver per channel. */
   class ServiceResolver {
     readonly #service: string;
     readonly #listener: Listener;
     readonly #config: typeof ROUND_ROBIN_CONFIG | null;
-    /** Null: it does not watch. */
+    /** Stops the watch. Null if no watch is running. */
     #watching: AbortController | null = null;
 
     constructor(target: Target, listener: Listener, channel: Readonly<Record<string, unknown>>) {
@@ -110,14 +111,17 @@ export function registerQuorateResolver(
       return serviceOf(target);
     }
 
-    /** Is also called when a connection breaks; the watch tells all there is to be told. */
+    /**
+     * Starts the watch if needed. grpc-js also calls this when a connection breaks, but a running watch already reports
+     * every change.
+     */
     updateResolution(): void {
       if (this.#watching !== null) return;
       const watching = new AbortController();
       this.#watching = watching;
       this.#watchInstances(watching.signal).catch((error: unknown) => {
         if (watching.signal.aborted) return;
-        // It is asked again, later and later.
+        // grpc-js will call `updateResolution` again, with backoff.
         this.#watching = null;
         this.#reportUnavailable(isError(error) ? error.message : String(error));
       });
@@ -134,7 +138,7 @@ export function registerQuorateResolver(
         if (signal.aborted) return;
         const endpoints = instances.map(({ address, port }) => ({ addresses: [{ host: address, port }] }));
         this.#listener({ ok: true, value: endpoints }, {}, this.#config, "");
-        // None at all would let calls wait, also those that did not ask to.
+        // With only an empty list, calls would wait for an instance even if they did not set `waitForReady`.
         if (endpoints.length === 0) this.#reportUnavailable(`no instance of service ${JSON.stringify(service)} is up`);
       }
       if (!signal.aborted) throw new Error("the store is closed");
@@ -149,7 +153,7 @@ export function registerQuorateResolver(
   grpc.experimental.registerResolver(scheme, ServiceResolver as never);
 }
 
-/** @throws QuorateError `INVALID_ARGUMENT` if a target names no service */
+/** Returns the service name in a target. @throws QuorateError `INVALID_ARGUMENT` if it is not a valid service name */
 function serviceOf({ path }: Target): string {
   servicePrefix(path);
   return path;

@@ -1,12 +1,13 @@
-/** Which HTTP requests may be made twice, and which answers say that another instance should be asked. */
+/** Decides whether an HTTP request is safe to retry. */
 
 /** RFC 9110, section 9.2.2. */
 const IDEMPOTENT = new Set(["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"]);
 const IDEMPOTENCY_KEY = "idempotency-key";
 
 /**
- * Whether a request may be made twice by what it says of itself: its method, or an `Idempotency-Key`.
- * @param headers in any of the forms that undici takes: an object, pairs, or names and values in turn
+ * Returns true if the request has an idempotent method or an `Idempotency-Key` header.
+ * @param headers in any form that undici accepts: an object, name-value pairs, or a flat list of alternating names and
+ * values
  */
 export function isIdempotent(method: string, headers: unknown): boolean {
   return IDEMPOTENT.has(method.toUpperCase()) || headerNames(headers).some((name) => name === IDEMPOTENCY_KEY);

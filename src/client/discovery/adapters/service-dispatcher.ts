@@ -1,9 +1,9 @@
 /**
- * Requests of undici, which is beneath `fetch`, by the name of a service: `http://shop/cart` goes to an instance of the
- * service "shop". For `fetch` itself, `service-fetch.ts` is simpler, and knows more of answers.
+ * Routes undici requests by service name: `http://shop/cart` goes to an instance of the service "shop". Node's `fetch`
+ * is built on undici, but for `fetch` alone `service-fetch.ts` is simpler and can also retry on a status code.
  *
- * Made elsewhere when it fails before an answer has come: what certainly did not arrive; and what may be made twice, unless
- * it has a body that can be read once only. Answers are handed on as they are, whatever their status.
+ * A request that fails before its response arrives is retried on another instance if it was certainly not delivered, or
+ * if it is idempotent and its body can be sent again. Responses are passed through unchanged, whatever their status.
  */
 
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
@@ -112,7 +112,7 @@ export function serviceInterceptor(
         { idempotent, signal: relay.signal },
       );
     } catch (error) {
-      // As undici has it: the reason that was given.
+      // Like undici, reject with the abort reason.
       throw relay.signal.aborted && hasCode(error, "ABORTED") ? relay.abortReason : error;
     }
   }
@@ -143,12 +143,13 @@ export function serviceDispatcher(services: ServiceDiscovery, options: ServiceDi
       globalDispatcher.dispatch(request, handler),
   );
   const close = (): Promise<void> => interceptor.close();
-  // Has all that Node's dispatcher has; what this one closes is its own.
+  // Inherits everything else from Node's global dispatcher. `close` and `destroy` are overridden so that they leave it
+  // open.
   const derived = Object.create(globalDispatcher) as FetchDispatcher;
   return Object.assign(derived, { dispatch, close, destroy: close, [Symbol.asyncDispose]: close });
 }
 
-/** Where undici keeps the dispatcher of a process, in the copy that Node has in it too. */
+/** The key under which undici, including the copy bundled with Node, stores the global dispatcher. */
 const GLOBAL_DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 
 interface GlobalDispatcher {
@@ -156,7 +157,7 @@ interface GlobalDispatcher {
 }
 
 function getGlobalDispatcher(): GlobalDispatcher {
-  // Node loads undici when the first of its names is used.
+  // Node loads undici lazily, on the first access to one of its globals.
   void globalThis.Response;
   const found = (globalThis as { readonly [GLOBAL_DISPATCHER]?: GlobalDispatcher })[GLOBAL_DISPATCHER];
   if (found === undefined)

@@ -1,10 +1,11 @@
 /**
- * `fetch` by the name of a service: `http://shop/cart` goes to an instance of the service "shop", whose name has
- * to be one that a host can have.
+ * A `fetch` that routes by service name: `http://shop/cart` goes to an instance of the service "shop". The service name
+ * must therefore be a valid host name.
  *
- * Made elsewhere when it fails: what certainly did not arrive; and, of methods that may be made twice (RFC 9110, section
- * 9.2.2) or requests with an `Idempotency-Key`, also what broke on the way or was answered with 502, 503 or 504. A body
- * that is a stream can be sent once only. An answer counts as there when its head is; its body is the program's.
+ * A request that was certainly not delivered is retried on another instance. A request with an idempotent method (RFC
+ * 9110, section 9.2.2) or an `Idempotency-Key` is also retried after a connection failure or status 502, 503 or 504. A
+ * streamed body can be sent only once. A call is complete when the response headers arrive; the application reads the
+ * body.
  */
 
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
@@ -30,10 +31,10 @@ export interface ServiceFetchOptions extends CallerOptions {
 
 const FETCH: Spec<ServiceFetchOptions> = { ...CALLER, fetch: is.callback };
 
-/** From a proxy or an instance that cannot answer; another may. */
+/** Statuses from a proxy or an instance that cannot serve the request. Another instance may succeed. */
 const RETRYABLE_STATUSES = new Set([502, 503, 504]);
 
-/** An answer that says that another instance should be asked. */
+/** Wraps a response with a retryable status, so that the `Caller` treats the attempt as failed. */
 class RetryableStatusError extends Error {
   readonly response: Response;
 
@@ -69,9 +70,9 @@ export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOp
     const method = (init.method ?? request?.method ?? "GET").toUpperCase();
     const headers = new Headers(init.headers ?? request?.headers);
     const signal = init.signal ?? request?.signal ?? null;
-    // Read once, so that it can be sent again.
+    // Buffer the body of a `Request`, so that a retry can send it again.
     const body = init.body !== undefined ? init.body : request?.body ? await request.arrayBuffer() : null;
-    // Texts, bytes, forms and parameters are whole.
+    // Strings, bytes, forms and URL parameters can be sent again, but streams cannot.
     const isStream = body !== null && typeof body === "object" && Symbol.asyncIterator in body;
     const idempotent = !isStream && isIdempotent(method, headers);
     const requestInit = { ...(request === null ? {} : { redirect: request.redirect }), ...init, method, headers, body };
@@ -86,7 +87,8 @@ export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOp
       const target = new URL(url);
       target.hostname = address.includes(":") ? `[${address}]` : address;
       target.port = String(port);
-      // Nothing aborts `over` once the call is over: for the body, which comes later, only the program's signal counts.
+      // `attemptSignal` is never aborted after the call returns, so only the application's signal can abort reading the
+      // body.
       const signals = signal === null ? attemptSignal : AbortSignal.any([attemptSignal, signal]);
       const response = await send(target, { ...requestInit, signal: signals });
       if (!RETRYABLE_STATUSES.has(response.status)) return response;
@@ -100,7 +102,7 @@ export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOp
         .call(attempt, { idempotent, ...attemptLimit, ...(signal === null ? {} : { signal }) });
     } catch (error) {
       if (error instanceof RetryableStatusError) return error.response;
-      // As `fetch` has it: the reason that the program gave.
+      // Like `fetch`, reject with the abort reason.
       if (signal?.aborted === true) throw signal.reason;
       throw error;
     }

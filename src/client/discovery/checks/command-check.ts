@@ -4,10 +4,10 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { type HealthCheck, TIMING } from "../registry/health.ts";
 import type { CheckTiming } from "./check-timing.ts";
 
-/** Kept of what a command says, characters. */
+/** The maximum number of characters of stderr that are kept for the failure reason. */
 const MAX_STDERR_CHARS = 200;
 
-/** There are process groups, which can be ended as a whole. */
+/** Whether the platform has process groups, which allow killing a command together with its children. */
 const HAS_PROCESS_GROUPS = process.platform !== "win32";
 
 /**
@@ -38,7 +38,7 @@ export function commandCheck(command: readonly [string, ...string[]], timing: Ch
         });
         child.once("error", reject);
         child.once("close", (code, killedBy) => {
-          // Its number may be another's from now on.
+          // The process has exited, so its PID may be reused and must not be signalled.
           signal.removeEventListener("abort", onAbort);
           if (code === 0) return resolve();
           const exitStatus = code === null ? `killed by ${killedBy}` : `exit code ${code}`;
@@ -53,6 +53,6 @@ function killGroup(id: number): void {
   try {
     process.kill(-id, "SIGKILL");
   } catch {
-    // It has ended just now.
+    // The process group has already exited.
   }
 }

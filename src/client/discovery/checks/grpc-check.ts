@@ -22,7 +22,7 @@ export interface GrpcCheckOptions extends CheckTiming {
 
 const GRPC_CHECK: Spec<GrpcCheckOptions> = { ...TIMING, service: is.text, tls: is.boolean };
 
-/** Longer than any check may take: the check's own time ends it. */
+/** An upper bound for dialling and for the call. The health check's own timeout normally aborts them first. */
 const MAX_TIMEOUT_MS = 600_000;
 
 const check: Method<string, ServingStatus> = {

@@ -34,7 +34,7 @@ export function httpCheck(url: string | URL, options: HttpCheckOptions = {}): He
     name: `${method} ${String(url)}`,
     async probe({ signal }) {
       const response = await fetch(url, { method, headers, signal, redirect: "manual" }).catch((error: Error) => {
-        // fetch says "fetch failed", and why in the cause.
+        // fetch rejects with a generic "fetch failed" and puts the actual error in `cause`.
         throw isError(error.cause) ? error.cause : error;
       });
       await response.body?.cancel();

@@ -1,4 +1,4 @@
-/** The part of `dns-packet` that is used: it comes without types. */
+/** Types for the parts of `dns-packet` that are used here. The package ships without types. */
 declare module "dns-packet" {
   export interface Question {
     readonly name: string;
@@ -32,7 +32,7 @@ declare module "dns-packet" {
     readonly RECURSION_DESIRED: number;
     readonly DNSSEC_OK: number;
     encode(packet: Packet): Buffer;
-    /** @throws Error if the bytes are no packet */
+    /** @throws Error if the bytes are not a valid DNS packet */
     decode(bytes: Uint8Array): Packet;
   }
   const dnsPacket: DnsPacket;

@@ -10,7 +10,7 @@ const MAX_ENTRIES = 8;
 const COUNT_OFFSETS = [4, 6, 8, 10];
 
 export interface Query {
-  /** Null: the query is malformed, or does not have exactly one question. */
+  /** Null if the query is malformed or does not have exactly one question. */
   readonly question: Question | null;
   /** The question as it was sent. Encoding `question` gives the same number of bytes. */
   readonly questionBytes: Uint8Array;
@@ -18,7 +18,7 @@ export interface Query {
   readonly opt: Resource | null;
 }
 
-/** @param bytes at least a header */
+/** @param bytes a packet of at least `HEADER_BYTES` bytes */
 export function readQuery(bytes: Buffer): Query {
   const { questions = [], additionals = [] } = decode(bytes);
   const [question] = questions;
@@ -39,7 +39,7 @@ export function readQuery(bytes: Buffer): Query {
   return { question: { ...question, name: labels.join(".") || "." }, questionBytes, opt };
 }
 
-/** Empty if the packet is malformed. */
+/** Returns an empty object if the packet is malformed or has more than `MAX_ENTRIES` entries. */
 function decode(bytes: Buffer): Packet {
   if (COUNT_OFFSETS.reduce((sum, offset) => sum + bytes.readUInt16BE(offset), 0) > MAX_ENTRIES) return {};
   try {
@@ -49,7 +49,10 @@ function decode(bytes: Buffer): Packet {
   }
 }
 
-/** A label may hold any bytes (RFC 2181, section 11). One that `dns-packet` cannot encode again becomes a placeholder. */
+/**
+ * Decodes a label, which may hold any bytes (RFC 2181, section 11). A label that `dns-packet` cannot re-encode becomes
+ * a placeholder of the same length.
+ */
 function labelText(label: Buffer): string {
   const text = label.toString();
   return isUtf8(label) && !/[.\n\r\u2028\u2029]/.test(text) ? text : "\0".repeat(label.length);

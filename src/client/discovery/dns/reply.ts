@@ -1,21 +1,23 @@
-/** A packet of DNS for a packet: reads the question, has it answered, and makes the answer fit. */
+/** Builds the response packet for a DNS query: parses the question, resolves it, and truncates the response to fit. */
 import dnsPacket, { type Packet, type Resource } from "dns-packet";
 import { HEADER_BYTES, type Query, readQuery } from "./query.ts";
 import { type Answer, resolveQuestion, type ZoneContent, type ZoneOptions } from "./zone.ts";
 
-/** What every client takes over UDP (RFC 1035). */
+/** The UDP payload size that every client accepts (RFC 1035). */
 const UDP_BYTES = 512;
-/** More than this is not sent over UDP whatever a client takes: it would be split on the way (DNS flag day 2020). */
+/**
+ * The largest UDP response, even if the client accepts more. Larger packets risk IP fragmentation (DNS flag day 2020).
+ */
 const MAX_UDP_BYTES = 1_232;
-/** Of a length of two bytes. */
+/** A message over TCP has a two-byte length prefix. */
 const MAX_TCP_BYTES = 65_535;
 const OPCODE_MASK = 0x7800;
 
 export type Channel = "udp" | "tcp";
 
 /**
- * @param content null: nothing is known of services yet, or no more
- * @returns null if these bytes are to be left without an answer
+ * Returns the response to a query, or null if the packet must be ignored.
+ * @param content null if the services have not been loaded yet or the watch has ended, which results in SERVFAIL
  */
 export function reply(
   bytes: Buffer,
@@ -24,7 +26,7 @@ export function reply(
   options: ZoneOptions,
   randomInt: (below: number) => number,
 ): Buffer | null {
-  // Answers are never answered, or two servers could talk for ever.
+  // Never respond to a response, or two servers could loop forever.
   if (bytes.length < HEADER_BYTES || ((bytes[2] ?? 0) & 0x80) !== 0) return null;
   const query = readQuery(bytes);
   const { question, opt } = query;
@@ -77,7 +79,10 @@ function responseOpt({ flags = 0 }: Resource, rcode: number): Resource {
   };
 }
 
-/** Addresses that are told along go first, which is no loss; then answers, and the client is told to ask over TCP. */
+/**
+ * Encodes a response of at most `maxBytes`. Drops the additional address records first, since they are optional. If
+ * that is not enough, drops answers and sets the TC flag, so that the client retries over TCP.
+ */
 function encodeToFit(head: Packet, found: Answer, edns: readonly Resource[], maxBytes: number): Buffer {
   const { answers, authorities, additionals } = found;
   const full = dnsPacket.encode({ ...head, answers, authorities, additionals: [...additionals, ...edns] });
@@ -85,7 +90,7 @@ function encodeToFit(head: Packet, found: Answer, edns: readonly Resource[], max
   const withoutAdditionals = dnsPacket.encode({ ...head, answers, authorities, additionals: edns });
   if (withoutAdditionals.length <= maxBytes) return withoutAdditionals;
   const flags = (head.flags ?? 0) | dnsPacket.TRUNCATED_RESPONSE;
-  // As many as fit: the number is found by halving.
+  // Binary search for the largest number of answers that fit.
   let [fitting, tooMany] = [0, answers.length];
   while (tooMany - fitting > 1) {
     const middle = (fitting + tooMany) >> 1;

@@ -1,4 +1,4 @@
-/** DNS answers about services on a port, over UDP and TCP. */
+/** A DNS server for service discovery, over UDP and TCP. */
 import { randomInt } from "node:crypto";
 import { createSocket, type Socket as UdpSocket } from "node:dgram";
 import { once } from "node:events";
@@ -32,13 +32,13 @@ export interface DnsServer extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** A TCP connection that says nothing is closed after this time, ms (RFC 7766 asks for seconds). */
+/** Idle TCP connections are closed after this time. RFC 7766 recommends a timeout on the order of seconds. */
 const IDLE_MS = 10_000;
-/** Open TCP connections at most. */
+/** The maximum number of open TCP connections. */
 const MAX_CONNECTIONS = 256;
 /** Names have at most 253 characters, and SRV targets put 38 in front of the domain. */
 const MAX_DOMAIN_LENGTH = 215;
-/** A port that the system chose for TCP may be taken for UDP. */
+/** A port that the system chose for TCP may already be in use for UDP, so binding is retried. */
 const BIND_ATTEMPTS = 10;
 const MAX_TTL_SECONDS = 2 ** 31 - 1;
 
@@ -66,7 +66,7 @@ export async function serveDns(services: ServiceDiscovery, options: DnsOptions =
   is.objectWith("q.services", "watchAll")(services, "serveDns", "services");
   const { host = "127.0.0.1", port = 0, ...zoneOptions } = checkOptions("serveDns", options, OPTIONS);
   const configured = zoneOf(zoneOptions);
-  // Loaded here so that other programs do not pay for dns-packet.
+  // Imported lazily, so that applications without a DNS server do not load dns-packet.
   const { reply, serverFailure } = await import("./reply.ts");
   const { tcp, udp } = await bind(host, port);
   const bound = (udp[0] as UdpSocket).address();
@@ -135,7 +135,7 @@ async function bind(host: string, port: number): Promise<{ readonly tcp: Server;
   }
 }
 
-/** For connections that arrive before both sockets are bound. */
+/** Closes connections that arrive before both the TCP and the UDP sockets are bound. */
 function rejectConnection(socket: Socket): void {
   socket.destroy();
 }
@@ -163,7 +163,7 @@ function zoneOf({ domain = "quorate", ttlSeconds = 1, zone }: DnsOptions): ZoneO
   return { domain: name, ttlSeconds, ...(zone === undefined ? {} : { zone }) };
 }
 
-/** Each message has its length in two bytes before it (RFC 1035, section 4.2.2). */
+/** Serves one TCP connection. Each message has a two-byte length prefix (RFC 1035, section 4.2.2). */
 function serveConnection(socket: Socket, connections: Set<Socket>, respond: (bytes: Buffer) => Buffer | null): void {
   connections.add(socket);
   let buffered: Buffer = Buffer.alloc(0);
@@ -181,7 +181,7 @@ function serveConnection(socket: Socket, connections: Set<Socket>, respond: (byt
       }
       const length = Buffer.alloc(2);
       length.writeUInt16BE(response.length);
-      // Who does not read its answers is asked for no more questions: a question of 40 bytes may have an answer of 64 KiB.
+      // Apply backpressure if the client does not read its responses: a 40-byte query can produce a 64 KiB response.
       if (!socket.write(Buffer.concat([length, response]))) {
         socket.pause();
         return;

@@ -1,33 +1,34 @@
 /**
- * What DNS says of services: questions and instances in, records out. Pure.
+ * Resolves a DNS question to records, given the registered instances. Performs no IO.
  *
  *     shop.service.quorate         A, AAAA   addresses of the instances that are up
- *     shop.service.quorate         SRV       their ports, with targets of which the addresses are told along
- *     _shop._tcp.quorate           SRV       the same, as RFC 2782 has it
- *     0a000007.addr.quorate        A, AAAA   the address that is in the name: what SRV records of IP addresses point at
+ *     shop.service.quorate         SRV       their ports, with the targets' addresses as additional records
+ *     _shop._tcp.quorate           SRV       the same, in the name format of RFC 2782
+ *     0a000007.addr.quorate        A, AAAA   the address encoded in the name; the SRV target for an IP address
  *     quorate                      SOA, NS
  *     ns.quorate                   A, AAAA   the address that this server listens on
  *
- * A name that is none, or of a service without instances, does not exist (NXDOMAIN); of one whose instances take no calls
- * it does, and has no records. Both say so with the zone's SOA, whose `minimum` is how long that may be believed (RFC 2308).
- * Instances with a host's name as their address are told of by SRV alone, and those whose address DNS cannot say not at all.
+ * An unknown name, or a service without instances, gets NXDOMAIN. A service that has instances but none that is up gets
+ * NOERROR without records. Both responses include the zone's SOA record, whose `minimum` is the negative caching TTL
+ * (RFC 2308). Instances registered with a host name appear only in SRV records. Instances whose address cannot be
+ * expressed in DNS are omitted.
  */
 import { isIPv4, isIPv6 } from "node:net";
 import type { Question, Resource } from "dns-packet";
 import { type Instance, isUsableAddress } from "../registry/instance.ts";
 
 export interface ZoneOptions {
-  /** In lower case, without a dot at its end. */
+  /** In lower case, without a trailing dot. */
   readonly domain: string;
-  /** Of all records, seconds. */
+  /** The TTL of all records. */
   readonly ttlSeconds: number;
-  /** Where those stand who ask: instances there have the better priority. */
+  /** The clients' zone. Instances in this zone get priority in SRV records. */
   readonly zone?: string;
-  /** Of `ns.<domain>`; missing if the server listens on all addresses. */
+  /** The address of `ns.<domain>`. Undefined if the server listens on all addresses. */
   readonly serverAddress?: string;
 }
 
-/** An answer without its packet. */
+/** The response code and records of a response, before encoding. */
 export interface Answer {
   readonly rcode: "NOERROR" | "NXDOMAIN" | "REFUSED";
   readonly answers: readonly Resource[];
@@ -35,20 +36,20 @@ export interface Answer {
   readonly additionals: readonly Resource[];
 }
 
-/** What is known of services at a revision. */
+/** All services at a revision. */
 export interface ZoneContent {
   readonly revision: number;
   readonly services: ReadonlyMap<string, readonly Instance[]>;
 }
 
-/** Of SRV: the own zone, the others. */
+/** SRV priorities for instances in the clients' zone and in other zones. Lower values are preferred. */
 const [LOCAL_PRIORITY, REMOTE_PRIORITY] = [0, 1];
-/** Steps in which weights up to 1,000 are told; SRV has room up to 65,535. */
+/** Scales instance weights (at most 1,000, possibly fractional) to integer SRV weights (at most 65,535). */
 const WEIGHT_SCALE = 60;
 
 /**
- * @param draw a number from 0 up to, and without, the one given: who comes first is left to chance, because most clients
- *   take the first
+ * Returns the response code and records for a question.
+ * @param randomInt returns a random integer in [0, below). Records are shuffled because most clients use the first one.
  */
 export function resolveQuestion(
   question: Question,
@@ -77,7 +78,7 @@ const REFUSED: Answer = { rcode: "REFUSED", ...NONE };
 
 type ZoneNode =
   | { readonly type: "apex" }
-  /** A part of the zone that has names below it, and no records. */
+  /** An empty non-terminal: a name that has no records but has names below it. */
   | { readonly type: "folder" }
   | { readonly type: "address"; readonly address: string }
   | { readonly type: "service"; readonly instances: readonly Instance[]; readonly isSrvOnly: boolean };
@@ -105,7 +106,7 @@ function find(labels: readonly string[], { services }: ZoneContent, { serverAddr
   return null;
 }
 
-/** DNS does not know capital letters. */
+/** Looks up a service ignoring case, as DNS requires. An exact match is preferred. */
 function findService(services: ZoneContent["services"], name: string): readonly Instance[] | undefined {
   const exact = services.get(name);
   if (exact !== undefined) return exact;
@@ -172,7 +173,7 @@ function soaOf({ revision }: ZoneContent, options: ZoneOptions): Resource {
   const data = {
     mname: `ns.${domain}`,
     rname: `hostmaster.${domain}`,
-    // Serials have 32 bits, and are compared around their end (RFC 1982).
+    // Serial numbers have 32 bits and wrap around (RFC 1982).
     serial: revision % 2 ** 32,
     refresh: 3_600,
     retry: 600,
@@ -182,7 +183,10 @@ function soaOf({ revision }: ZoneContent, options: ZoneOptions): Resource {
   return record(domain, "SOA", data, options);
 }
 
-/** A name for an address: its bytes in hexadecimal digits. A host's name is one already. */
+/**
+ * Returns the SRV target for an address. An IP address is hex-encoded under `addr.<domain>`; a host name is returned
+ * unchanged.
+ */
 function targetOf(address: string, { domain }: ZoneOptions): string {
   if (isIPv4(address)) {
     const bytes = address.split(".").map((part) => Number(part).toString(16).padStart(2, "0"));
@@ -191,7 +195,7 @@ function targetOf(address: string, { domain }: ZoneOptions): string {
   return isIPv6(address) ? `${groupsOf(address).join("")}.addr.${domain}` : address;
 }
 
-/** Null: no label of an address. */
+/** Decodes the IP address in a hex label. Returns null if the label is not an encoded address. */
 function decodeAddressLabel(label: string): string | null {
   if (/^[0-9a-f]{8}$/.test(label)) return (label.match(/../g) ?? []).map((byte) => Number.parseInt(byte, 16)).join(".");
   return /^[0-9a-f]{32}$/.test(label) ? (label.match(/..../g) ?? []).join(":") : null;
@@ -199,7 +203,8 @@ function decodeAddressLabel(label: string): string | null {
 
 /** The eight groups of an IPv6 address, four digits each. */
 function groupsOf(address: string): string[] {
-  // The canonical form that URLs have, without a zone index and with a dotted end turned into groups.
+  // Use the URL parser to canonicalize the address, without its zone index. This converts an embedded IPv4 suffix to
+  // hex groups.
   const canonical = new URL(`http://[${address.replace(/%.*$/, "")}]/`).hostname.slice(1, -1);
   const [head = "", tail] = canonical.split("::");
   const left = head.split(":").filter(Boolean);

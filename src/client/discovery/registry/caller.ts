@@ -1,9 +1,10 @@
 /**
- * Calls to a service: each goes to an instance that a balancer picks, and elsewhere when it fails and that is safe.
+ * Load-balanced calls to a service. Each call goes to the instance that the balancer picks, and is retried on another
+ * instance if it fails and a retry is safe.
  *
- * Safe means: the call says that it may be made twice (`idempotent`), or it certainly did not arrive (`not-delivered.ts`).
- * A call without an instance waits for one, as long as its time lasts. While the store cannot be reached, the instances
- * are those seen last.
+ * A retry is safe if the call is marked `idempotent` or was certainly not delivered (`not-delivered.ts`). If no
+ * instance is up, the call waits for one until its timeout. While the store is unreachable, the last known instances
+ * are used.
  */
 
 import { checkOptions, pick, type Spec } from "../../../shared/arguments/check.ts";
@@ -83,7 +84,7 @@ export class Caller implements AsyncDisposable {
   readonly #abortController = new AbortController();
   readonly #watching: Promise<void>;
   #instances: readonly Instance[] | null = null;
-  /** Why nothing more is heard of the service; null: it is. */
+  /** The error that ended the watch, or null while it is running. */
   #error: unknown = null;
 
   /**
@@ -149,13 +150,13 @@ export class Caller implements AsyncDisposable {
         picked.ended({ now: clock.now(), ok: true });
         return result;
       } catch (error) {
-        // A caller who has gone away says nothing about the instance.
+        // A call that the application aborted does not count as a failure of the instance.
         const isAborted = ctx.isDone && hasCode(error, "ABORTED");
         picked.ended({ now: clock.now(), ok: isAborted || !isFailure(error) });
         const isSafe = options.idempotent === true || wasNotDelivered(error);
         if (ctx.isDone || number >= attempts || !isSafe) throw error;
       }
-      // All have been tried: begin again, a little later.
+      // Once every instance has been tried, back off and start over.
       tried.add(id);
       if (this.instances.every((instance) => tried.has(instance.id))) {
         tried.clear();
@@ -191,7 +192,7 @@ export class Caller implements AsyncDisposable {
       ctx.throwIfDone();
       const request = { now: this.#store.clock.now(), isExcluded: ({ id }: Instance) => tried.has(id) };
       const keyed = key === undefined ? {} : { key };
-      // The only ones left may be those that were tried: better than none.
+      // If every instance has already been tried, pick one of them again.
       const picked =
         this.#balancer.pick({ ...request, ...keyed }) ?? this.#balancer.pick({ now: request.now, ...keyed });
       if (picked !== null) return picked;

@@ -1,11 +1,11 @@
 /**
- * Errors of discovery, beside those of the store, of sessions and of `client/context/operation-context.ts`.
+ * Errors of service discovery, in addition to those of the store, sessions and `client/context/operation-context.ts`.
  *
- * - `INVALID_ARGUMENT`: what the caller gave cannot be used; the message names it.
- * - `TAKEN`: another session has registered an instance with this id.
- * - `NO_INSTANCE`: no instance of the service takes calls, or there is none of this id. Retryable: one may come.
- * - `RELEASED`: this side took the registration back.
- * - `CLOSED`: this side closed what it uses.
+ * - `INVALID_ARGUMENT`: an argument is invalid; the message names it.
+ * - `TAKEN`: another session has registered an instance with this ID.
+ * - `NO_INSTANCE`: no instance of the service is up, or none has this ID. Retryable.
+ * - `RELEASED`: this client released the registration.
+ * - `CLOSED`: this client closed the caller, adapter or store.
  */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
@@ -19,7 +19,7 @@ export function taken(description: string, lease: LeaseId): QuorateError {
   );
 }
 
-/** @param why what is known of the service's instances */
+/** @param reason why no instance is available */
 export function noInstance(service: string, reason: string): QuorateError {
   return new QuorateError(
     "NO_INSTANCE",

@@ -1,8 +1,10 @@
 /**
- * Whether an instance can take calls, as its own program finds out: each check is made again and again, and has to pass or
- * to fail several times in a row before that counts.
+ * Runs an instance's health checks in its own process. Each check runs periodically, and changes state only after
+ * `rise` consecutive successes or `fall` consecutive failures.
  *
- *     not checked ──▶ passing ⇄ failing        all pass: up; else: down, with what the first one that fails said
+ *     not checked ──▶ passing ⇄ failing
+ *
+ * The instance is up if all checks pass. Otherwise it is down, with the reason from the first failing check.
  */
 
 import type { Clock, Scheduled } from "../../../environment.ts";
@@ -42,7 +44,7 @@ export const healthCheck: Rule = implementation<HealthCheck>({
 
 export interface HealthStatus {
   readonly ok: boolean;
-  /** Which check fails, and why; "" if none does. */
+  /** The name and error of the first failing check, or "" if all checks pass. */
   readonly reason: string;
 }
 
@@ -50,7 +52,7 @@ interface CheckState {
   readonly check: HealthCheck;
   ok: boolean;
   reason: string;
-  /** In a row, of what it is not yet. */
+  /** The number of consecutive probe results that differ from `ok`. */
   streak: number;
   timer: Scheduled | null;
 }
@@ -62,7 +64,7 @@ export class Health implements Disposable {
   readonly #abortController = new AbortController();
 
   /**
-   * @param changed called when the verdict is another one
+   * @param onChange called whenever `status` changes
    */
   constructor(clock: Clock, checks: readonly HealthCheck[], onChange: () => void) {
     this.#clock = clock;
@@ -105,7 +107,7 @@ export class Health implements Disposable {
     state.timer = this.#clock.after(everyMs, () => void this.#probe(state));
   }
 
-  /** Why it failed; "": it passed. */
+  /** Runs one probe. Returns the failure reason, or "" if it passed. */
   async #runProbe(check: HealthCheck, timeoutMs: number): Promise<string> {
     using ctx = new OperationContext(this.#clock, { signal: this.#abortController.signal, timeoutMs });
     const probeController = new AbortController();
@@ -116,7 +118,7 @@ export class Health implements Disposable {
       if (ctx.isDone) return `no response within ${timeoutMs} ms`;
       return messageOf(error);
     } finally {
-      // What the probe still has open is not needed any more.
+      // Release any resources that the probe still holds.
       probeController.abort();
     }
   }

@@ -1,17 +1,20 @@
-/** Who is there: instances and orders as keys at one revision, put together. */
+/** Builds the list of instances from the registry's keys at one revision, applying state overrides. */
 import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
 import { decodeRecord, type Instance, type InstanceRecord } from "./instance.ts";
 import { parseServiceKey } from "./keys.ts";
 
-/** What somebody else has ordered of an instance. */
+/**
+ * A state that `Services.drain` or `Services.maintenance` imposes on an instance. Stored as JSON under its `order/`
+ * key.
+ */
 export type StateOverride =
-  /** Ends with the registration that had this fence when it was given. */
+  /** Applies only to the registration with this fencing token. */
   | { readonly state: "draining"; readonly reason: string; readonly fence: string }
-  /** Until it is taken back. */
+  /** Applies until `Services.resume` is called. */
   | { readonly state: "maintenance"; readonly reason: string };
 
-/** All instances of the services whose keys these are, by service, in the order of their ids. Foreign keys are passed over. */
+/** Decodes the instances in `kvs`, grouped by service and sorted by ID. Unrecognized keys and values are skipped. */
 export function instancesByService(kvs: Iterable<KeyValue>): ReadonlyMap<string, readonly Instance[]> {
   const found: Instance[] = [];
   const overrides = new Map<string, StateOverride>();
@@ -39,7 +42,7 @@ export function instancesByService(kvs: Iterable<KeyValue>): ReadonlyMap<string,
   return byService;
 }
 
-/** An order changes only what serves: who is in maintenance by itself does not drain. */
+/** Applies an override, unless it drains an earlier registration or the instance has put itself into maintenance. */
 function effectiveState(instance: Instance, override: StateOverride): Pick<InstanceRecord, "state" | "reason"> {
   const { state, reason } = override;
   const isStale = override.state === "draining" && override.fence !== String(instance.fence);
@@ -50,7 +53,7 @@ export function encodeOverride(override: StateOverride): string {
   return JSON.stringify(override);
 }
 
-/** Null: it was not written by this library. */
+/** Returns null if the text is not a valid override. */
 export function decodeOverride(text: string): StateOverride | null {
   try {
     const override = JSON.parse(text) as StateOverride;

@@ -1,4 +1,4 @@
-/** What is said of an instance of a service, and how it is written. */
+/** The types, validation and stored encoding of service instances. */
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
@@ -60,12 +60,12 @@ export interface InstanceFilter {
   readonly states?: readonly InstanceState[] | "all";
 }
 
-/** What is written of an instance: its description, with nothing left out, and its state. */
+/** The stored form of an instance: its description, with defaults filled in, and its state. */
 export type InstanceRecord = Required<Omit<InstanceDescription, "service" | "id" | "zone">> &
   Pick<InstanceDescription, "zone"> &
   Pick<Instance, "state" | "reason">;
 
-/** @throws QuorateError `INVALID_ARGUMENT` naming what cannot be used */
+/** @throws QuorateError `INVALID_ARGUMENT` naming the invalid field */
 export function checkDescription(id: string, { service, address, port, ...rest }: InstanceDescription): void {
   const { weight, zone, tags = [], metadata = {} } = rest;
   const label = `instance ${JSON.stringify(id)} of service ${JSON.stringify(service)}`;
@@ -105,12 +105,12 @@ export function isUsableAddress(address: string): boolean {
   );
 }
 
-/** @param number differs from write to write, so that none is taken for another */
+/** @param number the record's version, which makes each write's value distinct. Stored as the JSON field `number`. */
 export function encodeRecord(record: InstanceRecord, number: number): string {
   return JSON.stringify({ ...record, number });
 }
 
-/** Null: it was not written by this library. */
+/** Returns null if the text is not a valid instance record. */
 export function decodeRecord(text: string): InstanceRecord | null {
   try {
     const read = JSON.parse(text) as Omit<InstanceDescription, "service"> & Pick<Instance, "state" | "reason">;

@@ -1,11 +1,11 @@
 /**
- * Where services are kept:
+ * The key layout of the service registry:
  *
- *     service/<name>//instance/<id>   what an instance says of itself, on its session's lease
- *     service/<name>//order/<id>      what somebody else has ordered of it: to drain (until it is registered anew), or
- *                                     maintenance (until that is taken back, also over restarts)
+ *     service/<name>//instance/<id>   the instance's record, attached to its session's lease
+ *     service/<name>//order/<id>      a state override set by any client: draining (until the instance registers
+ *                                     again) or maintenance (until it is resumed, even across restarts)
  *
- * The two slashes end the name, so that the keys of "shop" are never among those of "shop/cart".
+ * The double slash terminates the name, so that the prefix of "shop" does not match the keys of "shop/cart".
  */
 
 import * as is from "../../../shared/arguments/rules.ts";
@@ -34,13 +34,13 @@ export function servicePrefix(service: string): ByteString {
   return byteStringOfText(`${ALL}${service}//`);
 }
 
-/** @throws QuorateError `INVALID_ARGUMENT` if the id is empty, or the service's name is none */
+/** @throws QuorateError `INVALID_ARGUMENT` if the ID is empty or the service name is invalid */
 export function serviceKey({ service, kind, id }: ServiceKey): ByteString {
   is.nonEmptyText(id, "services", "id");
   return servicePrefix(service) + byteStringOfText(`${kind}/${id}`);
 }
 
-/** Null: no key of a service. */
+/** Returns null if the key is not a registry key. */
 export function parseServiceKey(key: ByteString): ServiceKey | null {
   const text = textOf(key);
   const match = /^service\/(.+?)\/\/(instance|order)\/(.+)$/s.exec(text);

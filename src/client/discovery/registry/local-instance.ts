@@ -26,7 +26,7 @@ export class LocalInstance {
   /** Notified when the instance changes, is stored or ends. */
   readonly changes: Notifier = new Notifier();
   description: InstanceDescription;
-  /** The state that the program requested. A failing health check overrides only `up`. */
+  /** The state that the application requested. A failing health check overrides only `up`. */
   mode: Pick<InstanceRecord, "state" | "reason"> = { state: "up", reason: "" };
   lastError: Error | null = null;
   readonly #health: Health;

@@ -1,9 +1,9 @@
-/** System errors of what never left: no connection came up, or there was nowhere to connect to. */
+/** System error codes that mean no connection was established, so the request was never sent. */
 const NOT_CONNECTED = new Set(["ECONNREFUSED", "EHOSTUNREACH", "ENETUNREACH", "EHOSTDOWN", "ENOTFOUND", "EAI_AGAIN"]);
-/** The same in the words of undici, which is beneath `fetch`. */
+/** The code of a connect timeout in undici, which implements `fetch`. */
 const CONNECT_TIMEOUT = "UND_ERR_CONNECT_TIMEOUT";
 
-/** What errors of Node, and of libraries that stand on it, say beside their message. */
+/** The diagnostic fields of errors from Node and from libraries built on it. */
 interface SystemError {
   readonly code?: unknown;
   readonly syscall?: unknown;
@@ -12,15 +12,15 @@ interface SystemError {
 }
 
 /**
- * Whether an error says that a call certainly did not reach the instance: its connection never came up. Then it can be
- * made elsewhere, whatever it does. An error that does not say so may mean anything.
+ * Returns true if the error proves that a call did not reach the instance, because no connection was established. Such
+ * a call can be retried even if it is not idempotent. After any other error, the outcome is unknown.
  */
 export function wasNotDelivered(error: unknown): boolean {
   let current = error;
-  // Libraries wrap errors in errors; a circle of them would say nothing either.
+  // Follow the chain of causes. The depth limit guards against cycles.
   for (let depth = 0; depth < 8 && typeof current === "object" && current !== null; depth++) {
     const { code, syscall, cause, errors } = current as SystemError;
-    // Several addresses of one host were tried: all must have failed so.
+    // An `AggregateError` from trying several addresses of one host: every attempt must have failed to connect.
     if (Array.isArray(errors) && errors.length > 0) return errors.every(wasNotDelivered);
     if (syscall === "connect" || syscall === "getaddrinfo" || code === CONNECT_TIMEOUT) return true;
     if (typeof code === "string" && NOT_CONNECTED.has(code)) return true;

@@ -1,4 +1,4 @@
-/** Tells all who wait that something has changed; who comes later waits for the next time. */
+/** A condition variable. A notification wakes all current waiters and is not remembered for later ones. */
 export class Notifier {
   #next = Promise.withResolvers<void>();
 
@@ -8,7 +8,7 @@ export class Notifier {
     resolve();
   }
 
-  /** Resolves when it rings the next time. */
+  /** Resolves on the next call to `notifyAll`. */
   get next(): Promise<void> {
     return this.#next.promise;
   }

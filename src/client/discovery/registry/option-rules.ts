@@ -1,4 +1,6 @@
-/** Validation rules for the arguments of service discovery. `instance.ts` checks what an address and port may be. */
+/**
+ * Validation rules for the arguments of service discovery. Addresses and ports are checked further in `instance.ts`.
+ */
 
 import { converting, nested, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";

@@ -28,7 +28,7 @@ export const REGISTER: Spec<RegisterOptions & { session: unknown }> = {
   [MISPLACED]: { ttl: "an instance is registered as long as its session lives; set sessionTtlMs, or pass session" },
 };
 
-/** How long the end of an `await using` block waits for a store that does not answer. */
+/** How long disposal at the end of an `await using` block waits for an unresponsive store. */
 const DISPOSE_TIMEOUT_MS = 5_000;
 
 /** The handle of a registered instance. The registration lasts until `release()` or until the process exits. */

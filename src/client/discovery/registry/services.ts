@@ -1,19 +1,20 @@
 /**
- * Services and their instances: who is where, who takes calls, and calls to them.
+ * Service discovery: registration, health checks and load-balanced calls.
  *
- * The room `client/discovery/` is for finding each other, on `client/connection/store.ts` alone:
+ * The `client/discovery/` module is built on the `Store` interface (`client/connection/store.ts`):
  *
- *     registry/   services.ts ── registration.ts, health.ts    an instance that is to be found
- *        │        instance-snapshot.ts, instance.ts, keys.ts              what others see of it
- *        │        caller.ts, not-delivered.ts                        a call that goes to an instance, and elsewhere if it fails
- *     checks/     health checks that need sockets and processes
- *     adapters/   callers as other libraries want them
- *     dns/        the same answers for those who only know DNS
+ *     registry/   services.ts, registration.ts, health.ts      registering an instance
+ *                 instance-snapshot.ts, instance.ts, keys.ts   the stored data, and reading it
+ *                 caller.ts, not-delivered.ts                  load-balanced calls with retries
+ *     checks/     health checks that need sockets or child processes
+ *     adapters/   integrations with fetch, undici and grpc-js
+ *     dns/        a DNS server for clients that cannot use this library
  *
- * Promises: who watches a service sees its instances as they were at one revision, again after each change, through any
- * failure; while the store cannot be reached, they are those it saw last. `registry/` reaches the world only through ports.
+ * Guarantees: a watcher sees a service's instances as of a single revision, and gets a new view after changes, across
+ * any failure. While the store is unreachable, it keeps the last view. `registry/` performs IO only through injected
+ * interfaces.
  *
- * Must not know: recipes, how a session lives, how a call is made.
+ * This module must not depend on recipes, on how sessions are kept alive, or on the protocol of a call.
  */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
@@ -64,7 +65,7 @@ import { StorePublisher } from "./store-publisher.ts";
 export class Services implements ServiceDiscovery {
   readonly #sessions: RegistrySessions;
 
-  /** @internal `q.services` is one. */
+  /** @internal Use `q.services`. */
   constructor(sessions: RegistrySessions) {
     this.#sessions = sessions;
   }
@@ -146,7 +147,7 @@ export class Services implements ServiceDiscovery {
       const instanceKv = rangeAt(responses, 0).kvs[0];
       if (instanceKv === undefined) throw noInstance(service, `it has no instance ${JSON.stringify(id)}`);
       const overrideKv = rangeAt(responses, 1).kvs[0];
-      // Maintenance says more, and lasts longer.
+      // Maintenance takes precedence over draining and lasts longer, so keep it.
       if (overrideKv !== undefined && decodeOverride(textOf(overrideKv.value))?.state === "maintenance") return;
       const override = encodeOverride({ state: "draining", reason, fence: String(instanceKv.createRevision) });
       const request = {
@@ -158,7 +159,7 @@ export class Services implements ServiceDiscovery {
         success: [putOp(overrideKey, byteStringOfText(override), instanceKv.lease)],
         failure: [],
       };
-      // Else somebody was faster: look again.
+      // If a comparison fails, the instance or its override changed concurrently, so read them again.
       if ((await ctx.raceWrite("services.drain", () => this.store.txn(request, ctx.callOptions()))).succeeded) return;
     }
   }

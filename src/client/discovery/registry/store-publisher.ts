@@ -18,7 +18,7 @@ import type { LocalInstance, Publisher } from "./local-instance.ts";
 interface PublishedKey {
   readonly session: RegistrySession;
   readonly fence: number;
-  /** Number of the state that is written there. */
+  /** The `LocalInstance` version that the key holds. */
   writtenVersion: number;
 }
 
@@ -64,7 +64,8 @@ export class StorePublisher implements Publisher {
     let found: KeyValue | undefined;
     for (;;) {
       const version = this.#local.version;
-      // Its own key, of a session that this side has given up and the store not yet, is taken over.
+      // Take over the key if it belongs to this publisher's previous session, which has ended locally but not yet
+      // expired in the store.
       const isOwn = found !== undefined && found.lease === previousLease;
       const keyCompare = isOwn ? isCreatedAt(this.#key, found?.createRevision ?? 0) : isAbsent(this.#key);
       const lease = isOwn ? [comparison(this.#key, { lease: previousLease ?? 0n })] : [];
@@ -93,7 +94,7 @@ export class StorePublisher implements Publisher {
     }
   }
 
-  /** Writes each change until the session has ended, the key is gone, or it is over. */
+  /** Writes each change until the session ends, the key is deleted, a write fails or the registration ends. */
   async #writeChanges(published: PublishedKey): Promise<void> {
     const { session, fence } = published;
     let reason: QuorateError | null = null;
@@ -111,7 +112,7 @@ export class StorePublisher implements Publisher {
         const mark = { key: this.#key, value: byteStringOfText(encodeRecord(this.#local.record, version)) };
         const request = { compare: [isCreatedAt(this.#key, fence)], success: [], failure: [] };
         const settled = await session.writes.transact(request, mark);
-        // Somebody deleted the key of an instance that is there: it comes back.
+        // The key was deleted while the instance is still registered. Return, so that `#maintain` creates it again.
         if (!settled.applied) return;
         published.writtenVersion = version;
         this.#local.lastError = null;
@@ -143,7 +144,7 @@ export class StorePublisher implements Publisher {
     return null;
   }
 
-  /** A permanent error ends the registration. */
+  /** Records an error. Ends the registration if the error is permanent or the session cannot be replaced. */
   #handleError(error: unknown): void {
     if (this.#local.signal.aborted) return;
     this.#local.lastError = isError(error) ? error : new Error(String(error));

@@ -1,7 +1,7 @@
 /**
  * The life cycle of a broker's consumer.
  *
- *     first receive ─▶ start()      close or fail ─▶ stop(unused) ─▶ last received message is over ─▶ release()
+ *     first receive ─▶ start()      close or fail ─▶ stop(unused) ─▶ last received message ends ─▶ release()
  */
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
@@ -21,7 +21,7 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
     // While the broker is unreachable, no connection keeps the process alive.
     keepAlive: true,
   });
-  /** Prefetched and received messages that are not over. */
+  /** Prefetched and received messages that have not been settled or lost. */
   readonly #held = new InFlightMap<Message, true>();
   #isStarted = false;
   #stopped: Promise<void> | null = null;
@@ -36,7 +36,7 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
   /** Frees the consumer's resources. Errors are ignored: the broker redelivers whatever was not settled. */
   protected abstract release(): Promise<void>;
 
-  /** Called whenever a message is over, until the consumer closes. */
+  /** Called whenever a message is settled or lost, until the consumer closes. */
   protected onCapacity?(): void;
 
   /** Whether the consumer has stopped fetching. */

@@ -5,7 +5,7 @@ import { reasonOf } from "../../context/error-message.ts";
 import { type Codec, plain } from "../../kv/codec.ts";
 
 /**
- * Bytes are copied, because the caller may reuse its buffer before the message is written.
+ * Encodes a message body. Bytes are copied, because the caller may reuse its buffer before the message is written.
  * @throws QuorateError `INVALID_ARGUMENT`, or the codec's error
  */
 export function encodeBody<In>(codec: Codec<In, unknown>, value: In, call: string, maxBytes: number): Buffer {
@@ -24,7 +24,10 @@ export function encodeBody<In>(codec: Codec<In, unknown>, value: In, call: strin
   return body;
 }
 
-/** Returns the value, or the reason to record in its dead letter. A missing body is read as an empty one. */
+/**
+ * Returns the decoded value or, if decoding fails, the reason to record in the dead letter. A missing body is read as
+ * an empty one.
+ */
 export function decodeBody<Out>(
   codec: Codec<never, Out>,
   body: Uint8Array | null | undefined,

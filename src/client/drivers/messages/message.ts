@@ -32,7 +32,10 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
   /** Names the message in errors. */
   protected abstract get description(): string;
 
-  /** Tells the broker. After an error the message stays held, unless `endsDelivery` is true of that error. */
+  /**
+   * Sends the settlement to the broker. After an error the message stays held, unless `endsDelivery` returns true for
+   * that error.
+   */
   protected abstract settle(how: Settlement): Promise<void> | void;
 
   get held(): boolean {
@@ -58,7 +61,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
     return this.#settle({ type: "reject", reason: typeof reason === "string" ? reason : reasonOf(reason) }, operations);
   }
 
-  /** Ends the hold without telling the broker. Settling then throws `reason`; default `FENCED`. */
+  /** Ends the hold without notifying the broker. Settling then throws `reason`, by default `FENCED`. */
   lose(reason?: QuorateError): void {
     void this.#finish(reason);
   }

@@ -68,7 +68,7 @@ export function sleep(clock: Clock, ms: number): Promise<void> {
 export class FakeBackend implements Backend {
   readonly capabilities: Capabilities = { ...storeCapabilities(TTL_MS), weightedPermits: false };
   readonly clock: Clock;
-  /** Decides what happens to each request. */
+  /** Chooses the fault, if any, to inject into each request. */
   fault: () => "loseRequest" | "loseResponse" | QuorateError | undefined = () => undefined;
   /** Called for each request, and again for its response. */
   delayMs: () => number = () => 1;

@@ -79,7 +79,7 @@ test("a read resumes at its offset after ESTALE", async (t) => {
   assert.notEqual(mock.calls[1]?.this, mock.calls[2]?.this);
 });
 
-test("no name leaves the root", async () => {
+test("an object name cannot escape the root directory", async () => {
   const storage = directory(join(base, "root"));
   const invalid = { code: "INVALID_ARGUMENT" };
   for (const name of ["../a", "f/..", "f/../../a", join(base, "a"), "f/a\\..\\b", "f/", "..", "f/a\n"]) {

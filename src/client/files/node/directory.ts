@@ -74,7 +74,8 @@ class DirectoryStorage implements FileStorage {
   async write(name: string, chunks: AsyncIterable<Uint8Array>, { replace, signal }: StorageWrite = {}): Promise<void> {
     const target = join(this.name, checkObjectName(name));
     const folder = dirname(target);
-    // Another machine that lists a growing file caches its size, and would read too little just after the commit.
+    // On a shared volume, write to a temporary file and rename it. Another machine that lists a growing file caches its
+    // size, and would read too few bytes just after the commit.
     const usesTempFile = replace === true || this.#isVolume;
     const path = usesTempFile ? `${target}.${randomUUID()}.tmp` : target;
     signal?.throwIfAborted();
@@ -91,7 +92,7 @@ class DirectoryStorage implements FileStorage {
       await syncDirectory(folder).catch(this.#fail);
       await this.#run(() => this.#checkMount());
     } catch (error) {
-      // Garbage collection removes what this cannot.
+      // If this cleanup fails, garbage collection removes the file.
       await file.close().catch(() => undefined);
       await unlink(path).catch(() => undefined);
       throw error;
@@ -198,7 +199,7 @@ class DirectoryStorage implements FileStorage {
       await createDirectory(folder);
     }
     if (this.#durable.has(folder)) return;
-    // Also if it existed: its creator may not have fsynced it yet.
+    // Sync even if the folder already existed, because its creator may not have fsynced it yet.
     await syncAncestors(folder);
     this.#durable.add(folder);
   }
@@ -236,7 +237,10 @@ async function createDirectory(path: string): Promise<void> {
   });
 }
 
-/** Stops at the mount point, or at a directory that this user cannot read and therefore did not create. */
+/**
+ * Fsyncs the ancestors of `folder`. Stops at the mount point, or at a directory that this user cannot read and
+ * therefore did not create.
+ */
 async function syncAncestors(folder: string): Promise<void> {
   const { dev } = await stat(folder);
   for (let path = folder; path !== dirname(path); path = dirname(path)) {

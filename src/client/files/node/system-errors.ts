@@ -3,7 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { ErrorCode } from "../../../error-codes.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 
-/** In total longer than the second for which a GlusterFS client caches a name. */
+/** The delays between retries. Their total exceeds the one second for which a GlusterFS client caches a name. */
 const STALE_DELAYS_MS = [0, 50, 300, 1_000];
 
 type Kind = readonly [code: ErrorCode, status: GrpcStatus, retryable: boolean];
@@ -44,7 +44,7 @@ export function storageError(root: string, cause: unknown): QuorateError {
   return new QuorateError(code, status, `storage ${root}: ${message}; ${remedy}`, { cause, retryable });
 }
 
-/** For a symbolic link, pipe or other entry that the storage did not create. */
+/** Returns the error for a symbolic link, pipe or other entry that the storage did not create. */
 export function foreignEntry(path: string, expected: string): QuorateError {
   const message = `${path} is not a ${expected}, and symbolic links inside a storage are not followed; remove it`;
   return new QuorateError("STORAGE_FAILED", GrpcStatus.internal, message);

@@ -19,7 +19,7 @@ function assertPicked(picked: PickResult<PlacementNode> | null): PickResult<Plac
   return picked;
 }
 
-/** One call after the other, each over before the next. */
+/** Makes `count` calls, each finishing before the next starts, and returns the IDs of the picked instances. */
 function pickSequence(calls: Balancer<PlacementNode>, count: number, key?: string): string[] {
   return Array.from({ length: count }, (_, now) => {
     const picked = assertPicked(calls.pick(key === undefined ? { now } : { now, key }));
@@ -36,7 +36,7 @@ function countById(ids: readonly string[]): Record<string, number> {
 
 describe("every policy", () => {
   for (const policy of POLICIES) {
-    test(`${policy} picks what is there and not excluded, and ends with it`, () => {
+    test(`${policy} picks only current instances that are not excluded, and returns null if there are none`, () => {
       const calls = createBalancer([], { policy });
       assert.equal(calls.pick({ now: 0 }), null);
       calls.update(makeNodes("a", "b", "c"), 0);
@@ -49,7 +49,7 @@ describe("every policy", () => {
       assert.equal(assertPicked(calls.pick({ now: 62 })).instance.id, "d");
     });
 
-    test(`${policy} leaves nobody out for long`, () => {
+    test(`${policy} does not starve any instance`, () => {
       const calls = createBalancer(makeNodes("a", "b", "c", "d"), { policy });
       const ids = Array.from({ length: 400 }, (_, now) => {
         const picked = assertPicked(calls.pick({ now, key: `key ${now}` }));
@@ -60,14 +60,14 @@ describe("every policy", () => {
         assert((countById(ids)[id] ?? 0) > 40, `${id}: ${countById(ids)[id]} of 400`);
     });
 
-    test(`${policy} gives an instance its new description`, () => {
+    test(`${policy} returns an instance's latest description after an update`, () => {
       const calls = createBalancer([{ id: "a", zone: "x" }], { policy });
       calls.update([{ id: "a", zone: "y" }], 1);
       assert.equal(assertPicked(calls.pick({ now: 2 })).instance.zone, "y");
     });
   }
 
-  test("options that cannot be used are refused by name", () => {
+  test("rejects invalid options with an error that names the option", () => {
     const assertRejected = (options: BalancerOptions, text: RegExp): void =>
       assert.throws(() => balancer(options), text);
     assertRejected({ policy: "best" as PolicyName }, /policy is "best": give "roundRobin"/);
@@ -82,7 +82,7 @@ describe("every policy", () => {
 });
 
 describe("round robin", () => {
-  test("each in its turn, and who comes or goes does not begin the round anew", () => {
+  test("picks instances in ID order, and keeps its position when instances change", () => {
     const calls = createBalancer(makeNodes("c", "a", "b"), { policy: "roundRobin" });
     assert.deepEqual(pickSequence(calls, 4), ["a", "b", "c", "a"]);
     calls.update(makeNodes("a", "c", "d"), 9);
@@ -91,12 +91,12 @@ describe("round robin", () => {
 });
 
 describe("smooth weighted round robin", () => {
-  test("nginx's sequence", () => {
+  test("produces the same sequence as nginx", () => {
     const calls = createBalancer([{ id: "a", weight: 5 }, { id: "b" }, { id: "c" }], { policy: "smoothWeighted" });
     assert.deepEqual(pickSequence(calls, 14).join(""), "aabacaaaabacaa");
   });
 
-  test("in a round everybody has its weight's turns", () => {
+  test("picks each instance as many times per round as its weight", () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 6 }), (weights) => {
         const calls = createBalancer(
@@ -117,7 +117,7 @@ describe("smooth weighted round robin", () => {
 });
 
 describe("least loaded", () => {
-  test("no two instances ever differ by more than one call for their weight", () => {
+  test("with equal weights, always picks an instance with the fewest calls in flight", () => {
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 9 }), { maxLength: 60 }), (steps) => {
         const calls = createBalancer(makeNodes("a", "b", "c"), { policy: "leastLoaded" });
@@ -137,13 +137,13 @@ describe("least loaded", () => {
     );
   });
 
-  test("twice the weight bears twice the calls", () => {
+  test("an instance with twice the weight gets twice the calls", () => {
     const calls = createBalancer([{ id: "a", weight: 2 }, { id: "b" }], { policy: "leastLoaded" });
     const ids = Array.from({ length: 30 }, (_, now) => assertPicked(calls.pick({ now })).instance.id);
     assert.deepEqual(countById(ids), { a: 20, b: 10 });
   });
 
-  test("a call that ended twice counts once", () => {
+  test("reporting the end of a call twice counts only once", () => {
     const calls = createBalancer(makeNodes("a", "b"), { policy: "leastLoaded" });
     const first = assertPicked(calls.pick({ now: 0 }));
     const second = assertPicked(calls.pick({ now: 0 }));
@@ -156,8 +156,8 @@ describe("least loaded", () => {
   });
 });
 
-describe("two choices by peak latency", () => {
-  test("of two, the slower is left alone", () => {
+describe("peak EWMA", () => {
+  test("avoids the slower of two instances", () => {
     const calls = createBalancer(makeNodes("fast", "slow"), { policy: "peakEwma" });
     let now = 0;
     const counts = { fast: 0, slow: 0 };
@@ -171,14 +171,15 @@ describe("two choices by peak latency", () => {
     assert(counts.fast > 480, JSON.stringify(counts));
   });
 
-  test("who fails at once does not look quick", () => {
+  test("does not favour an instance that fails quickly", () => {
     const calls = createBalancer(makeNodes("a", "b", "c"), { policy: "peakEwma", seed: 3 });
     const picked: string[] = [];
     for (let now = 0; picked.length < 300; ) {
       const call = assertPicked(calls.pick({ now }));
       const { id } = call.instance;
       picked.push(id);
-      // Every other call: such a one is never barred.
+      // Instance b fails only on even-numbered calls, an intermittent fault that outlier detection is unlikely to
+      // catch.
       const fails = id === "b" && picked.length % 2 === 0;
       now += fails ? 1 : 20;
       call.ended({ now, ok: !fails });
@@ -186,7 +187,7 @@ describe("two choices by peak latency", () => {
     assert.ok((countById(picked).b ?? 0) < 30, JSON.stringify(countById(picked)));
   });
 
-  test("who was slow is tried again when that is long ago", () => {
+  test("uses a slow instance again after its recorded latency has decayed", () => {
     const calls = createBalancer(makeNodes("a", "b"), { policy: "peakEwma" });
     for (let n = 0; n < 4; n++) {
       const picked = assertPicked(calls.pick({ now: n }));
@@ -202,13 +203,13 @@ describe("two choices by peak latency", () => {
     assert(ids.slice(-200).filter((id) => id === "a").length > 20);
   });
 
-  test("calls under way count, so that nobody is flooded before it has answered once", () => {
+  test("counts calls in flight, so that no instance is flooded before its first response", () => {
     const calls = createBalancer(makeNodes("a", "b", "c", "d"), { policy: "peakEwma", seed: 3 });
     const counts = countById(Array.from({ length: 400 }, () => assertPicked(calls.pick({ now: 0 })).instance.id));
     for (const id of ["a", "b", "c", "d"]) assert((counts[id] ?? 0) > 60, JSON.stringify(counts));
   });
 
-  test("the same seed picks the same", () => {
+  test("the same seed produces the same picks", () => {
     const ids = (seed: number): string[] =>
       pickSequence(createBalancer(makeNodes("a", "b", "c"), { policy: "peakEwma", seed }), 30);
     assert.deepEqual(ids(5), ids(5));
@@ -217,7 +218,7 @@ describe("two choices by peak latency", () => {
 });
 
 describe("consistent hash", () => {
-  test("a key stays where it is when others come and go", () => {
+  test("a key stays on its instance when another instance is removed", () => {
     const calls = createBalancer(makeNodes("a", "b", "c", "d"), { policy: "consistentHash" });
     const owner = pickSequence(calls, 1, "user/7")[0] as string;
     assert.deepEqual(new Set(pickSequence(calls, 50, "user/7")), new Set([owner]));
@@ -228,7 +229,7 @@ describe("consistent hash", () => {
     assert.deepEqual(new Set(pickSequence(calls, 50, "user/7")), new Set([owner]));
   });
 
-  test("a key that everybody wants spreads over the others", () => {
+  test("a hot key spills over to other instances", () => {
     const calls = createBalancer(makeNodes("a", "b", "c", "d"), { policy: "consistentHash" });
     const counts = countById(
       Array.from({ length: 100 }, (_, now) => assertPicked(calls.pick({ now, key: "hot" })).instance.id),
@@ -237,14 +238,14 @@ describe("consistent hash", () => {
   });
 });
 
-describe("the own zone", () => {
+describe("the caller's zone", () => {
   const instances = [
     { id: "a1", zone: "a" },
     { id: "a2", zone: "a" },
     { id: "b1", zone: "b" },
   ];
 
-  test("comes first, and is left when half of it cannot bear all calls", () => {
+  test("is preferred until fewer than half of its instances are available", () => {
     const calls = createBalancer(instances, { policy: "roundRobin", zone: "a" });
     assert.deepEqual(countById(pickSequence(calls, 10)), { a1: 5, a2: 5 });
     const one = Array.from({ length: 6 }, () =>
@@ -259,7 +260,7 @@ describe("the own zone", () => {
     assert.deepEqual(countById(few.map(({ instance }) => instance.id)), { a3: 3, b1: 3 });
   });
 
-  test("a zone with nobody in it is no reason to pick nobody", () => {
+  test("is ignored if it has no instances", () => {
     assert.equal(pickSequence(createBalancer(instances, { policy: "roundRobin", zone: "c" }), 3).length, 3);
   });
 });
@@ -272,7 +273,7 @@ describe("outliers", () => {
     }
   }
 
-  test("who fails several times in a row is barred, longer each time, and let in again", () => {
+  test("ejects an instance after consecutive failures, for longer each time, and then readmits it", () => {
     const calls = createBalancer(makeNodes("a", "b", "c", "d"), {
       policy: "roundRobin",
       outliers: { failures: 3, baseMs: 1_000 },
@@ -289,7 +290,7 @@ describe("outliers", () => {
     assert(isPicked(3_000));
   });
 
-  test("a success in between is a new beginning", () => {
+  test("a success resets the count of consecutive failures", () => {
     const calls = createBalancer(makeNodes("a", "b"), { policy: "roundRobin", outliers: { failures: 2 } });
     for (let n = 0; n < 10; n++) {
       fail(calls, "a", 1, n);
@@ -298,7 +299,7 @@ describe("outliers", () => {
     assert.deepEqual(countById(pickSequence(calls, 10)), { a: 5, b: 5 });
   });
 
-  test("never more than the part allowed is barred, and the last one never", () => {
+  test("ejects at most the allowed fraction of instances, and never leaves none to pick", () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.constantFrom(0, 0.3, 0.5, 1), (count, mostPart) => {
         const ids = Array.from({ length: count }, (_, n) => `n${n}`);
@@ -306,7 +307,7 @@ describe("outliers", () => {
         for (const id of ids) fail(calls, id, 1, 0);
         const available = new Set(Array.from({ length: 40 }, () => assertPicked(calls.pick({ now: 1 })).instance.id));
         const ejected = Math.floor(count * mostPart);
-        // Where all are barred, all are tried.
+        // If all instances are ejected, the balancer uses all of them.
         assert.equal(available.size, ejected === count ? count : count - ejected);
       }),
     );
@@ -314,7 +315,7 @@ describe("outliers", () => {
 });
 
 describe("slow start", () => {
-  test("who joins later gets little at first, and its share in the end; the first ones begin at once", () => {
+  test("ramps a new instance up to its full share, while the initial instances start at full weight", () => {
     const calls = createBalancer(makeNodes("a"), { policy: "smoothWeighted", slowStart: { windowMs: 1_000 } });
     calls.update(makeNodes("a", "b"), 0);
     const share = (now: number): number =>

@@ -1,9 +1,10 @@
 /**
- * Which instance of a service gets the next call.
+ * Chooses the instance of a service that receives the next call.
  *
- * A policy chooses (`round-robin.ts`, `smooth-weighted.ts`, `least-loaded.ts`, `peak-ewma.ts`, `consistent-hash.ts`); the
- * pool beneath it (`pool.ts`) knows the instances, counts the calls under way, prefers the own zone, bars instances that
- * fail, and lets new ones warm up. Pure: the time comes with each call, chance from a seed.
+ * A policy makes the choice (`round-robin.ts`, `smooth-weighted.ts`, `least-loaded.ts`, `peak-ewma.ts`,
+ * `consistent-hash.ts`). The pool (`pool.ts`) tracks the instances and their calls in flight, prefers the caller's
+ * zone, ejects failing instances and ramps up new ones. The code is pure: the time is an argument, and randomness comes
+ * from a seed.
  */
 
 import { checkOptions, nested, type Spec } from "../../../shared/arguments/check.ts";

@@ -5,15 +5,18 @@ import { leastLoaded } from "./least-loaded.ts";
 import type { Policy, Slot } from "./policy.ts";
 
 /**
- * The same key goes to the same instance, so that what it keeps in memory is of use; unless that has a quarter more calls
- * under way than its fair share. Calls without a key go to the least loaded.
+ * Sends calls with the same key to the same instance, so that its cache is effective, unless that instance would have
+ * more than 1.25 times its fair share of the calls in flight. Calls without a key go to the least loaded instance.
  */
 export function consistentHash<T extends PlacementNode>(): Policy<T> {
   const keyless = leastLoaded<T>();
   let cachedRing: Placement = ring([]);
   let signature = "";
 
-  /** The ring of all that are open: with weights as described, so that warming up moves no keys back and forth. */
+  /**
+   * Returns the ring of the available instances. It uses their configured weights, so that slow start does not move
+   * keys.
+   */
   function ringOf(available: readonly Slot<T>[]): Placement {
     const newSignature = JSON.stringify(available.map(({ instance: { id, weight } }) => [id, weight]));
     if (newSignature !== signature) {

@@ -1,7 +1,7 @@
 import type { PlacementNode } from "../placement.ts";
 import type { Policy, Slot } from "./policy.ts";
 
-/** Who has the fewest calls under way for its weight; of those alike, the one that was chosen the longest ago. */
+/** Picks the instance with the fewest calls in flight relative to its weight. Ties go to the least recently picked. */
 export function leastLoaded<T extends PlacementNode>(): Policy<T> {
   const chosenAt = new Map<Slot<T>, number>();
   let count = 0;

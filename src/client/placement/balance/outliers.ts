@@ -27,7 +27,10 @@ const OUTLIERS = nested<OutlierOptions>({
   mostPart: is.number(0, 1),
 });
 
-/** Also checks `maxMs` against `baseMs`, here where the error can still use the caller's name for it. */
+/**
+ * Validates the options. `maxMs` is checked against `baseMs` here, so that the error can use the option name that the
+ * caller passed.
+ */
 export const outlierOptions: Rule = ignoringFalsy((value, call, name) => {
   const options = OUTLIERS(value, call, name);
   const { baseMs = BASE_MS, maxMs = MAX_MS } = options as OutlierOptions;
@@ -38,12 +41,12 @@ export const outlierOptions: Rule = ignoringFalsy((value, call, name) => {
 
 interface OutlierState {
   failures: number;
-  /** Times it was barred and has not made good for since. */
+  /** The number of recent ejections. Each successful call decrements it. */
   ejections: number;
   ejectedUntil: number;
 }
 
-/** Instances that fail where others do not: they get no calls for a while. */
+/** Outlier detection: temporarily ejects instances that fail repeatedly. */
 export class Outliers<Slot> {
   readonly #options: Required<Omit<OutlierOptions, "mostMs">>;
   readonly #records = new Map<Slot, OutlierState>();
@@ -56,11 +59,11 @@ export class Outliers<Slot> {
     return (this.#records.get(slot)?.ejectedUntil ?? Number.NEGATIVE_INFINITY) > now;
   }
 
-  /** @param total instances there are */
+  /** Records the outcome of a call. @param total the number of instances in the pool */
   recordOutcome(slot: Slot, ok: boolean, now: number, total: number): void {
     const record = this.#records.get(slot) ?? { failures: 0, ejections: 0, ejectedUntil: Number.NEGATIVE_INFINITY };
     this.#records.set(slot, record);
-    // Calls that were under way when it was barred say nothing new.
+    // Ignore calls that end during an ejection. They were normally in flight when it began.
     if (record.ejectedUntil > now) return;
     if (ok) {
       record.failures = 0;

@@ -1,19 +1,21 @@
 /**
- * Of two drawn by chance the one that is likely to answer sooner: its recent latency times the calls it has to do.
+ * Picks two instances at random and uses the one with the lower cost, which is its recent latency multiplied by its
+ * load.
  *
- * Two choices (M. Mitzenmacher, 1996) spread calls nearly as well as looking at all, and callers that know the same do
- * not all run to the same instance. The latency is an average that forgets slowly and jumps up at once (the "peak" of
- * Finagle's load balancer), so that an instance that has just become slow is left alone before many calls wait there.
+ * The power of two choices (M. Mitzenmacher, 1996) balances nearly as well as comparing all instances, and stops
+ * callers with the same statistics from all choosing the same instance. The latency is a moving average that decays
+ * slowly but rises immediately (the "peak" of Finagle's load balancer), so an instance that slows down is avoided
+ * before many calls queue there.
  */
 import type { PlacementNode } from "../placement.ts";
 import type { Policy, Slot } from "./policy.ts";
 
-/** After this time without calls, a latency counts a third of what it was. */
+/** The time constant of the decay: after this long without calls, a latency has fallen to 1/e of its value. */
 const DECAY_MS = 10_000;
-/** The latency of who has calls under way and has answered none yet: nobody knows what it is worth. */
+/** The latency assumed for an instance that has calls in flight but has not completed any yet. */
 const UNKNOWN_LATENCY_MS = 60_000;
 
-/** A call that failed counts as one that took so long, if it was not longer: who fails at once is not quick. */
+/** The minimum latency recorded for a failed call, so that an instance that fails quickly does not look fast. */
 const FAILURE_PENALTY_MS = 1_000;
 
 interface Latency {
@@ -21,7 +23,7 @@ interface Latency {
   readonly at: number;
 }
 
-/** @param options.seed unsigned 32-bit */
+/** @param options.seed an unsigned 32-bit integer */
 export function peakEwma<T extends PlacementNode>({ seed }: { readonly seed: number }): Policy<T> {
   const latencies = new Map<Slot<T>, Latency>();
   const randomInt = createRandomInt(seed);
@@ -60,7 +62,7 @@ export function peakEwma<T extends PlacementNode>({ seed }: { readonly seed: num
   };
 }
 
-/** Whole numbers below a bound, from a seed (G. Marsaglia's xorshift with 32 bits of state). */
+/** Returns a seeded generator of integers in [0, below), using G. Marsaglia's 32-bit xorshift. */
 function createRandomInt(seed: number): (below: number) => number {
   let state = (seed ^ 0x9e3779b9) >>> 0 || 1;
   return (below) => {

@@ -1,4 +1,4 @@
-/** What balancers, their pool and their policies say to each other. */
+/** The interfaces between a balancer, its pool and its policy. */
 import type { PlacementKey, PlacementNode } from "../placement.ts";
 
 /** The argument of `Balancer.pick`. */
@@ -32,20 +32,20 @@ export interface Balancer<T extends PlacementNode> {
   pick(request: PickRequest<T>): PickResult<T> | null;
 }
 
-/** What a policy sees of an instance. */
+/** The state of an instance that is visible to a policy. */
 export interface Slot<T extends PlacementNode> {
-  /** Its current description. */
+  /** The instance's latest description. */
   instance: T;
-  /** Its weight now: less than its own while it warms up. */
+  /** The effective weight, which is below the configured weight during slow start. */
   weight: number;
-  /** Calls under way. */
+  /** The number of calls in flight. */
   calls: number;
 }
 
 export interface Policy<T extends PlacementNode> {
-  /** @param open not empty, in the order of ids */
+  /** @param available the instances to choose from, sorted by ID and never empty */
   choose(available: readonly Slot<T>[], request: PickRequest<T>): Slot<T>;
-  /** A call took so long, from pick to end. */
+  /** Called when a call ends. `tookMs` is the time since the instance was picked. */
   onCallEnded?(slot: Slot<T>, call: { readonly now: number; readonly tookMs: number; readonly ok: boolean }): void;
   onRemoved?(slot: Slot<T>): void;
 }

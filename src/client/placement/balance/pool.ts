@@ -5,7 +5,10 @@ import { type OutlierOptions, Outliers } from "./outliers.ts";
 import type { Balancer, PickRequest, PickResult, Policy, Slot } from "./policy.ts";
 import { SlowStart, type SlowStartOptions } from "./slow-start.ts";
 
-/** The own zone is left when less than this part of its instances is open: the rest could not bear all calls. */
+/**
+ * If less than this fraction of the instances in the caller's zone is available, other zones are used too, to avoid
+ * overloading the rest.
+ */
 const MIN_LOCAL_FRACTION = 0.5;
 
 /** Options that apply to every load balancing policy. */
@@ -28,7 +31,7 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
   readonly #zone: string | undefined;
   readonly #outliers: Outliers<Slot<T>> | null;
   readonly #slowStart: SlowStart<Slot<T>> | null;
-  /** In the order of ids. */
+  /** Sorted by instance ID. */
   #slots: Slot<T>[] = [];
 
   constructor(policy: Policy<T>, options: PoolOptions) {
@@ -48,7 +51,7 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
       known.delete(instance.id);
       if (slot === undefined) {
         const joined: Slot<T> = { instance: instance as T, weight: weightOf(instance), calls: 0 };
-        // Where all are new, none is spared.
+        // Skip slow start if the pool was empty, because no warm instance could take the load.
         if (!isFirst) this.#slowStart?.add(joined, now);
         return joined;
       }
@@ -78,7 +81,7 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
         if (hasEnded) return;
         hasEnded = true;
         slot.calls--;
-        // It may be gone by now: then nothing is remembered of it.
+        // Keep no statistics for an instance that was removed during the call.
         if (!this.#slots.includes(slot)) return;
         this.#policy.onCallEnded?.(slot, { now: end, tookMs: Math.max(0, end - now), ok });
         this.#outliers?.recordOutcome(slot, ok, end, this.#slots.length);
@@ -86,7 +89,10 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
     };
   }
 
-  /** Those of the own zone, if these can bear it, that are not barred; where all are barred, they are better than none. */
+  /**
+   * Returns the instances that are not ejected, limited to the caller's zone if enough of that zone is available. If
+   * all are ejected, returns all of them.
+   */
   #selectAvailable(all: readonly Slot<T>[], now: number): readonly Slot<T>[] {
     const available = this.#outliers === null ? all : all.filter((slot) => !this.#outliers?.isEjected(slot, now));
     const zone = this.#zone;

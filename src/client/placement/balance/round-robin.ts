@@ -1,7 +1,7 @@
 import type { PlacementNode } from "../placement.ts";
 import type { Policy, Slot } from "./policy.ts";
 
-/** Each in its turn, in the order of ids; weights do not count. Who comes or goes does not begin the round anew. */
+/** Picks instances in ID order, ignoring weights. Adding or removing an instance does not restart the cycle. */
 export function roundRobin<T extends PlacementNode>(): Policy<T> {
   let last = "";
   return {

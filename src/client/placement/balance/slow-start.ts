@@ -14,7 +14,7 @@ export const SLOW_START: Spec<SlowStartOptions> = {
   leastPart: is.numeric("a number above 0, at most 1", (part) => part > 0 && part <= 1),
 };
 
-/** Instances that have just joined: caches are cold and code is not compiled yet, so their weight grows from little. */
+/** Ramps up the weight of new instances, whose caches are cold and whose code is not yet JIT-compiled. */
 export class SlowStart<Slot> {
   readonly #windowMs: number;
   readonly #leastPart: number;
@@ -33,7 +33,7 @@ export class SlowStart<Slot> {
     this.#joinedAt.delete(slot);
   }
 
-  /** From `leastPart` to 1. */
+  /** Returns the fraction of its weight that the instance currently gets, from `leastPart` to 1. */
   weightFactor(slot: Slot, now: number): number {
     const joinedAt = this.#joinedAt.get(slot);
     if (joinedAt === undefined) return 1;

@@ -2,8 +2,9 @@ import type { PlacementNode } from "../placement.ts";
 import type { Policy, Slot } from "./policy.ts";
 
 /**
- * In turn, as often as the weights say, and not in bursts: with weights 5, 1, 1 the round is a a b a c a a. Each gains
- * its weight in credit, and who has most pays for all (nginx's smooth weighted round robin).
+ * nginx's smooth weighted round robin, which interleaves instances in proportion to their weights: weights 5, 1, 1 give
+ * a a b a c a a. On each pick, every instance gains its weight in credit. The one with the most credit is chosen, and
+ * the sum of the weights is subtracted from its credit.
  */
 export function smoothWeighted<T extends PlacementNode>(): Policy<T> {
   const credit = new Map<Slot<T>, number>();

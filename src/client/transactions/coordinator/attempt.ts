@@ -22,11 +22,11 @@ export interface Attempt {
 /** The branches of a transaction whose callback has returned. */
 export interface CommitRequest {
   readonly participants: readonly ParticipantAdapter[];
-  /** The work failed and has been rolled back. */
+  /** True if the callback failed or a branch could not begin. All branches have then been rolled back. */
   readonly refused: boolean;
   readonly ctx: OperationContext;
   readonly voteTimeoutMs: number;
-  /** When the work began, in Unix milliseconds. */
+  /** When the transaction began, in Unix milliseconds. */
   readonly since: number;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Which store coordinates a transaction: a number that is made once in each, and is in all of its transactions' names.
- * No cluster's id: those of etcd follow from addresses, so that two clusters may have the same.
+ * The ID of the store that coordinates a transaction, called the "realm" in keys and names. It is generated randomly
+ * once per store, and is part of every transaction name. The cluster ID is not suitable, because etcd derives it from
+ * addresses and two clusters can have the same one.
  */
 
 import { Backoff } from "../../connection/backoff.ts";
@@ -22,14 +23,14 @@ export class CoordinatorId {
     this.#store = store;
   }
 
-  /** Null: this store has not coordinated any. @throws QuorateError `MALFORMED` */
+  /** Returns the ID, or null if this store has never coordinated a transaction. @throws QuorateError `MALFORMED` */
   async read(call?: CallOptions): Promise<string | null> {
     if (this.#cachedId !== null) return this.#cachedId;
     const { kvs } = await this.#store.range(rangeRequest(REALM_KEY), call);
     return kvs[0] === undefined ? null : this.#validateAndCache(kvs[0].value);
   }
 
-  /** Made if there is none. */
+  /** Returns the ID, creating it if there is none. */
   async getOrCreate(call?: CallOptions): Promise<string> {
     if (this.#cachedId !== null) return this.#cachedId;
     const store = this.#store;
@@ -46,14 +47,17 @@ export class CoordinatorId {
         const { succeeded, responses } = await ctx.race(store.txn(request, ctx.callOptions()));
         return this.#validateAndCache(succeeded ? newId : (rangeAt(responses, 0).kvs[0]?.value ?? ""));
       } catch (error) {
-        // If it was made all the same, the next attempt finds it.
+        // If the write was applied although its response was lost, the next attempt reads the ID.
         if (!isResponseLost(error)) throw error;
         await ctx.sleep(backoff.next());
       }
     }
   }
 
-  /** A cluster that has replaced the old one may have another realm. */
+  /**
+   * The cached ID, or null. The cache is valid for one cluster generation, because a replacement cluster may have a
+   * different ID.
+   */
   get #cachedId(): string | null {
     return this.#cached?.generation === clusterGeneration(this.#store) ? this.#cached.realm : null;
   }

@@ -1,9 +1,9 @@
 /**
- * What an operator sees of transactions, and decides when nobody else can.
+ * Operator tools for two-phase transactions: listing, inspection and manual resolution.
  *
- * To decide is for the rare case: a participant is in doubt, and the processes that know it do not come back, or the
- * store was restored from a backup that is older than a decision. A decision is written once (`txn/outcome/`), compared
- * with what is recorded, and never contradicts it; processes that know the participants carry it out.
+ * Manual resolution is for rare cases: a branch is in doubt and no process that knows its participant will return, or
+ * the store was restored from a backup that predates the decision. An operator's decision is written once
+ * (`txn/outcome/`) and may not contradict the recorded state. Processes that have registered the participants apply it.
  */
 
 import { invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
@@ -105,7 +105,7 @@ interface Resolution {
 /** How long an operator's decision is kept. */
 const RETENTION_SECONDS = IN_DOUBT_RETENTION_MS / 1_000;
 const MAX_ATTEMPTS = 5;
-/** Keys of the audit that are asked for at once, each with up to 500 lines. */
+/** Number of audit keys read per request. Each key holds up to 500 entries. */
 const AUDIT_PAGE_SIZE = 50;
 
 export class Operations {
@@ -117,7 +117,7 @@ export class Operations {
     this.#realm = realm;
   }
 
-  /** What is under way for longer than a moment, or in doubt; the oldest first. */
+  /** Lists the slow and in-doubt transactions, oldest first. */
   async list(call?: CallOptions): Promise<readonly TransactionView[]> {
     const realm = await this.#realm.read(call);
     if (realm === null) return [];
@@ -150,26 +150,29 @@ export class Operations {
     return views.sort(oldestFirst);
   }
 
-  /** One, also when it is over, as long as that is kept. @throws QuorateError `TRANSACTION_NOT_FOUND` */
+  /**
+   * Returns one transaction, including a finished one while its records are retained. @throws QuorateError
+   * `TRANSACTION_NOT_FOUND`
+   */
   async show(name: TransactionName, call?: CallOptions): Promise<TransactionView> {
     const parts = await this.#parseOwnName(name, call);
     const listed = (await this.list(call)).find((view) => view.name === name);
     const finished = await this.#finishedView(name, parts, call);
     if (finished === null && listed === undefined) throw notFound(name);
     if (finished === null || listed === undefined) return finished ?? listed ?? emptyView(name);
-    // Decided, and not yet carried out everywhere.
+    // The outcome is decided, but some participants have not applied it yet.
     const { state, waiting, owner, ownerLives, at } = listed;
     return { ...finished, state: state === "committing" ? state : finished.state, at, waiting, owner, ownerLives };
   }
 
-  /** A transaction as the audit log alone describes it. */
+  /** Returns the transaction's view from the audit log alone, or null if the log has no entry for it. */
   async fromAudit(name: TransactionName, call: CallOptions): Promise<TransactionView | null> {
     const audited = await this.#auditEntries(name, call);
     const entry = conclusiveEntry(audited) ?? audited.at(-1);
     return entry === undefined ? null : auditView(entry);
   }
 
-  /** What is recorded of how it ended. */
+  /** Builds a view from the recorded outcome. Returns null if there is no record of one. */
   async #finishedView(
     name: TransactionName,
     parts: NameParts,
@@ -193,7 +196,10 @@ export class Operations {
     return isDecided ? { ...emptyView(name), state: "committed", by: "coordinator" } : null;
   }
 
-  /** What the audit says of it. Of an hour with many transactions that is more than one answer, or a memory, takes. */
+  /**
+   * Returns the transaction's audit entries. Reads page by page, because a busy hour's log may not fit in one response
+   * or in memory.
+   */
   async #auditEntries(name: TransactionName, call: CallOptions | undefined): Promise<readonly AuditEntry[]> {
     const found: AuditEntry[] = [];
     const reading = { prefix: "", codec: plain };
@@ -201,7 +207,7 @@ export class Operations {
       ...call,
       pageSize: AUDIT_PAGE_SIZE,
     })) {
-      // To read all of it as JSON takes longer than to look for a name.
+      // A substring search is cheaper than parsing every value as JSON.
       if (!entry.text().includes(name)) continue;
       const kv = { key: byteString(entry.keyBytes), value: byteString(entry.bytes()) };
       found.push(...auditEntriesOf(kv).filter((item) => item.name === name));
@@ -210,9 +216,9 @@ export class Operations {
   }
 
   /**
-   * Records how one ends whose coordinator does not decide it any more. The same decision again does no harm.
-   * @throws QuorateError `CONTRADICTION` if another one is recorded or a vote to commit is missing;
-   *   `INVALID_ARGUMENT` if its coordinator decides it
+   * Records the outcome of a transaction that its coordinator will not decide. Repeating a decision is safe.
+   * @throws QuorateError `CONTRADICTION` if a different outcome is recorded, or a commit lacks a yes vote;
+   *   `INVALID_ARGUMENT` if the coordinator is still running, or a single participant decides the outcome
    */
   async resolve(name: TransactionName, outcome: Outcome, options: ResolveOptions = {}): Promise<TransactionView> {
     const { note = "", without = [], ...call } = options;
@@ -246,7 +252,7 @@ export class Operations {
     }
   }
 
-  /** What is known to have been decided. */
+  /** Returns the recorded outcome, or null if none is known. */
   async #recordedOutcome(name: TransactionName, call: CallOptions): Promise<Outcome | null> {
     try {
       const { state } = await this.show(name, call);
@@ -258,7 +264,9 @@ export class Operations {
     }
   }
 
-  /** Whether nobody was quicker. */
+  /**
+   * Writes the operator's decision. Returns false if a concurrent write prevented that, so that the caller must retry.
+   */
   async #write(
     name: TransactionName,
     parts: NameParts,
@@ -308,7 +316,7 @@ export class Operations {
       call,
     );
     if (succeeded || isDecided) return succeeded;
-    // The same was said before.
+    // The write also fails if the same decision is already recorded, which counts as success.
     return (await this.#recordedOutcome(name, call)) === outcome;
   }
 
@@ -339,7 +347,7 @@ export function oldestFirst(a: TransactionView, b: TransactionView): number {
   return (a.at ?? 0) - (b.at ?? 0);
 }
 
-/** The entry that says most about the outcome: an operator's, or else the last that knows it. */
+/** Returns the most authoritative entry: an operator's, or else the last one with a known outcome. */
 function conclusiveEntry(audited: readonly AuditEntry[]): AuditEntry | undefined {
   return audited.findLast(({ by }) => by === "operator") ?? audited.findLast(({ outcome }) => outcome !== "unknown");
 }
@@ -373,7 +381,7 @@ function checkCommittable(
   if (missing.length > 0) throw notPrepared(name, missing);
 }
 
-/** Null: there is nothing in it to be seen. */
+/** Returns the view of the slot's current transaction, or null if the slot has none to list. */
 function viewOf(
   realm: string,
   slot: string,
@@ -394,7 +402,10 @@ function viewOf(
   };
 }
 
-/** The slot after an operator's word: its owner can't decide in it any more. Null: it stays as it is. */
+/**
+ * Returns the slot record after an operator's decision, without an owner so that the coordinator cannot write to it
+ * again. Returns null if the record needs no change.
+ */
 function slotAfterResolution(
   record: SlotRecord,
   { epoch }: NameParts,

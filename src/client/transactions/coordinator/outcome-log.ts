@@ -1,7 +1,7 @@
 /**
- * How transactions ended, kept for a time. Lines of one second leave together, so that many transactions cost one write;
- * what a process had not written yet is lost when it dies. Keys hang on leases that nobody renews: the store forgets
- * them by itself.
+ * The audit log of transaction outcomes. Entries are buffered for up to a second and written together, so buffered
+ * entries are lost if the process dies. The keys are attached to leases that are never renewed, so the store deletes
+ * them after the retention period.
  */
 import type { Scheduled } from "../../../environment.ts";
 import type { ByteString, LeaseId } from "../../../shared/wire/kv.ts";
@@ -14,7 +14,7 @@ import { AUDIT, type AuditEntry, encodeRecord } from "./records.ts";
 const FLUSH_MS = 1_000;
 const MAX_BATCH_SIZE = 500;
 const MAX_ATTEMPTS = 5;
-/** Digits of a time in a key, so that keys are in its order. */
+/** Timestamps in keys are padded to this many digits, so that the keys sort by time. */
 const TIME_DIGITS = 14;
 
 export class OutcomeLog {
@@ -38,7 +38,7 @@ export class OutcomeLog {
     this.#timer ??= this.#store.clock.after(FLUSH_MS, () => void this.flush());
   }
 
-  /** Never throws. */
+  /** Writes the buffered entries. Never rejects; the entries are dropped if the write fails. */
   async flush(call: CallOptions = {}): Promise<void> {
     this.#timer?.cancel();
     this.#timer = null;
@@ -48,12 +48,12 @@ export class OutcomeLog {
     if (first === undefined) return;
     this.#sequence += 1;
     const time = String(Math.round(first.at)).padStart(TIME_DIGITS, "0");
-    // By chance, since two processes may write in the same millisecond.
+    // The suffix is random, because two processes may write in the same millisecond.
     const key = `${AUDIT}${time}-${this.#store.random.uint32().toString(36)}${this.#sequence.toString(36)}`;
     await this.putWithRetention(key, encodeRecord(entries), call).catch(() => undefined);
   }
 
-  /** Puts a key that is forgotten after the time for which records are kept. */
+  /** Puts a key that expires after the retention period. */
   async putWithRetention(key: ByteString, value: ByteString, call: CallOptions = {}): Promise<void> {
     const { clock, random } = this.#store;
     using ctx = new OperationContext(clock, call);
@@ -71,12 +71,18 @@ export class OutcomeLog {
     }
   }
 
-  /** Its lease may end before its time, as when the store is restored from a backup: then the next one gets another. */
+  /**
+   * Drops the cached lease if `error` shows that it has gone early, for example after a restore from backup. The next
+   * write gets a new lease.
+   */
   dropLeaseIfMissing(error: unknown): void {
     if (hasCode(error, "LEASE_NOT_FOUND")) this.#lease = null;
   }
 
-  /** Of keys that are forgotten after a time; lives a quarter longer, since many share it. */
+  /**
+   * Returns a shared lease for expiring keys. A lease is reused for a quarter of the retention period, so its TTL is
+   * longer by that quarter.
+   */
   async lease(call?: CallOptions): Promise<LeaseId> {
     const now = this.#store.clock.now();
     if (this.#lease !== null && now < this.#lease.until) return this.#lease.id;

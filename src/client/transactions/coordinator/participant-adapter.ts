@@ -1,24 +1,24 @@
-/** One participant as a run of the protocol sees it: what the machine's messages come to. */
+/** Adapts a participant and its branch to the calls that the commit protocol makes for one transaction. */
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import type { Branch, Participant, PreparedVote, TransactionName } from "../participant.ts";
 
 export interface ParticipantAdapter {
-  /** The participant's. */
+  /** The participant's name. */
   readonly name: string;
   readonly participant: Participant<object>;
   /** False if the work failed and was rolled back before the vote. */
   readonly canPrepare: boolean;
-  /** @throws its refusal */
+  /** Returns the vote. Rejects with the participant's error to vote no. */
   prepare(call: CallOptions): Promise<PreparedVote>;
-  /** @throws its refusal, or `OUTCOME_UNKNOWN` */
+  /** Commits in one phase. Rejects with the participant's error if it aborted, or with `OUTCOME_UNKNOWN`. */
   commitAlone(call: CallOptions): Promise<void>;
   commit(call: CallOptions): Promise<void>;
-  /** Whatever has become of it. */
+  /** Rolls the branch back, whether or not it is prepared. */
   abort(call: CallOptions): Promise<void>;
 }
 
-/** With a branch, in the process that does the work. */
+/** Creates the adapter for a branch that this process has begun. */
 export function adaptParticipant(
   participant: Participant<object>,
   branch: Branch<object>,
@@ -42,9 +42,13 @@ export function adaptParticipant(
   };
 }
 
-/** Whose work has failed: it refuses, and there is nothing left to undo. */
+/**
+ * Creates the adapter for a transaction that failed before the vote and is already rolled back. It votes no, and its
+ * `abort` does nothing.
+ */
 export function adaptFailedParticipant(participant: Participant<object>): ParticipantAdapter {
-  // Not what the work threw: that may be an answer that was lost, and none of that was prepared.
+  // Do not rethrow the callback's error. It may be `OUTCOME_UNKNOWN`, although nothing was prepared and the transaction
+  // has certainly aborted.
   const refuse = (): Promise<never> => Promise.reject(new Error("the transaction callback failed"));
   return {
     name: participant.name,
@@ -57,7 +61,10 @@ export function adaptFailedParticipant(participant: Participant<object>): Partic
   };
 }
 
-/** A participant reports a timeout of the transaction as a cancellation, which would not be retryable. */
+/**
+ * Returns the cause to report for a failed vote. A participant reports the transaction's timeout as a cancellation,
+ * which is not retryable, so the signal's reason replaces it.
+ */
 export function voteFailure(error: unknown, signal: AbortSignal | undefined): unknown {
   return signal?.aborted === true && hasCode(error, "ABORTED") ? signal.reason : error;
 }

@@ -1,14 +1,14 @@
 /**
- * What the coordinator keeps in its store:
+ * The keys that the coordinator stores:
  *
- *     txn/realm             names this store, in all names that it coordinates
- *     txn/owner/<lease>     a coordinator that lives: a key of its session's lease
- *     txn/slot/<slot>       a slot's log, folded: decisions that not everybody is known to have carried out
+ *     txn/realm             the coordinator ID, which is part of every transaction name
+ *     txn/owner/<lease>     exists while a coordinator is alive; attached to its session's lease
+ *     txn/slot/<slot>       a slot's log as one record: the decision that some participants have not acknowledged
  *     txn/outcome/<name>    an abort (abort-log.ts), or an operator's decision
- *     txn/audit/<time>-…    how transactions ended, some of them together; kept for a time
- *     txn/mark/<lease>.<n>  of writes whose answers may be lost
+ *     txn/audit/<time>-…    a batch of transaction outcomes; expires
+ *     txn/mark/<lease>.<n>  markers that reveal the outcome of a write whose response was lost
  *
- * Participants that are stores have `txn/branch/`, `txn/write/`, `txn/read/`, `txn/range/` beside (store/layout.ts).
+ * A store that is a participant also has `txn/branch/`, `txn/write/`, `txn/read/` and `txn/range/` (store/layout.ts).
  */
 
 import { byteStringOfText, bytesOf } from "../../../shared/wire/byte-string.ts";
@@ -29,49 +29,55 @@ export const MARKERS: ByteString = "txn/mark/";
 /** A participant's recorded vote in two-phase commit. */
 export type RecordedVote = "yes" | "readOnly" | "no" | "none";
 
-/** A transaction that takes long, or is decided and not yet carried out everywhere, as an operator sees it. */
+/** Details for operators about a transaction that is slow, or decided but not yet applied by every participant. */
 export interface RecordedTransaction {
   readonly epoch: Epoch;
-  /** When its work began; Unix time, ms. */
+  /** When the transaction began, in Unix milliseconds. */
   readonly since: number;
-  /** By the participants' names. */
+  /** Votes by participant name. */
   readonly votes: Readonly<Record<string, RecordedVote>>;
   readonly protocol: "2pc" | "3pc";
 }
 
-/** One slot. */
+/** The stored state of one coordinator log slot. */
 export interface SlotRecord {
-  /** The lease of the session that owns it, in hexadecimal digits; null: it was given up, nobody decides in it any more. */
+  /**
+   * The lease ID of the owning session, in hexadecimal. Null once the slot is abandoned; no further decision can then
+   * be stored in it.
+   */
   readonly owner: string | null;
   readonly durable: TwoPhaseCoordinatorDurable;
   /** The transaction of `durable.decision`, or one that is slow to prepare. Used for listing and manual resolution. */
   readonly about: RecordedTransaction | null;
-  /** The last one that was committed; 0: none. */
+  /** The epoch of the slot's last committed transaction, or 0 if there is none. */
   readonly committed: Epoch;
 }
 
-/** How a transaction ended, and who says so. */
+/** A transaction's outcome, and the role that decided it. */
 export interface OutcomeRecord {
   readonly outcome: Outcome;
   /** Unix time, ms. */
   readonly at: number;
   readonly by: "coordinator" | "recovery" | "operator";
-  /** What the operator gave as a reason. */
+  /** The operator's reason for the decision; otherwise empty. */
   readonly note: string;
 }
 
-/** One line of the audit. */
+/** One entry of the audit log. */
 export interface AuditEntry {
   readonly name: TransactionName;
   readonly outcome: Outcome | "unknown";
   /** Unix time, ms. */
   readonly at: number;
-  /** `coordinator`: the process that ran it; `recovery`: another one, or a later life. */
+  /**
+   * `coordinator` is the process that ran the transaction. `recovery` is another process, or the same one after a
+   * restart.
+   */
   readonly by: "coordinator" | "recovery" | "operator";
   readonly votes: Readonly<Record<string, RecordedVote>>;
-  /** From its beginning to its decision, ms; null: not known. */
+  /** Time from the start to the decision, in ms; null if unknown. */
   readonly tookMs: number | null;
-  /** Why it was aborted; what the operator gave as a reason. */
+  /** The cause of an abort, or the operator's reason for the decision. */
   readonly note: string;
 }
 

@@ -1,19 +1,22 @@
 /**
- * Finishes what others have left, and a former life of this process.
+ * Two-phase commit recovery. Finishes the transactions that other processes, or an earlier incarnation of this one,
+ * left in doubt.
  *
- * The invariant (docs/internals/transactions.md). A transaction is committed if, and only if, its slot's record says so, and
- * the record says so only because of a write of the session that owned the slot, made while it owned it. Therefore:
+ * Invariant (docs/internals/transactions.md): a transaction is committed if and only if its slot's record contains the
+ * commit decision. Only the session that owns the slot can write that decision. The protocol relies on these rules:
  *
- * 1. A decision hangs on the lease of the owner's session (`client/session/exactly-once-writer.ts`): none comes after the owner's
- *    key, which hangs on it, too, is gone.
- * 2. A slot is taken over by a write that compares both: the owner's key is gone, and the slot is as it was read. From
- *    then on the former owner's writes are refused, since they compare the slot.
- * 3. What the slot says then is final: the decision that it names is carried out, all else in it was aborted.
- * 4. A record is forgotten only when all that promised have carried its decision out. So a prepared branch whose slot
- *    does not name its epoch is of an aborted transaction, unless the slot's owner lives: only that one knows.
+ * 1. A decision write depends on the lease of the owner's session (`client/session/exactly-once-writer.ts`). The owner
+ *    key is attached to the same lease, so no decision can be stored after that key is gone.
+ * 2. A takeover is a write that checks that the owner key is gone and that the slot is unchanged since it was read.
+ *    Later writes by the former owner fail, because they compare the slot's revision.
+ * 3. After a takeover the slot's record is final. Its decision is applied, and every other unfinished transaction of
+ *    the slot is aborted.
+ * 4. A decision is removed only after every participant that voted yes has applied it. A prepared branch whose epoch is
+ *    not in its slot's record therefore belongs to an aborted transaction, unless the slot's owner is alive. In that
+ *    case only the owner knows the outcome.
  *
- * Everything here may be done by several processes at once, and again: what they write is compared, and participants take
- * the same order twice.
+ * Several processes may run recovery concurrently and repeatedly, because every write is conditional and participants
+ * commit and abort idempotently.
  */
 
 import type { Scheduled } from "../../../environment.ts";
@@ -49,9 +52,9 @@ export interface RecoveryContext {
   readonly slots: Slots;
   readonly outcomeLog: OutcomeLog;
   readonly participants: ReadonlyMap<string, Participant<object>>;
-  /** Whether this process has not come to its end with it. */
+  /** Returns true if this process is still running the transaction. */
   isInFlight(name: TransactionName): boolean;
-  /** Each branch that was ended here. */
+  /** Called when recovery has committed or aborted a branch, or has finished applying a slot's commit decision. */
   ended(name: TransactionName, outcome: Outcome): void;
 }
 
@@ -60,7 +63,7 @@ interface StoredSlot {
   readonly revision: number;
 }
 
-/** How long one call of a participant may take, ms. */
+/** Timeout of one call to a participant, in ms. */
 const CALL_TIMEOUT_MS = 10_000;
 
 export class Recovery {
@@ -69,7 +72,7 @@ export class Recovery {
   readonly #stop = new AbortController();
   #timer: Scheduled | null = null;
   #currentPass: Promise<Recovered> | null = null;
-  /** Slots that were given up and have nothing left to be carried out, which are kept for a time, by their revisions. */
+  /** Maps each abandoned slot that needs no more work to its revision, so that passes skip it until its key expires. */
   readonly #finishedSlots = new Map<string, number>();
   #started = false;
 
@@ -78,7 +81,7 @@ export class Recovery {
     this.#sweepMs = sweepMs;
   }
 
-  /** Goes on from now on, in the background. */
+  /** Starts periodic recovery passes in the background. Later calls do nothing. */
   start(): void {
     if (this.#started) return;
     this.#started = true;
@@ -86,7 +89,7 @@ export class Recovery {
     void this.#watchOwners();
   }
 
-  /** One pass now; those who ask at the same time share one. */
+  /** Runs one recovery pass. Concurrent callers share the pass that is in progress. */
   pass(): Promise<Recovered> {
     this.#currentPass ??= this.#pass().finally(() => {
       this.#currentPass = null;
@@ -101,8 +104,9 @@ export class Recovery {
   }
 
   /**
-   * How a transaction ended whose owner could not find out itself: gives the slot up, so that no late decision can be stored.
-   * Null: the record is gone.
+   * Determines the outcome for a slot's owner that does not know whether its decision was stored. Unless the commit is
+   * recorded, abandons the slot so that a delayed decision cannot be stored later. Returns null if the slot's record is
+   * gone.
    */
   async determineOutcome(parts: NameParts): Promise<Outcome | null> {
     return await this.#retry(async () => {
@@ -122,7 +126,10 @@ export class Recovery {
     return await this.#retry(() => this.#presumeAbort(transactionName(parts)));
   }
 
-  /** Until something comes of it. @throws what does not pass */
+  /**
+   * Retries `attempt` with backoff until it returns a value other than undefined. Rethrows errors that are not
+   * transient.
+   */
   async #retry<T>(attempt: () => Promise<T | undefined>): Promise<T> {
     const { store } = this.#context;
     const backoff = new Backoff(store.random, POLL_MS);
@@ -131,7 +138,7 @@ export class Recovery {
         const found = await attempt();
         if (found !== undefined) return found;
       } catch (error) {
-        // What is written here is compared, so that an answer that was lost is found out by looking again.
+        // The writes are conditional, so after a lost response the next attempt can safely read the result.
         const isTransient = isRetryable(error) || isResponseLost(error) || hasCode(error, "TIMEOUT", "LEASE_NOT_FOUND");
         const mayFreeUp = noSpaceOf(error) !== null && ++noSpaceErrors < NO_SPACE_ATTEMPTS;
         if (store.state.is === "closed" || !(isTransient || mayFreeUp)) throw error;
@@ -151,12 +158,15 @@ export class Recovery {
     });
   }
 
-  /** So that not all processes come at once. */
+  /** Randomizes a delay by ±50%, so that processes do not all run recovery at once. */
   #jitter(ms: number): number {
     return ms / 2 + (ms * this.#context.store.random.uint32()) / 2 ** 32;
   }
 
-  /** A process that is gone is noticed when its lease ends; the sweep is for what this misses. */
+  /**
+   * Schedules a pass whenever an owner key is deleted, which happens when a coordinator's lease ends. Periodic passes
+   * cover missed events.
+   */
   async #watchOwners(): Promise<void> {
     const { store } = this.#context;
     const { signal } = this.#stop;
@@ -168,7 +178,7 @@ export class Recovery {
           if (events.length > 0) this.#schedulePass(this.#jitter(TAKEOVER_DELAY_MS));
         }
       } catch {
-        // Watched anew, after the next sweep.
+        // The watch is restarted after one sweep interval.
       }
       if (signal.aborted) return;
       await new Promise<void>((resolve) => void store.clock.after(this.#sweepMs, resolve));
@@ -178,7 +188,7 @@ export class Recovery {
   async #pass(): Promise<Recovered> {
     const totals = { slots: 0, committed: 0, aborted: 0, errors: [] as unknown[] };
     const realm = await this.#context.realm.read({ signal: this.#stop.signal });
-    // Nothing was ever coordinated by this store: what is in doubt is that of others.
+    // This store has never coordinated a transaction, so any in-doubt branch belongs to another cluster.
     if (realm === null) return totals;
     await forEachConcurrently(await this.#listAbandonedSlots(), async (slot) => {
       try {
@@ -203,7 +213,7 @@ export class Recovery {
     return totals;
   }
 
-  /** Slots that were opened by sessions that are gone, without those that were seen to be over. */
+  /** Lists the slots whose sessions have ended, except those known to need no more work. */
   async #listAbandonedSlots(): Promise<readonly string[]> {
     const keys = (prefix: ByteString) => {
       const { key, rangeEnd } = prefixRange(prefix);
@@ -229,8 +239,9 @@ export class Recovery {
   }
 
   /**
-   * Gives up what a slot's owner had not decided, and carries out what it had, as far as participants are known here.
-   * Null: it is another's.
+   * Takes over a slot, which abandons any undecided transaction, and applies its commit decision in the participants
+   * registered here. Returns null if the slot needs no work, none of its decision's participants is registered, or the
+   * takeover fails.
    */
   async #recoverSlot(
     realm: string,
@@ -262,7 +273,10 @@ export class Recovery {
     return found;
   }
 
-  /** Who has carried it out is not asked again; the last one ends it. */
+  /**
+   * Removes the participants in `done` from the slot's decision. When none remain, clears the decision and logs the
+   * outcome.
+   */
   async #recordAcknowledgements(
     slot: string,
     { record, revision }: StoredSlot,
@@ -291,7 +305,7 @@ export class Recovery {
     this.#context.ended(name, "committed");
   }
 
-  /** Null: its owner lives, or somebody else was quicker. */
+  /** Clears the slot's owner. Returns null if the owner is alive or the slot has changed since it was read. */
   async #takeOver(slot: string, { record, revision }: StoredSlot, call?: CallOptions): Promise<StoredSlot | null> {
     if (record.owner === null) return { record, revision };
     // `about` stays: manual resolution needs the votes of an undecided transaction.
@@ -299,8 +313,9 @@ export class Recovery {
   }
 
   /**
-   * Writes a record that is as it was read, and of nobody who lives. What nobody has to carry out is kept for a time
-   * only, for the former owner, who may ask how it ended.
+   * Writes the slot's record if it is still at `revision` and the session `owner` has ended; otherwise returns null. A
+   * record without a pending decision gets an expiring lease. It is retained only so that the former owner or an
+   * operator can look up the transaction.
    */
   async #put(
     slot: string,
@@ -325,7 +340,7 @@ export class Recovery {
     return succeeded ? { record, revision: header.revision } : null;
   }
 
-  /** One prepared branch. */
+  /** Commits or aborts one prepared branch, if its outcome can be determined. */
   async #recoverBranch(
     realm: string,
     participant: Participant<object>,
@@ -347,7 +362,10 @@ export class Recovery {
     }
   }
 
-  /** Null: it is not for this process to know. */
+  /**
+   * Returns the outcome of a prepared branch, or null if another process is responsible for it or it is not prepared
+   * any more.
+   */
   async #outcomeOf(
     parts: NameParts,
     participant: Participant<object>,
@@ -363,13 +381,16 @@ export class Recovery {
       if (finished === null && owner !== null) return null;
       found = finished ?? found;
     }
-    // Since it was listed it may have been committed, and its slot used again, or deleted.
+    // Since the branch was listed, it may have been committed and its slot reused or deleted.
     if ((await participant.status(name, { timeoutMs: CALL_TIMEOUT_MS })) !== "prepared") return null;
     if (found !== null && isCommitted(found.record, epoch)) return "committed";
     return await this.#presumeAbort(name);
   }
 
-  /** Aborted, unless an operator said otherwise; written down, so that none says otherwise later. */
+  /**
+   * Returns the recorded outcome, such as an operator's decision. If there is none, records an abort, so that an
+   * operator cannot commit later.
+   */
   async #presumeAbort(name: TransactionName): Promise<Outcome> {
     const { store, outcomeLog, slots } = this.#context;
     const at = store.clock.wallClock();
@@ -390,14 +411,17 @@ export class Recovery {
 
 const MACHINE = machineOf(1);
 
-/** So many slots or branches at a time: each may take a connection of a database, which the program needs, too. */
+/**
+ * Maximum number of slots or branches recovered concurrently. Each may take a database connection that the application
+ * also needs.
+ */
 const CONCURRENCY = 5;
 
-/** How often a former owner looks whether its lease is gone. */
+/** Initial backoff between the attempts of `#retry`, in ms. */
 const POLL_MS = 200;
-/** About seven seconds of attempts on a full store, before the caller is told that the outcome is unknown. */
+/** Allows about seven seconds of retries on a full store before the outcome is reported as unknown. */
 const NO_SPACE_ATTEMPTS = 12;
-/** After an owner is gone, some process begins within this time, ms. */
+/** Average delay between the deletion of an owner key and the next recovery pass, in ms. */
 const TAKEOVER_DELAY_MS = 200;
 
 export async function forEachConcurrently<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
@@ -408,7 +432,7 @@ export async function forEachConcurrently<T>(items: readonly T[], work: (item: T
   await Promise.all(Array.from({ length: CONCURRENCY }, runWorker));
 }
 
-/** Given up, and nothing is left to be carried out. */
+/** Returns true if the slot is abandoned and has no decision left to apply. */
 function isFinished({ owner, durable }: SlotRecord): boolean {
   return owner === null && durable.decision === null;
 }
@@ -417,7 +441,7 @@ function storedSlotOf(kv: KeyValue): StoredSlot {
   return { record: slotRecordOf(kv), revision: kv.modRevision };
 }
 
-/** Whom the machine, recovered from a record, tells to commit. */
+/** Returns the participants to which the state machine sends a commit after it recovers from the record. */
 function participantsToCommit({ durable }: SlotRecord): readonly string[] {
   const { effects } = MACHINE.recover(durable, 0);
   return effects.flatMap((effect) => (effect.type === "send" && effect.message.type === "commit" ? [effect.to] : []));

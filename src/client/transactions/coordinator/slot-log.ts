@@ -1,12 +1,12 @@
 /**
- * A slot's log at the store: one key, into which each record is folded.
+ * A slot's log, stored as one key. Each log record is merged into the key's value.
  *
- *     force ──▶ txn: key as this side wrote it last? ─ yes ─▶ the whole record       durable
- *                                                    ─ no ──▶ SlotTaken              others decide now, or an operator
- *     note  ──▶ goes with the next write, or alone after a while
+ *     force ──▶ txn: key unchanged since our last write? ─ yes ─▶ put the whole record   durable
+ *                                                        ─ no ──▶ SlotTaken              recovery or an operator took over
+ *     lazy update ──▶ sent with the next write, or alone after a delay
  *
- * Writes are made through the session (`client/session/txn-batcher.ts`): their outcomes become known, those of many slots leave
- * together, and none comes late when the lease is gone.
+ * Writes go through the session's batcher (`client/session/txn-batcher.ts`). It resolves unknown outcomes, combines the
+ * writes of many slots, and ensures that no delayed write is applied after the lease has expired.
  */
 import type { Scheduled } from "../../../environment.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
@@ -15,10 +15,13 @@ import { comparison, getOp, putOp, rangeAt, rangeRequest } from "../../kv/reques
 import type { TxnBatcher } from "../../session/txn-batcher.ts";
 import { encodeRecord, type SlotRecord, slotRecordOf } from "./records.ts";
 
-/** The key is not as its owner wrote it last: the slot was taken away. */
+/**
+ * Thrown if the slot's key has changed since its owner last wrote it, which means that recovery or an operator has
+ * taken over.
+ */
 export class SlotTaken extends Error {
   override readonly name = "SlotTaken";
-  /** What is there now; null: nothing. */
+  /** The slot's current record, or null if its key does not exist. */
   readonly found: SlotRecord | null;
 
   constructor(found: SlotRecord | null) {
@@ -27,7 +30,7 @@ export class SlotTaken extends Error {
   }
 }
 
-/** What was only noted is written after this time, at the latest. */
+/** Delay before a lazy update is written, if no forced write has included it by then. */
 const LAZY_WRITE_DELAY_MS = 1_000;
 
 export class SlotLog {
@@ -35,7 +38,7 @@ export class SlotLog {
   readonly #store: Store;
   readonly #batcher: TxnBatcher;
   #record: SlotRecord;
-  /** Of the key as this side wrote it last; 0: not yet. */
+  /** The key's mod revision after this process last wrote it; 0 before the first write. */
   #revision = 0;
   #dirty = false;
   #isStopped = false;
@@ -58,8 +61,8 @@ export class SlotLog {
   }
 
   /**
-   * Resolves when the changed record is durable.
-   * @throws SlotTaken, or what `Combiner.add` throws
+   * Changes the record, and resolves when the change is durable.
+   * @throws SlotTaken, or any error of `TxnBatcher.add`
    */
   force(change: (record: SlotRecord) => SlotRecord): Promise<void> {
     this.#record = change(this.#record);
@@ -68,7 +71,7 @@ export class SlotLog {
     return written;
   }
 
-  /** Nothing waits for it. */
+  /** Changes the record in memory and writes it later. The caller does not wait for durability. */
   updateLazily(change: (record: SlotRecord) => SlotRecord): void {
     const changed = change(this.#record);
     if (JSON.stringify(changed) === JSON.stringify(this.#record)) return;
@@ -86,7 +89,10 @@ export class SlotLog {
     });
   }
 
-  /** Deletes the key if it is as this side wrote it last. Never throws: it is retried while the session lives. */
+  /**
+   * Deletes the key unless another process has changed it. Never rejects; a failed delete is retried while the session
+   * is alive.
+   */
   async discard(): Promise<void> {
     this.#stop();
     await this.#lastWrite;
@@ -121,7 +127,7 @@ export class SlotLog {
   }
 
   async #put(): Promise<void> {
-    // With this write goes all that was noted meanwhile.
+    // This write includes all pending lazy updates.
     this.#dirty = false;
     const value = encodeRecord(this.#record);
     const result = await this.#batcher.add({

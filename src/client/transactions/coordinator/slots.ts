@@ -1,10 +1,10 @@
 /**
- * The slots of this process: as many as transactions are under way, each used again and again.
+ * This process's pool of coordinator log slots. Each in-flight transaction uses one slot, and slots are reused.
  *
- *     acquire ──▶ an idle one of the present session, or a new one ──▶ a transaction ──▶ release
+ *     acquire ──▶ an idle slot of the current session, or a new one ──▶ a transaction ──▶ release
  *
- * A slot belongs to the session under which it was opened, and its name says so. A session that was lost takes its slots
- * with it: transactions under way in them can't be decided any more by this process, and new ones get new slots.
+ * A slot belongs to the session that opened it, and its name contains that session's lease ID. When the session is
+ * lost, this process cannot decide the transactions in its slots any more. New transactions get new slots.
  */
 
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
@@ -21,7 +21,7 @@ import { MARKERS, ownerKey, type SlotRecord, slotKey } from "./records.ts";
 import { SlotLog } from "./slot-log.ts";
 import { machineOf, type RunningSlot } from "./two-phase-run.ts";
 
-/** A session's slots. */
+/** The slots that belong to one session. */
 export interface SessionSlots {
   readonly session: Session;
   readonly batcher: TxnBatcher;
@@ -49,15 +49,15 @@ export class Slot implements RunningSlot {
     this.state = machine.recover(machine.blank, store.clock.now()).state;
   }
 
-  /** Of the transaction that is run in it next. */
+  /** The name of the next transaction that runs in this slot. */
   get nextName(): TransactionName {
     return transactionName({ realm: this.pool.realm, slot: this.id, epoch: this.state.used + 1 });
   }
 }
 
-/** Idle ones that are kept; more are deleted. */
+/** Maximum number of idle slots to keep. Further slots are deleted on release. */
 const MAX_IDLE_SLOTS = 64;
-/** Transactions of the store that are under way at once, each with the decisions of many slots. */
+/** Maximum number of store transactions in flight. Each can carry the decisions of many slots. */
 const MAX_CONCURRENT_WRITES = 2;
 
 function ownerOf({ id }: Session): string {
@@ -79,7 +79,9 @@ export class Slots {
     this.aborts = new AbortLog(store);
   }
 
-  /** Whether slots of this lease are this process's, and can be decided in. */
+  /**
+   * Returns true if `lease` belongs to this process's live session, so that this process can still decide in its slots.
+   */
   owns(lease: string): boolean {
     return this.#pool !== null && this.#pool.session.check() && ownerOf(this.#pool.session) === lease;
   }
@@ -99,7 +101,7 @@ export class Slots {
     else pool.idle.push(slot);
   }
 
-  /** The session's, opened if there is none that lives: also for who only finishes what others have left. */
+  /** Returns the slots of the current session, and initializes them on the session's first use. */
   async #current(call: CallOptions): Promise<SessionSlots> {
     const session = await this.#sessions.current(call);
     if (this.#pool?.session === session) return this.#pool;
@@ -112,7 +114,10 @@ export class Slots {
     return this.#pool;
   }
 
-  /** Says that it lives, before there is anything that others could take over. */
+  /**
+   * Creates the owner key before any slot exists, so that recovery never mistakes this session's slots for abandoned
+   * ones.
+   */
   async #open(session: Session): Promise<SessionSlots> {
     const realm = await this.#realm.getOrCreate();
     const batcher = new TxnBatcher(this.#store, session, MARKERS, MAX_CONCURRENT_WRITES);
@@ -123,7 +128,7 @@ export class Slots {
     return { session, batcher, realm, idle: [], lastSlotNumber: 0 };
   }
 
-  /** Nothing is left behind by who closes in peace. */
+  /** Deletes the idle slots, so that a clean shutdown leaves no keys behind. */
   async close(): Promise<void> {
     const pool = this.#pool;
     if (pool === null || !pool.session.check()) return;

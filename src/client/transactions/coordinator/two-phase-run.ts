@@ -1,15 +1,15 @@
 /**
- * Drives the machine of two-phase commit (`protocol/two-phase/coordinator.ts`) through one transaction: carries its
- * effects out in their order, and turns what comes of them into events.
+ * Drives the two-phase commit state machine (`protocol/two-phase/coordinator.ts`) through one transaction. It performs
+ * the machine's effects in order, and feeds their results back as events.
  *
- *     write, forced ──▶ the slot's log; what is behind it waits        fails ──▶ as a crash at this place: `#die`
- *     send prepare  ──▶ branch.prepare, commitAlone       ──▶ vote, committed
- *     send commit   ──▶ participant.commit, until it is done ──▶ committed
- *     send abort    ──▶ once the abort is recorded: rollback and participant.abort, a few times; the sweep does the rest
- *     outcome       ──▶ `decided`
+ *     forced write ──▶ the slot's log; later effects wait for it. A failure is handled like a crash (`#onWriteFailure`)
+ *     send prepare ──▶ branch.prepare or commitAlone ──▶ vote or committed
+ *     send commit  ──▶ participant.commit, retried until it succeeds ──▶ committed
+ *     send abort   ──▶ once the abort is recorded: rollback and participant.abort, a few attempts; recovery does the rest
+ *     outcome      ──▶ resolves `decided`
  *
- * A transaction whose decision could not be written is aborted, except where nobody knows whether it was: then the
- * slot's record is asked, when nothing can be written to it any more.
+ * If the decision cannot be written, the transaction aborts. If the outcome of that write is unknown, the slot is first
+ * closed to further writes, and its record then determines the outcome.
  */
 
 import type { Clock, Random, Scheduled } from "../../../environment.ts";
@@ -31,54 +31,59 @@ import { type ParticipantAdapter, voteFailure } from "./participant-adapter.ts";
 import type { RecordedTransaction, RecordedVote, SlotRecord } from "./records.ts";
 import { type SlotLog, SlotTaken } from "./slot-log.ts";
 
-/** A place in which one transaction runs at a time. */
+/** A coordinator log slot, which runs one transaction at a time. */
 export interface RunningSlot {
   readonly log: SlotLog;
   readonly aborts: AbortLog;
   readonly nextName: TransactionName;
   state: State;
-  /** Nothing more can be written to it, or that is not known: no other transaction runs in it. */
+  /** True if the slot is or may be unwritable. It is then not reused. */
   broken: boolean;
 }
 
 export interface RunContext {
   readonly clock: Clock;
   readonly random: Random;
-  /** How it ended, when nobody can decide any more; null: that can't be known. */
+  /** Closes the slot to further decisions and returns the transaction's outcome, or null if it cannot be determined. */
   determineOutcome(epoch: Epoch): Promise<Outcome | null>;
-  /** What to tell the caller while the abort is not recorded yet: aborted, unless an operator has committed it. */
+  /**
+   * Returns the outcome to report while the abort is not yet recorded: aborted, unless an operator has committed the
+   * transaction.
+   */
   abandon(epoch: Epoch): Promise<Outcome>;
 }
 
-/** How it ended, and why not otherwise. */
+/** The outcome of a commit attempt, with the cause of a failure. */
 export interface CommitResult {
   readonly outcome: Outcome | "unknown";
-  /** Why it was aborted, or is unknown. */
+  /** The reason for an abort or an unknown outcome. */
   readonly cause: unknown;
 }
 
 export interface RunOptions {
-  /** Who has not promised by then is taken to refuse, ms. */
+  /** A participant that has not voted within this time, in ms, counts as voting no. */
   readonly voteTimeoutMs: number;
-  /** Who gives up; only before the decision. */
+  /** Cancels the transaction. It has no effect after the decision. */
   readonly signal?: AbortSignal;
-  /** When the work began; Unix time, ms. */
+  /** When the transaction began, in Unix milliseconds. */
   readonly since: number;
 }
 
-/** Decisions that were not answered are said again, ms; twice as long each time, up to the most. */
+/**
+ * Initial delay before an unacknowledged decision is resent, in ms. It backs off exponentially up to `MAX_RESEND_MS`.
+ */
 const RESEND_MS = 250;
 const MAX_RESEND_MS = 30_000;
-/** How long one call of a participant may take after the decision, ms. */
+/** Timeout of one call to a participant after the decision, in ms. */
 const CALL_TIMEOUT_MS = 10_000;
 const ABORT_ATTEMPTS = 3;
 /** How long the caller waits for an abort to be recorded, ms. */
 const RECORD_WAIT_MS = 1_000;
 /** Epochs reserved with one write. */
 const EPOCH_BLOCK = 1_000;
-/** A transaction that is not over after this time can be seen in its slot. */
+/** A transaction that is still running after this time is written to its slot, where operators can see it. */
 const PUBLISH_AFTER_MS = 2_000;
-/** It is written anew, in longer and longer intervals, up to this one. */
+/** The slot is rewritten at doubling intervals, up to this maximum. */
 const MAX_PUBLISH_INTERVAL_MS = 60_000;
 
 export function machineOf(voteTimeoutMs: number): TwoPhaseCoordinator {
@@ -93,7 +98,10 @@ export class TwoPhaseRun {
   readonly #options: RunOptions;
   readonly #votes = new Map<string, RecordedVote>();
   readonly #decided = Promise.withResolvers<CommitResult>();
-  /** The outcome that participants may be told. It comes later than `#decided` if the store is full or unreachable. */
+  /**
+   * The outcome that may be sent to participants. It resolves later than `#decided` if the store is full or
+   * unreachable.
+   */
   readonly #final = Promise.withResolvers<CommitResult["outcome"]>();
   /** Participants that hold no prepared branch, and never will. */
   readonly #released = new Set<string>();
@@ -129,12 +137,12 @@ export class TwoPhaseRun {
     for (const { name } of participants) this.#votes.set(name, "none");
   }
 
-  /** When it is decided, durably. Never rejects. */
+  /** Resolves when the outcome can be reported to the caller. A commit decision is durable by then. Never rejects. */
   get decided(): Promise<CommitResult> {
     return this.#decided.promise;
   }
 
-  /** When the slot is free, or broken. Never rejects. */
+  /** Resolves when the run has finished with its slot, which is then free or broken. Never rejects. */
   get ended(): Promise<void> {
     return this.#ended.promise;
   }
@@ -143,7 +151,7 @@ export class TwoPhaseRun {
     return Object.fromEntries(this.#votes);
   }
 
-  /** Asks all of them. */
+  /** Starts the protocol by requesting every participant's vote. */
   begin(): void {
     this.#epoch = this.#slot.state.used + 1;
     const { signal } = this.#options;
@@ -215,7 +223,7 @@ export class TwoPhaseRun {
         break;
       case "outcome": {
         const { outcome } = effect;
-        // Who takes part alone has said how it ended.
+        // A single participant decides the outcome itself, so its abort needs no record.
         const isFinal = outcome === "committed" || this.#participants.size === 1;
         this.#conclude(isFinal ? { outcome, cause: this.#cause } : await this.#recordAbort(this.#cause));
         break;
@@ -246,8 +254,8 @@ export class TwoPhaseRun {
   }
 
   /**
-   * Lets operators see what takes long, and for whom it waits; who takes over need not ask the others again. And sees
-   * whether an operator, or who took over, has ended it meanwhile.
+   * Writes a slow transaction's progress to its slot. Operators can then see which participants it is waiting for, and
+   * recovery can skip those that have committed. The write also detects a takeover by an operator or by recovery.
    */
   async #publish(afterMs: number): Promise<void> {
     const { phase } = this.#slot.state;
@@ -261,7 +269,7 @@ export class TwoPhaseRun {
         this.#slot.log.updateLazily((record) => ({ ...record, about: this.#describe() }));
       }
     } catch (error) {
-      // What is decided stays so, and others see to it.
+      // The decision stands, and recovery applies it.
       if (error instanceof SlotTaken && !this.#isStopped) {
         this.#slot.broken = true;
         this.#finish();
@@ -275,7 +283,7 @@ export class TwoPhaseRun {
     if (participant === undefined) return;
     switch (message.type) {
       case "prepare":
-        // Asked once: a call within a process is not lost, and says when it fails.
+        // Ignore resends. An in-process call cannot be lost, and it rejects if it fails.
         if (this.#voteRequests.has(to)) return;
         this.#voteRequests.set(to, message.alone ? this.#commitAlone(participant) : this.#prepare(participant));
         break;
@@ -302,7 +310,8 @@ export class TwoPhaseRun {
       this.#votes.set(participant.name, "no");
       this.#cause ??= voteFailure(error, this.#options.signal);
       this.#receive(participant.name, { type: "vote", epoch, vote: "no" });
-      // The machine tells everybody but who refused; a refusal may be an answer that was lost.
+      // The state machine sends no abort to a participant that voted no. The error may be a lost response, however, so
+      // the branch may be prepared.
       void this.#abort(participant);
     }
   }
@@ -316,7 +325,8 @@ export class TwoPhaseRun {
     } catch (error) {
       this.#cause ??= voteFailure(error, this.#options.signal);
       if (hasCode(error, "OUTCOME_UNKNOWN")) {
-        // The participant knows, this one never will: the row "delegated, crash" of the table.
+        // Only the participant knows the outcome. This is the row "delegated, crash" of the coordinator's transition
+        // table.
         this.#conclude({ outcome: "unknown", cause: error });
         this.#apply(this.#machine.recover(this.#slot.log.record.durable, this.#now()));
         return;
@@ -349,7 +359,7 @@ export class TwoPhaseRun {
 
   async #abort(participant: ParticipantAdapter): Promise<void> {
     if ((await this.#final.promise) !== "aborted") return;
-    // What is still being prepared can't be undone yet.
+    // Wait for a prepare that is in flight, because the branch cannot be rolled back until it returns.
     await this.#voteRequests.get(participant.name);
     const backoff = new Backoff(this.#context.random, RESEND_MS, MAX_RESEND_MS);
     for (let attempt = 1; attempt <= ABORT_ATTEMPTS; attempt++) {
@@ -374,7 +384,7 @@ export class TwoPhaseRun {
     this.#final.resolve(result.outcome);
   }
 
-  /** A write failed: as a crash at this place, after which the slot is of no more use. */
+  /** Handles a failed log write like a coordinator crash at that point. The slot is not reused. */
   async #onWriteFailure(error: unknown): Promise<void> {
     const wasDeciding = this.#deciding;
     this.#isStopped = true;
@@ -384,7 +394,7 @@ export class TwoPhaseRun {
     this.#conclude(result);
     if (result.outcome === "aborted")
       for (const participant of this.#participants.values()) void this.#abort(participant);
-    // What was committed, or is not known to be, is carried out by who takes the slot over.
+    // If the outcome is committed or unknown, the process that takes over the slot applies it.
     this.#finish();
   }
 
@@ -445,12 +455,13 @@ export class TwoPhaseRun {
     return new Promise((resolve) => void this.#context.clock.after(ms, resolve));
   }
 
-  /** The slot's next transaction is not this one's to hear of. */
+  /** Stops the run, so that its late events cannot affect the slot's next transaction. */
   #finish(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
     this.#publishTimer?.cancel();
-    // An operator who saw it may have taken the slot away, which would only be noticed when the next one is decided.
+    // An operator may have taken over a published slot. The next transaction would notice that only when it writes its
+    // decision.
     if (this.#published) this.#slot.broken = true;
     this.#ended.resolve();
   }
@@ -460,7 +471,7 @@ export class TwoPhaseRun {
   }
 }
 
-/** A decision that only some have still to hear of. */
+/** Returns the record with its decision restricted to the participants that have not acknowledged it. */
 function withPendingParticipants(record: SlotRecord, epoch: Epoch, participants: readonly string[]): SlotRecord {
   const { decision } = record.durable;
   if (decision?.epoch !== epoch) return record;

@@ -1,6 +1,6 @@
 import { nodeClock } from "../../../shared/node/clock.ts";
 
-/** How long a rollback is awaited once the transaction's time is over, ms. */
+/** How long a rollback is awaited after the transaction's deadline, in ms. */
 const GRACE_MS = 250;
 
 /**

@@ -1,16 +1,17 @@
 /**
- * Errors of databases that take part in transactions.
+ * Errors of database participants.
  *
- * - `DATABASE_REFUSED`: the database refuses to prepare or commit its share; `cause` has its words. Nothing of it is done.
- * - `CONFLICT`: it refuses because of what others did meanwhile (deadlock, serialization). Retryable.
- * - `DATABASE_SETTINGS`: a setting of the server forbids what is needed; the message names it.
- * - `UNAVAILABLE`, `UNAUTHENTICATED`, `PERMISSION_DENIED`: it can't be reached, or may not be used so.
- * - `TIMEOUT`, `ABORTED`: a call was given up (`client/connection/remote/in-flight-calls.ts`).
- * - `OUTCOME_UNKNOWN`: a commit without a promise before, whose answer was lost.
- * - `CLOSED`: the branch is over, or the participant was closed.
- * - `INVALID_ARGUMENT`: what the caller gave cannot be used; the message names it.
+ * - `DATABASE_REFUSED`: the database refused to prepare or commit the branch, and applied none of it. `cause` is the
+ *   database's error.
+ * - `CONFLICT`: a deadlock or serialization failure with a concurrent transaction. Retryable.
+ * - `DATABASE_SETTINGS`: a server setting prevents the operation. The message names the setting.
+ * - `UNAVAILABLE`, `UNAUTHENTICATED`, `PERMISSION_DENIED`: the database is unreachable or denies access.
+ * - `TIMEOUT`, `ABORTED`: a call timed out or was cancelled (`client/connection/remote/in-flight-calls.ts`).
+ * - `OUTCOME_UNKNOWN`: the response to a one-phase commit was lost.
+ * - `CLOSED`: the branch has ended, or the participant is closed.
+ * - `INVALID_ARGUMENT`: the caller passed an invalid argument. The message names it.
  *
- * Another refusal of a program's statement is the driver's own error, which programs know.
+ * If the database rejects an application's statement for another reason, the driver's own error is thrown.
  */
 
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
@@ -19,7 +20,7 @@ import type { OperationContext } from "../../context/operation-context.ts";
 import { isParticipantName } from "../names.ts";
 import type { TransactionName } from "../participant.ts";
 
-/** @param what for people: `orders: prepare` */
+/** @param description the participant and operation for the error message, such as `orders: prepare` */
 export function refused(description: string, cause: unknown): QuorateError {
   return new QuorateError(
     "DATABASE_REFUSED",
@@ -36,7 +37,7 @@ export function conflict(description: string, cause: unknown): QuorateError {
   return new QuorateError("CONFLICT", GrpcStatus.aborted, message, { cause, retryable: true });
 }
 
-/** @param advice the setting, what it is, and what it has to be */
+/** @param advice names the setting, its current value and the required value */
 export function settingsError(description: string, advice: string, cause?: unknown): QuorateError {
   return new QuorateError("DATABASE_SETTINGS", GrpcStatus.failedPrecondition, `${description}: ${advice}`, { cause });
 }
@@ -51,13 +52,13 @@ export function unauthenticated(description: string, cause: unknown): QuorateErr
   return new QuorateError("UNAUTHENTICATED", GrpcStatus.unauthenticated, message, { cause });
 }
 
-/** @param advice who may */
+/** @param advice explains how to get the required permission */
 export function permissionDenied(description: string, advice: string, cause: unknown): QuorateError {
   const message = `${description}: ${messageOf(cause)}: ${advice}`;
   return new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, message, { cause });
 }
 
-/** The server ended a statement, because of a limit that it was given. */
+/** The error for a statement that the server cancelled because of a timeout. */
 export function statementTimedOut(description: string, cause: unknown): QuorateError {
   return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${description}: ${messageOf(cause)}`, {
     cause,
@@ -90,7 +91,10 @@ export function participantClosed(description: string): QuorateError {
   );
 }
 
-/** What a program, or who called, can act on. @param session to see whether it is lost */
+/**
+ * Converts a driver error into a `QuorateError`. The call's own timeout or cancellation takes precedence, and a lost
+ * session is reported as `UNAVAILABLE`.
+ */
 export function translateError(ctx: OperationContext, session: { readonly isLost: boolean }, error: unknown): unknown {
   if (ctx.reason !== null) return ctx.reason;
   if (error instanceof QuorateError) return error;
@@ -99,7 +103,10 @@ export function translateError(ctx: OperationContext, session: { readonly isLost
 
 const TRANSACTION = /^[a-z0-9-]{1,60}$/;
 
-/** Names stand in statements as they are, so nothing else may be in them. @throws QuorateError INVALID_ARGUMENT */
+/**
+ * Names are put into SQL text without escaping, so only safe characters are allowed. @throws QuorateError
+ * INVALID_ARGUMENT
+ */
 export function checkTransactionName(name: TransactionName): void {
   if (!TRANSACTION.test(name)) {
     throw invalidArgument(

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { Clock } from "../../../environment.ts";
 import { HELD_MS, HeldSessions } from "./held-sessions.ts";
 
-/** A clock whose timers run when they are told to. */
+/** Returns a clock whose timers the test fires manually. */
 function manualClock(): { readonly clock: Clock; readonly timers: Map<() => void, number> } {
   const timers = new Map<() => void, number>();
   const clock: Clock = {
@@ -19,7 +19,7 @@ function manualClock(): { readonly clock: Clock; readonly timers: Map<() => void
   return { clock, timers };
 }
 
-test("a session is there for who comes for it, once", () => {
+test("a held session can be taken only once, and releaseAll releases the rest", () => {
   const { clock, timers } = manualClock();
   const released: string[] = [];
   const held = new HeldSessions<string>(clock, (session) => released.push(session));
@@ -34,7 +34,7 @@ test("a session is there for who comes for it, once", () => {
   assert.equal(timers.size, 0, "no timer is left");
 });
 
-test("a session that nobody comes for is let go", () => {
+test("a session that is not taken within HELD_MS is released", () => {
   const { clock, timers } = manualClock();
   const released: string[] = [];
   const held = new HeldSessions<string>(clock, (session) => released.push(session));

@@ -1,13 +1,17 @@
 /**
- * Sessions whose branch is prepared and that wait for the outcome, so that it needs no connection of the pool: all of these
- * may be waiting for a lock that the branch holds.
+ * Holds the sessions of prepared branches until their outcome arrives. The commit or abort then needs no connection
+ * from the pool, where every connection may be waiting for one of the branch's locks.
  *
- * Not for ever: another process may have carried the outcome out, and then nobody calls for it here.
+ * Sessions are held for a limited time, because another process may apply the outcome and the session would then never
+ * be taken.
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 import type { TransactionName } from "../participant.ts";
 
-/** Milliseconds. The outcome comes within a few; then the session goes, and another one is taken when it comes. */
+/**
+ * How long a session is held, in ms. The outcome normally arrives within milliseconds; a later one is applied on
+ * another session.
+ */
 export const HELD_MS = 10_000;
 
 interface Held<Session> {
@@ -20,7 +24,7 @@ export class HeldSessions<Session> {
   readonly #release: (session: Session) => void;
   readonly #held = new Map<TransactionName, Held<Session>>();
 
-  /** @param letGo what becomes of a session that nobody came for */
+  /** @param release disposes of a session that was not taken */
   constructor(clock: Clock, release: (session: Session) => void) {
     this.#clock = clock;
     this.#release = release;
@@ -37,7 +41,7 @@ export class HeldSessions<Session> {
     this.#held.set(transaction, { session, timer });
   }
 
-  /** Null: none is here. Whoever takes it gives it back to its pool. */
+  /** Removes and returns the transaction's session, or null if none is held. The caller must return it to its pool. */
   take(transaction: TransactionName): Session | null {
     const held = this.#held.get(transaction);
     if (held === undefined) return null;

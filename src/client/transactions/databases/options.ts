@@ -18,13 +18,16 @@ export const wholeNumber: Rule = rule("a whole number", (value) => /^\d*$/.test(
 /** The options of a driver's pool. */
 export interface PoolOptionNames<Options> {
   readonly spec: Spec<Options>;
-  /** Further options that the driver knows and checks itself, separated by white space. */
+  /** Further options that the driver accepts and validates itself, separated by white space. */
   readonly passThrough: string;
   /** Names that other drivers use, and what this driver calls them. */
   readonly synonyms: Readonly<Record<string, keyof Options & string>>;
 }
 
-/** A driver ignores a misspelled option, and then connects to its default server. @throws QuorateError `INVALID_ARGUMENT` */
+/**
+ * Validates pool options, because a driver ignores a misspelled option and then connects to its default server. @throws
+ * QuorateError `INVALID_ARGUMENT`
+ */
 export function checkPoolOptions<Options extends object>(
   call: string,
   options: Options,
@@ -46,7 +49,7 @@ export function checkPoolOptions<Options extends object>(
 
 /**
  * Checks the arguments of a handle's `query`.
- * @param field where the driver's query objects have their SQL
+ * @param field the property of the driver's query objects that holds the SQL text
  * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function checkQuery(

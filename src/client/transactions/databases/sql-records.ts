@@ -14,13 +14,13 @@ import { inBatches, RecordBatches, type Replacement } from "../record-batches.ts
 import { checkTransactionName, permissionDenied, settingsError } from "./errors.ts";
 
 export const RECORD_TABLE = "quorate_3pc";
-/** One for batched writes, one for reads and deletes. */
+/** The size of the reserved pool: one connection for batched writes, and one for reads and deletes. */
 export const RECORD_CONNECTIONS = 2;
 const DEADLOCK_ATTEMPTS = 5;
 
 export interface TableState {
   readonly exists: boolean;
-  /** Why records cannot be kept here, with the remedy. */
+  /** The reason why records cannot be stored in this database, with the remedy; null if they can. */
   readonly problem: string | null;
   /** The statement that gives the current user access to the table. */
   readonly grant: string;
@@ -43,7 +43,7 @@ export interface RecordDialect {
   readonly createTable: string;
   /** An expression for the text that does not depend on the session's escaping rules. */
   literal(text: string): string;
-  /** @param into the statement from `INTO` on */
+  /** Builds an INSERT that skips existing keys. @param into the part of the statement from `INTO` onwards */
   insertIfAbsent(into: string): string;
   isDenied(driverError: unknown): boolean;
   isDeadlock(driverError: unknown): boolean;
@@ -73,7 +73,10 @@ export class SqlRecords implements TransactionRecords {
   readonly #batches = new RecordBatches(nodeClock, 1, (batch, call) => this.#replaceAll(batch, call));
   #isVerified = false;
 
-  /** @param hasOwnSession whether a transaction's record is written on its branch's session, and so in no batch */
+  /**
+   * @param hasOwnSession returns true if a transaction's record is written on its branch's session instead of in a
+   * batch
+   */
   constructor(
     participant: string,
     dialect: RecordDialect,
@@ -133,7 +136,10 @@ export class SqlRecords implements TransactionRecords {
     }
   }
 
-  /** Recovery also calls this where three-phase commit is unused, so it needs no table, privilege or extra connection. */
+  /**
+   * Recovery also calls this on databases that never use three-phase commit, so it must work without the table,
+   * privileges or an extra connection.
+   */
   async list(call: CallOptions): Promise<ReadonlyMap<TransactionName, string>> {
     const query = `SELECT name, record FROM ${this.#dialect.table} WHERE participant = ${this.#participant}`;
     const isInUse = this.#isVerified;

@@ -21,7 +21,10 @@ export interface Syntax {
 const LITERAL: Token = { word: "", name: "" };
 const WORD = /[\w$\u0080-\uffff]+/y;
 const DOLLAR_QUOTE = /\$(?:[A-Za-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$/y;
-/** White space or a line comment. MariaDB executes what is in `/*!` comments, so only their opening is skipped. */
+/**
+ * Matches white space or a line comment. MariaDB executes the contents of `/*!` comments, so only their delimiters are
+ * skipped.
+ */
 const BLANK = {
   postgres: /[ \t-\r]+|--[^\n\r]*/y,
   mariadb: /[ \t-\r]+|(?:#|--(?![!-\uffff]))[^\n]*|\/\*M?!\d*|\*\/(?!\*)/y,

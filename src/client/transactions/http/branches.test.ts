@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { Participant } from "../participant.ts";
 import { Branches } from "./branches.ts";
 
-/** Promises everything, and remembers nothing but what is prepared. */
+/** A participant that always votes yes, and tracks only which branches are prepared. */
 class AlwaysYesParticipant implements Participant<object> {
   readonly name = "anywhere";
   readonly #prepared = new Set<string>();
@@ -37,7 +37,7 @@ class AlwaysYesParticipant implements Participant<object> {
   }
 }
 
-test("what calls have answered is kept as long as their branch is open, and counts for no other branch", async () => {
+test("call responses are cached only while their branch is open, and ended branches reject late requests", async () => {
   const branches = new Branches(new AlwaysYesParticipant(), { idleMs: 60_000, rememberMs: 60_000, maxBranches: 2 });
   let calls = 0;
   const call = (name: string): Promise<number> => branches.call(name, `${name}/call/1`, {}, async () => ++calls);

@@ -1,13 +1,13 @@
 /**
- * What a service has under way in transactions that come over HTTP: one branch of a name, one message of it at a time, and
- * each message carried out once.
+ * Tracks a service's branches of transactions that arrive over HTTP. Each transaction has one branch, whose requests
+ * run one at a time and at most once.
  *
- *     begin ──▶ open ──prepare──▶ prepared ──commit, abort──▶ over: remembered, so that what comes late is refused
- *                │ commit-alone, rollback, abort, idle for too long ──────▲
+ *     begin ──▶ open ──prepare──▶ prepared ──commit, abort──▶ ended: remembered, so that late requests are rejected
+ *                 │ commit-alone, rollback, abort, idle timeout ───────────▲
  *
- * Answers of calls are kept as long as their branch is open: a message that comes again gets the same one. After a restart
- * of the service nothing of this is left: open branches have gone with the service's own connections, and of what was
- * prepared the participant itself knows.
+ * Responses to calls are cached while their branch is open, so a duplicate request gets the same response. None of this
+ * state survives a restart of the service. Open branches are then rolled back with the service's connections, and the
+ * participant itself tracks the prepared ones.
  */
 
 import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
@@ -17,18 +17,18 @@ import { branchEnded, tooManyBranches } from "./errors.ts";
 
 export interface BranchLimits {
   readonly idleMs: number;
-  /** How long it is remembered that a branch is over: longer than a message may be old. */
+  /** How long an ended branch is remembered, in ms. It must exceed the maximum age of a request. */
   readonly rememberMs: number;
   readonly maxBranches: number;
 }
 
 interface Entry<Handle> {
   readonly branch: Promise<Branch<Handle>>;
-  /** By the messages' idempotency keys. */
+  /** Cached responses, by idempotency key. */
   readonly responses: Map<string, Promise<unknown>>;
-  /** Aborted when it is undone. */
+  /** Aborted when the branch is rolled back. */
   readonly stop: AbortController;
-  /** The last message's end. */
+  /** Settles when the last queued request has finished. */
   tail: Promise<unknown>;
   state: "open" | "prepared" | "over";
   timer: ReturnType<typeof setTimeout> | null;
@@ -38,9 +38,12 @@ export class Branches<Handle> {
   readonly #participant: Participant<Handle>;
   readonly #limits: BranchLimits;
   readonly #entries = new Map<TransactionName, Entry<Handle>>();
-  /** Committed or aborted, or undone before they were begun: only their names are left. */
+  /**
+   * Transactions that were committed, aborted, or rolled back before they began. Only their names are kept, to reject
+   * late requests.
+   */
   readonly #refused = new Map<TransactionName, ReturnType<typeof setTimeout>>();
-  /** Entries that are not over. */
+  /** The number of entries that are open or prepared. */
   #activeCount = 0;
 
   constructor(participant: Participant<Handle>, limits: BranchLimits) {
@@ -75,13 +78,16 @@ export class Branches<Handle> {
       this.#resetIdleTimer(transaction, entry);
     } catch (error) {
       this.#forget(transaction, entry);
-      // It was undone meanwhile.
+      // The branch was rolled back while it was starting.
       if (entry.stop.signal.aborted) this.#refuse(transaction);
       throw error;
     }
   }
 
-  /** @param run what the service does, with a signal that is aborted when the branch is undone: then it is not waited for */
+  /**
+   * @param run the service's operation. If the branch is rolled back, its signal is aborted and its result is not
+   * awaited.
+   */
   async call<T>(
     transaction: TransactionName,
     key: string,
@@ -99,7 +105,7 @@ export class Branches<Handle> {
 
   async prepare(transaction: TransactionName, call: CallOptions): Promise<PreparedVote> {
     const entry = this.#entries.get(transaction);
-    // The service was restarted, or another instance has prepared it: the participant knows.
+    // The service has restarted, or another instance prepared the branch, so ask the participant.
     if (entry === undefined) {
       if ((await this.#participant.status(transaction, call)) === "prepared") return "yes";
       throw branchEnded(transaction);
@@ -112,7 +118,7 @@ export class Branches<Handle> {
         else this.#end(transaction, entry);
         return vote;
       } catch (error) {
-        // Nothing of it is left, or `inDoubt` shows it.
+        // The branch is either rolled back, or prepared and listed by `inDoubt`.
         this.#end(transaction, entry);
         throw error;
       }
@@ -136,7 +142,7 @@ export class Branches<Handle> {
     const entry = this.#entries.get(transaction);
     await entry?.tail.catch(() => undefined);
     await this.#participant.commit(transaction, call);
-    // What is open was never prepared: it is undone when nothing comes any more.
+    // An entry that is still open was never prepared. Its idle timer rolls it back.
     if (entry?.state === "prepared") this.#forget(transaction, entry);
     if (!this.#entries.has(transaction)) this.#refuse(transaction);
   }
@@ -146,12 +152,12 @@ export class Branches<Handle> {
     await this.#participant.abort(transaction, call);
     const entry = this.#entries.get(transaction);
     if (entry === undefined) return;
-    // A prepare that comes again is not told "yes".
+    // Drop the cached vote, so that a duplicate prepare does not get "yes".
     this.#forget(transaction, entry);
     this.#refuse(transaction);
   }
 
-  /** Undoes it unless it is prepared, and lets nothing of it be begun any more. */
+  /** Rolls the branch back unless it is prepared, and prevents it from being begun again. */
   async rollback(transaction: TransactionName, call: CallOptions): Promise<void> {
     const entry = this.#entries.get(transaction);
     if (entry === undefined) {
@@ -175,14 +181,14 @@ export class Branches<Handle> {
     return await this.#participant.status(transaction, call);
   }
 
-  /** Rolls back all that is open. */
+  /** Rolls back all open branches and cancels the timers. */
   async close(call: CallOptions): Promise<void> {
     await Promise.all([...this.#entries.keys()].map((transaction) => this.rollback(transaction, call)));
     for (const timer of [...this.#entries.values()].map((entry) => entry.timer)) clearTimeout(timer ?? undefined);
     for (const timer of this.#refused.values()) clearTimeout(timer);
   }
 
-  /** After the messages before it; the same answer for each message with the key. */
+  /** Runs a request after the branch's earlier requests. Duplicates with the same key get the same response. */
   async #runOnce<T>(
     transaction: TransactionName,
     entry: Entry<Handle>,
@@ -192,7 +198,7 @@ export class Branches<Handle> {
   ): Promise<T> {
     const cached = entry.responses.get(key);
     if (cached !== undefined) return (await cached) as T;
-    // Its sender may be gone by the time it is done.
+    // Start the idle timer first, because the sender may be gone by the time the request finishes.
     this.#resetIdleTimer(transaction, entry, timeoutMs);
     const previous = entry.tail;
     const response = (async () => {
@@ -208,7 +214,7 @@ export class Branches<Handle> {
     }
   }
 
-  /** @param busyMs how long it may be before it is idle */
+  /** @param busyMs additional time for a request that is still running */
   #resetIdleTimer(transaction: TransactionName, entry: Entry<Handle>, busyMs = 0): void {
     if (entry.state !== "open") return;
     if (entry.timer !== null) clearTimeout(entry.timer);
@@ -216,7 +222,7 @@ export class Branches<Handle> {
     entry.timer = unrefTimeout(() => void this.rollback(transaction, {}).catch(() => undefined), ms);
   }
 
-  /** From now on the participant knows of it; what is kept here is for messages that come again. */
+  /** The participant tracks a prepared branch itself. The entry remains only to respond to duplicate requests. */
   #markPrepared(transaction: TransactionName, entry: Entry<Handle>): void {
     entry.state = "prepared";
     this.#retainResult(transaction, entry);
@@ -229,7 +235,10 @@ export class Branches<Handle> {
     this.#retainResult(transaction, entry);
   }
 
-  /** How it ended, for messages that come again. What calls answered may be large, and nobody asks for it any more. */
+  /**
+   * Keeps the branch's final response for duplicate requests, for `rememberMs`. Drops the responses to calls, which may
+   * be large and are not needed again.
+   */
   #retainResult(transaction: TransactionName, entry: Entry<Handle>): void {
     for (const key of entry.responses.keys()) if (!FINAL_RESPONSE_KEYS.has(key)) entry.responses.delete(key);
     if (entry.timer !== null) clearTimeout(entry.timer);
@@ -252,10 +261,10 @@ export class Branches<Handle> {
   }
 }
 
-/** Keys of answers that say how a branch ended. */
+/** The keys of the responses that are kept once a branch is prepared or has ended. */
 const FINAL_RESPONSE_KEYS: ReadonlySet<string> = new Set(["prepare", "commit-alone"]);
 
-/** What a call gives, unless its branch is undone before. */
+/** Settles like `working`, but rejects as soon as the signal is aborted. */
 async function raceWithSignal<T>(working: Promise<T>, signal: AbortSignal): Promise<T> {
   working.catch(() => undefined);
   signal.throwIfAborted();
@@ -269,7 +278,7 @@ async function raceWithSignal<T>(working: Promise<T>, signal: AbortSignal): Prom
   }
 }
 
-/** A timer for which no process goes on, where there are such. */
+/** Starts a timer that does not keep the process alive, on runtimes that support `unref`. */
 function unrefTimeout(run: () => void, ms: number): ReturnType<typeof setTimeout> {
   const timer = setTimeout(run, Math.min(ms, MAX_TIMER_MS));
   if (typeof timer === "object" && "unref" in timer) timer.unref();

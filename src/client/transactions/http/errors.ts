@@ -1,15 +1,14 @@
 /**
- * Errors of participants over HTTP, beside those that a service's own participant throws, which are handed on with their
- * codes.
+ * Errors of HTTP participants. Errors from the service's own participant are also passed on, with their codes.
  *
- * - `UNAVAILABLE`: no answer came in time, or none that is the service's. Retryable.
- * - `OUTCOME_UNKNOWN`: of `commitAlone`: no answer came.
- * - `UNAUTHENTICATED`: a message is not signed by one of the secrets, or too old, or was changed on its way.
- * - `BRANCH_OVER`: a message for a branch that is not open: its service was restarted, it was idle for too long, or it
- *   has ended.
- * - `REQUEST_TOO_LARGE`, `RESPONSE_TOO_LARGE`: a message has more bytes than are taken.
- * - `REFUSED`: the service said no in words of its own.
- * - `INVALID_ARGUMENT`, `BAD_ANSWER`: what cannot be used, from either side.
+ * - `UNAVAILABLE`: no response from the service arrived in time. Retryable.
+ * - `OUTCOME_UNKNOWN`: `commitAlone` got no conclusive response.
+ * - `UNAUTHENTICATED`: a message is not signed with a known secret, is too old, or was modified in transit.
+ * - `BRANCH_OVER`: the branch is not open, because the service restarted, or the branch was idle for too long or has
+ *   ended.
+ * - `REQUEST_TOO_LARGE`, `RESPONSE_TOO_LARGE`: a message exceeds the size limit.
+ * - `REFUSED`: the service rejected the request with an error of its own.
+ * - `INVALID_ARGUMENT`, `BAD_ANSWER`: a request or a response is invalid.
  */
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 
@@ -39,7 +38,7 @@ export function branchEnded(transaction: string): QuorateError {
   );
 }
 
-/** @param what whose message */
+/** @param description identifies the message or its sender in the error */
 export function tooLarge(direction: "REQUEST" | "RESPONSE", description: string): QuorateError {
   const message = `${description}: the message exceeds the size limit: send less data, or raise maxBytes on both sides`;
   return direction === "REQUEST"

@@ -1,12 +1,12 @@
 /**
- * A service that takes part over HTTP, as the coordinator's process sees it (the service's side: `participant-handler.ts`).
+ * The coordinator's client for a service that participates over HTTP. `participant-handler.ts` is the service's side.
  *
- *     attempt ──a signed answer──▶ it is the service's word: done, or thrown as its error
- *        │ none, or an unsigned 5xx, 408, 429
- *        └──(after a pause)──▶ attempt, with the same idempotency key … until the time is over
+ *     attempt ──signed response──▶ final: return the result, or throw the service's error
+ *        │ no response, or an unsigned 5xx, 408 or 429
+ *        └──(backoff)──▶ another attempt with the same idempotency key, until the deadline
  *
- * Promises: what was asked for is done at most once, however often it is sent; an answer counts only if it is the
- * service's, to this request. Must not know: what a service does with its calls.
+ * Guarantees: a request is executed at most once, however often it is sent. A response is accepted only if the service
+ * signed it for this request. This file must not depend on how a service handles its calls.
  */
 
 import { isError, QuorateError } from "../../../errors.ts";
@@ -84,7 +84,7 @@ const INITIAL_BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 2_000;
 const NO_ROUTE: ReadonlySet<number> = new Set([404, 405, 501]);
 
-/** What one call came to. */
+/** A successful response from the service. */
 interface ServiceResponse {
   readonly body: Readonly<Record<string, unknown>>;
 }
@@ -94,7 +94,7 @@ interface ServiceRequest {
   readonly path: string;
   readonly idempotencyKey: string;
   readonly body: Uint8Array<ArrayBuffer>;
-  /** For people: `stock: prepare`. */
+  /** The participant and operation for error messages, such as `stock: prepare`. */
   readonly description: string;
 }
 
@@ -128,7 +128,7 @@ class HttpParticipant implements Participant<HttpHandle> {
   readonly #url: string;
   readonly #signatures: Signatures;
   readonly #options: Required<Omit<HttpParticipantOptions, "secret">>;
-  /** Errors that are the service's own word. */
+  /** Errors that came from a response signed by the service. */
   readonly #serviceErrors = new WeakSet<Error>();
 
   constructor(name: string, url: string, { secret, ...options }: HttpParticipantOptions) {
@@ -182,7 +182,7 @@ class HttpParticipant implements Participant<HttpHandle> {
       prepare: (options) => this.#prepare(transaction, options),
       commitAlone: (options) => this.#commitAlone(transaction, options),
       rollback: async (options) => {
-        // What cannot be reached rolls back what was idle for too long.
+        // An unreachable service rolls the branch back itself after its idle timeout.
         await this.#sendOperation(transaction, "rollback", options).catch(() => undefined);
       },
     };
@@ -228,9 +228,10 @@ class HttpParticipant implements Participant<HttpHandle> {
     try {
       await this.#sendOperation(transaction, "commit-alone", call, "commit-alone", {}, () => attempts++);
     } catch (error) {
-      // Only the service knows, once it was asked: not who gave up waiting, nor what answers in its place.
+      // Once a request has been sent, only the service's own error proves an abort. A timeout or a proxy's response
+      // does not.
       const isRefused = this.#serviceErrors.has(error as Error) && !hasCode(error, "UNAVAILABLE", "UNAUTHENTICATED");
-      // An attempt before this answer may have committed it, and then it is over.
+      // After a retry, BRANCH_OVER may mean that an earlier attempt committed the branch.
       if (attempts === 0 || (isRefused && !(hasCode(error, "BRANCH_OVER") && attempts > 1))) throw error;
       throw unknownCommit(`${this.name} (${transaction})`, error);
     }
@@ -265,7 +266,7 @@ class HttpParticipant implements Participant<HttpHandle> {
     { signal, timeoutMs }: CallOptions,
     onAttempt?: () => void,
   ): Promise<ServiceResponse> {
-    // Not by the clock that signs: it may be set.
+    // Use the monotonic clock, because the wall clock used for signatures can jump.
     const deadline = performance.now() + (timeoutMs ?? this.#options.timeoutMs);
     let backoffMs = INITIAL_BACKOFF_MS;
     for (;;) {
@@ -282,7 +283,10 @@ class HttpParticipant implements Participant<HttpHandle> {
     }
   }
 
-  /** @throws QuorateError what the service says */
+  /**
+   * Sends the request once. Returns the response, or a failure with retry advice. @throws QuorateError the service's
+   * own error, or an invalid response
+   */
   async #attempt(
     request: ServiceRequest,
     remainingMs: number,
@@ -343,14 +347,17 @@ class HttpParticipant implements Participant<HttpHandle> {
       if (typeof body !== "object" || body === null) throw badResponse(this.name, "a body that is not a JSON object");
       return { body: body as Readonly<Record<string, unknown>> };
     }
-    // Something in between: a proxy whose service is away, or one that is not the service at all.
+    // The response has no valid signature, so it may come from a proxy whose service is down, or from another server.
     const isTransient = status >= 500 || status === 408 || status === 429;
     const retryAfterMs = Math.min(1_000 * Number(headers.get("retry-after") ?? 0) || 0, MAX_BACKOFF_MS);
     if (isTransient) return { error: unavailable(description, `HTTP status ${status}`), retryAfterMs, final: false };
     return { error: this.#unsignedResponseError(description, keyId, status, body), retryAfterMs: 0, final: true };
   }
 
-  /** What a service can't sign: that it does not know the secret, or has not read all of the message. */
+  /**
+   * Returns the error for an unsigned response. The service cannot sign a 401 (unknown secret) or a 413 (request not
+   * read completely).
+   */
   #unsignedResponseError(description: string, keyId: string, status: number, body: unknown): QuorateError {
     if (status === 401) return errorFromResponse(description, status, body);
     if (status === 413) return tooLarge("REQUEST", description);
@@ -370,7 +377,7 @@ function parseUrl(url: string): URL {
   }
 }
 
-/** What `fetch` hides behind "fetch failed". */
+/** Unwraps the underlying error of a generic "fetch failed". */
 function causeOf(error: unknown): unknown {
   return isError(error) && isError(error.cause) ? error.cause : error;
 }

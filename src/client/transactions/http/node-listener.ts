@@ -1,6 +1,9 @@
 import { isError } from "../../../errors.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-/** A handler in the way of `fetch` behind `node:http`: said in types of its own, so that nothing of Node is imported. */
+/**
+ * Adapts a Fetch API handler to `node:http`. The types are declared locally, so that this file imports nothing from
+ * Node.
+ */
 
 /** The subset of `http.IncomingMessage` that `nodeListener` uses. */
 export interface NodeRequest extends AsyncIterable<Uint8Array> {

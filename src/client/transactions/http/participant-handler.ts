@@ -1,13 +1,13 @@
 /**
- * The service's side of a participant over HTTP: from a request to its answer, in the way of `fetch`, so that it runs on
- * any server and at the edge.
+ * The service's side of an HTTP participant. It is a Fetch API handler, so it runs on any server and on edge runtimes.
  *
- *     request ──size, path──▶ signature, time ──▶ the branch's message, once ──▶ the participant ──▶ signed answer
+ *     request ──▶ check size and path ──▶ check signature and age ──▶ deduplicate ──▶ the participant ──▶ signed response
  *
- * Promises: nothing is done for a message that is not signed, too old, or for a branch that is over; a message that comes
- * twice is carried out once and answered twice. Does not promise that against messages that somebody has recorded, when
- * the service was restarted within the window: beginnings from before its start are refused, and TLS keeps others from
- * recording.
+ * Guarantees: a request has no effect if it is unsigned, too old, or for a branch that has ended. A duplicate request
+ * is executed once, and each copy gets a response.
+ *
+ * Not guaranteed: protection against the replay of captured requests if the service restarts within the signature
+ * window. To limit that risk, `begin` requests signed before the start are rejected, and TLS prevents capture.
  */
 
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
@@ -84,7 +84,7 @@ export interface ParticipantHandler {
   close(): Promise<void>;
 }
 
-/** Of a message whose sender does not say how long it waits. */
+/** The timeout for a request that does not specify one. */
 const TIMEOUT_MS = 30_000;
 const DEFAULT_IDLE_MS = 60_000;
 const MAX_BRANCHES = 1_000;
@@ -112,7 +112,7 @@ export function participantHandler<Handle>(
   return Object.assign((request: Request) => service.handle(request), { close: () => service.close() });
 }
 
-/** A message that was checked. */
+/** A request whose signature and timestamp have been verified. */
 interface VerifiedRequest {
   readonly path: string;
   readonly timestamp: number;
@@ -153,7 +153,7 @@ class Service<Handle> {
     this.#maxBytes = maxBytes;
     this.#now = now;
     this.#startedAt = now();
-    // A message may be as old as the window, by a clock that is as wrong as the window.
+    // A request can be accepted for two windows: one for its age, and one for clock skew.
     this.#branches = new Branches(participant, { idleMs, maxBranches, rememberMs: 2 * windowMs + idleMs });
   }
 
@@ -172,7 +172,7 @@ class Service<Handle> {
     } catch (error) {
       const { status, body } = errorResponse(error);
       const bytes = encodeBody(body);
-      // What is not from a coordinator gets no signature of ours.
+      // Sign the error only if the request was authenticated.
       if (isAuthenticated) return await this.#signedResponse(signature, status, bytes);
       return new Response(bytes, { status, headers: { "content-type": "application/json" } });
     }
@@ -216,7 +216,7 @@ class Service<Handle> {
       timestamp,
       idempotencyKey,
       body: body as Readonly<Record<string, unknown>>,
-      // Not the request's signal: what was begun for a message whose sender has gone is answered when it comes again.
+      // The request's signal is not used. If the sender disconnects, the work continues and its retry gets the result.
       call: { timeoutMs: timeoutMs > 0 ? timeoutMs : TIMEOUT_MS },
     };
   }

@@ -1,12 +1,13 @@
 /**
- * Who may send what, and that it was not changed: HMAC-SHA256 with a secret that both sides know.
+ * Authenticates requests and responses with HMAC-SHA256 and a shared secret. The signed text is:
  *
  *     request   v1 ⏎ POST ⏎ audience ⏎ path ⏎ timestamp ⏎ idempotency key ⏎ SHA-256 of the body
- *     answer    v1-answer ⏎ the request's signature ⏎ status ⏎ SHA-256 of the body
+ *     response  v1-answer ⏎ the request's signature ⏎ status ⏎ SHA-256 of the body
  *
- * The audience is the participant's name: a message for one service is worth nothing to another that has the same secret.
- * The timestamp is only good for a window of time; a message that comes twice within it is known by its idempotency key.
- * Keys have ids, so that a new secret can be known to all before it is used, and an old one until nobody uses it.
+ * The audience is the participant's name, so a request for one service is invalid at another that has the same secret.
+ * The timestamp is valid for a limited window, within which the idempotency key identifies duplicates. Secrets have IDs
+ * to allow rotation: a new secret can be distributed before it is used, and an old one is accepted until no client uses
+ * it.
  */
 
 import { invalidArgument, nested, type Rule, required } from "../../../shared/arguments/check.ts";
@@ -29,18 +30,18 @@ export const validSecrets: Rule = is.secret(
 /** A single secret, with the ID `default`, or a list for key rotation: the first signs, and all are accepted. */
 export type HttpSecrets = string | readonly HttpSecret[];
 
-/** What a request's signature covers. */
+/** The fields that a request's signature covers. */
 export interface SignedRequest {
   readonly audience: string;
-  /** Below the participant's URL: `/in-doubt`. */
+  /** The path relative to the participant's URL, such as `/in-doubt`. */
   readonly path: string;
-  /** ms of Unix time. */
+  /** Unix time, in ms. */
   readonly timestamp: number;
   readonly idempotencyKey: string;
   readonly body: Uint8Array;
 }
 
-/** What an answer's signature covers. */
+/** The fields that a response's signature covers. */
 export interface SignedResponse {
   /** The request's signature. */
   readonly requestSignature: string;
@@ -63,7 +64,10 @@ export class Signatures {
   readonly #keys: ReadonlyMap<string, Promise<SecretKey>>;
   readonly #signingKeyId: string;
 
-  /** @throws QuorateError `INVALID_ARGUMENT` if a secret is too short, or an id is no id or there twice */
+  /**
+   * @throws QuorateError `INVALID_ARGUMENT` if there is no secret, a secret is too short, or an ID is invalid or
+   * duplicated
+   */
   constructor(secrets: HttpSecrets) {
     const all = typeof secrets === "string" ? [{ id: "default", secret: secrets }] : secrets;
     const [first] = all;
@@ -93,7 +97,7 @@ export class Signatures {
     return await this.#sign(this.#signingKeyId, await textOfRequest(request));
   }
 
-  /** With the secret that the request was signed with. */
+  /** Signs a response with the secret that signed its request. */
   async signResponse(keyId: string, response: SignedResponse): Promise<Signature> {
     return await this.#sign(keyId, await textOfResponse(response));
   }
@@ -112,7 +116,7 @@ export class Signatures {
     return { keyId, hex: hexOf(await crypto.subtle.sign("HMAC", key, encoder.encode(text))) };
   }
 
-  /** In a time that does not tell how much of it is right. */
+  /** Verifies a signature in constant time, to prevent timing attacks. */
   async #verify(keyId: string, hex: string, text: string): Promise<boolean> {
     const key = await this.#keys.get(keyId);
     if (key === undefined || !/^[0-9a-f]{64}$/.test(hex)) return false;

@@ -1,11 +1,12 @@
 /**
- * Messages between a coordinator and a service, as `docs/reference/http-participants.md` has them for other languages.
+ * The HTTP messages between a coordinator and a service. `docs/reference/http-participants.md` specifies them for
+ * implementations in other languages.
  *
  *     POST <url>/branches/<transaction>/<operation>      POST <url>/in-doubt      POST <url>/records/<operation>
  *     quorate-timestamp, quorate-idempotency-key, quorate-key, quorate-signature, quorate-timeout-ms
  *
- * Bodies are JSON objects. A signed answer is the service's own word, whatever its status; one without a signature came
- * from something in between.
+ * Bodies are JSON objects. A signed response comes from the service itself, whatever its status. An unsigned response
+ * comes from an intermediary, such as a proxy.
  */
 
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
@@ -23,7 +24,7 @@ export const HEADERS = {
   timeoutMs: "quorate-timeout-ms",
 } as const;
 
-/** What a branch is told. */
+/** Operations on a transaction branch. */
 const OPERATIONS = ["begin", "call", "prepare", "commit", "abort", "commit-alone", "rollback", "status"] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
@@ -33,9 +34,9 @@ export type RecordOperation = (typeof RECORD_OPERATIONS)[number];
 
 export const RECORDS_PATH = "/records/";
 export const IN_DOUBT_PATH = "/in-doubt";
-/** Of a message, unless both sides agree on another limit. */
+/** Default size limit of a message. To use another limit, configure it on both sides. */
 export const MAX_BYTES = 1_048_576;
-/** How old a message may be, or how far in the future by the other's clock. */
+/** Maximum difference, in either direction, between a message's timestamp and the receiver's clock. */
 export const WINDOW_MS = 60_000;
 
 const TRANSACTION = /^[a-z0-9-]{1,60}$/;
@@ -44,12 +45,12 @@ export function isTransactionName(name: unknown): name is TransactionName {
   return typeof name === "string" && TRANSACTION.test(name);
 }
 
-/** The path of an operation, below the participant's URL. */
+/** Returns the path of a branch operation, relative to the participant's URL. */
 export function pathOf(transaction: TransactionName, operation: Operation): string {
   return `/branches/${transaction}/${operation}`;
 }
 
-/** Null: there is no such path. */
+/** Parses the path of a branch operation. Returns null if the path is not valid. */
 export function parseOperationPath(
   path: string,
 ): { readonly transaction: TransactionName; readonly operation: Operation } | null {
@@ -62,7 +63,7 @@ export function parseRecordOperationPath(path: string): RecordOperation | null {
   return RECORD_OPERATIONS.find((operation) => path === RECORDS_PATH + operation) ?? null;
 }
 
-/** An error as an answer has it. */
+/** The JSON body of an error response. */
 export interface ErrorBody {
   readonly code: string;
   readonly message: string;
@@ -77,7 +78,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   INVALID_ARGUMENT: 400,
 };
 
-/** Which status an error is answered with, and its body. */
+/** Converts an error to the HTTP status and body of its response. */
 export function errorResponse(error: unknown): { readonly status: number; readonly body: ErrorBody } {
   if (!(error instanceof QuorateError)) {
     const message = isError(error) ? error.message : String(error);
@@ -95,7 +96,7 @@ const GRPC_OF_STATUS: Readonly<Record<number, GrpcStatus>> = {
   503: GrpcStatus.unavailable,
 };
 
-/** The error that an answer tells of. */
+/** Converts an error response to a `QuorateError`. `source` is the prefix of its message. */
 export function errorFromResponse(source: string, status: number, body: unknown): QuorateError {
   const { code, message, retryable } = (typeof body === "object" && body !== null ? body : {}) as Partial<ErrorBody>;
   return new QuorateError(
@@ -106,7 +107,10 @@ export function errorFromResponse(source: string, status: number, body: unknown)
   );
 }
 
-/** Reads a message up to a limit. @throws QuorateError `REQUEST_TOO_LARGE`, `RESPONSE_TOO_LARGE` */
+/**
+ * Reads a request or response body of at most `maxBytes`. @throws QuorateError `REQUEST_TOO_LARGE`,
+ * `RESPONSE_TOO_LARGE`
+ */
 export async function readBodyBytes(
   { body, headers }: Pick<Request, "body" | "headers">,
   direction: "REQUEST" | "RESPONSE",
@@ -142,7 +146,10 @@ export function encodeBody(value: unknown): Uint8Array<ArrayBuffer> {
   return encoder.encode(JSON.stringify(value ?? {}));
 }
 
-/** Undefined if it is not JSON. A number that would be rounded is an error only in a request, before any work is done. */
+/**
+ * Parses a JSON body, or returns undefined if it is not JSON. A number that would lose precision is an error in a
+ * request, because no work has been done yet. In a response it only causes a warning.
+ */
 export function decodeBody(bytes: Uint8Array, kind: "request" | "response" = "request"): unknown {
   try {
     return parseExact(decoder.decode(bytes));

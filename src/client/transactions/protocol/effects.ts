@@ -1,12 +1,12 @@
-/** Short ways to say an effect. */
+/** Constructors for the effects of the two-phase commit state machines. */
 import type { Effect, Epoch, Outcome, ProcessId } from "./machine.ts";
 
-/** Everything behind it waits until the record is durable. */
+/** A forced log write. All later effects wait until the record is durable. */
 export function forcedWrite<Record>(record: Record): Effect<never, Record> {
   return { type: "write", record, forced: true };
 }
 
-/** The record may be lost in a crash: what it says can be found out again. */
+/** An unforced log write. The record may be lost in a crash, so use it only for information that can be recovered. */
 export function unforcedWrite<Record>(record: Record): Effect<never, Record> {
   return { type: "write", record, forced: false };
 }
@@ -15,7 +15,7 @@ export function send<Message>(to: ProcessId, message: Message): Effect<Message, 
   return { type: "send", to, message };
 }
 
-/** The same to each of them. */
+/** Sends the same message to every process in `to`. */
 export function sendAll<Message>(to: readonly ProcessId[], message: Message): Effect<Message, never>[] {
   return to.map((recipient) => send(recipient, message));
 }

@@ -1,5 +1,6 @@
 /**
- * Two-phase commit in every state that it can reach within bounds. The longer runs take minutes:
+ * Checks every state of two-phase commit that is reachable within a plan's bounds. The larger plans take minutes, and
+ * run only on request:
  *
  *     QUORATE_EXHAUSTIVE=all node --test src/client/transactions/protocol/exhaustive.test.ts
  */
@@ -25,7 +26,7 @@ function assertNoViolation({ violation }: Exploration): void {
   assert.fail(`${violation.property}: ${violation.description}\n${violation.steps.join("\n")}`);
 }
 
-/** The table says what was seen, and everything that was. */
+/** Asserts that the table lists exactly the observed transitions. */
 function assertTable(table: readonly Transition[], seen: ReadonlyMap<string, Observed>): void {
   const rows = table.map(({ role, phase, on, log, to }) => Object.values({ role, phase, on, log, to }).join(" | "));
   assert.deepEqual([...seen.keys()].sort(), rows.sort());
@@ -38,7 +39,7 @@ function collectObserved(seen: Map<string, Observed>, { observed }: Exploration)
   }
 }
 
-/** Each kind of state once, with its count. */
+/** Groups the states by description, and returns one line per group with its count. */
 function countByDescription(explorer: Explorer, states: readonly number[]): string[] {
   const counts = new Map<string, number>();
   for (const state of states) {
@@ -54,21 +55,22 @@ function assertTerminates(explorer: Explorer): void {
   assert.fail(`${describeState(explorer, first)} never terminates:\n${explorer.traceTo(first).join("\n")}`);
 }
 
-describe("two-phase commit, exhaustively", () => {
+describe("exhaustive check of two-phase commit", () => {
   const seen = new Map<string, Observed>();
   for (const plan of [...twoPhasePlans, ...(isLong ? longPlans : [])]) {
-    it(`${plan.name}: clean`, () => {
+    it(`${plan.name}: no property is violated`, () => {
       const { explorer, exploration } = explore(plan);
       assertNoViolation(exploration);
       collectObserved(seen, exploration);
       if (!plan.graph) return;
       assertTerminates(explorer);
       const blocked = countByDescription(explorer, blockedStates(explorer));
-      // It blocks there and nowhere else: the only one who knows is down.
+      // The protocol blocks only while a participant is prepared and the coordinator is down.
       for (const kind of blocked) assert.match(kind, /^c down .* \| .*p\d prepared/);
       assertGolden("two-phase-blocked.txt", `${blocked.join("\n")}\n`);
     });
   }
 
-  it("has all its timeouts and crashes in one table", () => assertTable(twoPhaseTransitions, seen));
+  it("the transition table lists exactly the observed timeout and crash transitions", () =>
+    assertTable(twoPhaseTransitions, seen));
 });

@@ -1,37 +1,40 @@
 /**
- * What the machines of two-phase commit are to their owner. Each is a pure function of plain data: the owner keeps the state,
- * feeds events, carries out effects.
+ * The interface of the two-phase commit state machines. Each machine is a pure function of plain data. Its caller
+ * stores the state, passes in events and performs the effects.
  *
- * A machine serves one **slot**: a place, named by its owner, in which one transaction runs at a time. The transactions
- * of a slot are counted by **epochs**, which only grow and of which none is used twice, not even over a crash; so
- * (slot, epoch) names a transaction for ever, and every message, record and effect carries the epoch it is about. The
- * slot itself is not seen in here: it says which machine a message is for, and travels in the owner's envelope.
+ * A machine serves one **slot**, which runs one transaction at a time. The transactions of a slot are numbered by
+ * **epochs**, which only increase and are never reused, even after a crash. So (slot, epoch) identifies a transaction
+ * permanently, and every message, record and effect carries its epoch. The machine does not know its slot: the caller
+ * names the slots, and uses the name to route each message to a machine.
  *
- * Must not know: what time it really is, how bytes travel, what a disk or a database is.
+ * This module must not depend on a real clock, network, disk or database.
  */
 
-/** Names a process that takes part: a coordinator, a participant. */
+/** Identifies a coordinator or a participant. */
 export type ProcessId = string;
 
-/** Which transaction of the slot, from 1. */
+/** The sequence number of a transaction within its slot, starting at 1. */
 export type Epoch = number;
 
 export type Outcome = "committed" | "aborted";
 
 /**
- * What is to be done, in this order. **Durable before said** is in the order: a forced write is a barrier, and whatever
- * comes behind it (in this step or a later one) is carried out only when that record, and all before it, are durable.
+ * An action for the caller to perform. Effects are ordered, which enforces **persist before send**: a forced write is a
+ * barrier, and every effect after it (in the same step or a later one) waits until that record and all earlier ones are
+ * durable.
  */
 export type Effect<Message, Record> =
-  /** Append to the machine's log. Not `forced`: may get durable whenever it likes, nothing waits for it. */
+  /**
+   * Appends a record to the machine's log. Unless `forced` is set, no effect waits for the record to become durable.
+   */
   | { readonly type: "write"; readonly record: Record; readonly forced: boolean }
-  /** May be lost, delayed or duplicated. */
+  /** Sends a message, which may be lost, delayed or duplicated. */
   | { readonly type: "send"; readonly to: ProcessId; readonly message: Message }
-  /** Participants: ask the resource whether it can promise to commit. It answers with the event "answered". */
+  /** Participants only: requests the resource's vote, which is delivered as an "answered" event. */
   | { readonly type: "ask"; readonly epoch: Epoch }
   /**
-   * Coordinators: tell who waits for the transaction. Participants: carry it out on the resource, before the effects
-   * behind it. May be said again after a crash, so it must do no harm to hear it twice.
+   * A coordinator reports the outcome to the caller that is waiting for the transaction. A participant applies it to
+   * the resource before performing any later effect. May be repeated after a crash, so the handling must be idempotent.
    */
   | { readonly type: "outcome"; readonly epoch: Epoch; readonly outcome: Outcome };
 
@@ -41,37 +44,37 @@ export interface Step<State, Message, Record> {
 }
 
 /**
- * One side of a protocol. `Durable` is all that its log says, folded into one value: a log may be replaced by that value
- * at any time.
+ * The state machine of one protocol role. `Durable` is the machine's log folded into a single value, which may replace
+ * the log at any time.
  */
 export interface Machine<State extends Timers, Event, Message, Record, Durable> {
-  /** Of an empty log. */
+  /** The durable state of an empty log. */
   readonly blank: Durable;
   fold(durable: Durable, record: Record): Durable;
-  /** At every start, the first one included. @param now as in `step` */
+  /** Builds the state from the log at every start, including the first. @param now as in `step` */
   recover(durable: Durable, now: number): Step<State, Message, Record>;
   /**
-   * Survives any message. Wrong local use is an assertion.
-   * @param now milliseconds of a monotonic clock
+   * Processes one event. Any message is tolerated, but misuse by the local caller fails an assertion.
+   * @param now monotonic time in milliseconds
    */
   step(state: State, event: Event, now: number): Step<State, Message, Record>;
 }
 
-/** What each machine's state says about time: when an event "tick" is due. Earlier or more often does no harm. */
+/** The times at which a machine needs a "tick" event. Early or extra ticks are harmless. */
 export interface Timers {
-  /** Something is to be said again then, because it may have been lost; null: nothing. */
+  /** When to retransmit messages that may have been lost, or null if there are none. */
   readonly resendAt: number | null;
-  /** Patience ends then, and the machine decides as the tables say; null: it waits for ever. */
+  /** When the machine stops waiting and takes its timeout transition, or null if it waits indefinitely. */
   readonly limitAt: number | null;
 }
 
-/** Which of its times has come: the limit before the other. */
+/** Returns the timer that has expired, or null if neither has. If both have, the timeout ("limit") takes precedence. */
 export function dueTimer({ resendAt, limitAt }: Timers, now: number): "limit" | "resend" | null {
   if (limitAt !== null && now >= limitAt) return "limit";
   return resendAt !== null && now >= resendAt ? "resend" : null;
 }
 
-/** When the next tick is due; null: none is. */
+/** Returns the time of the next tick, or null if no timer is set. */
 export function wakeAt({ resendAt, limitAt }: Timers): number | null {
   if (resendAt === null || limitAt === null) return resendAt ?? limitAt;
   return Math.min(resendAt, limitAt);

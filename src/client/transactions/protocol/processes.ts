@@ -1,4 +1,4 @@
-/** Sets of processes as sorted arrays: plain data, equal when they look equal. */
+/** Sets of processes, represented as sorted arrays so that they are plain data and can be compared structurally. */
 import { assert } from "../../../errors.ts";
 import type { ProcessId } from "./machine.ts";
 
@@ -10,7 +10,7 @@ export function without(set: readonly ProcessId[], removed: readonly ProcessId[]
   return set.filter((id) => !removed.includes(id));
 }
 
-/** @throws InvariantViolation if there is none, or one twice */
+/** Validates and sorts a participant list. @throws InvariantViolation if it is empty or contains a duplicate */
 export function checkedParticipants(participants: readonly ProcessId[]): readonly ProcessId[] {
   assert(participants.length > 0, "a transaction needs at least one participant");
   const sorted = [...participants].sort();

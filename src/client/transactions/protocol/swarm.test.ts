@@ -1,7 +1,7 @@
 /**
- * Random runs of two-phase commit. A fixed set of seeds runs with the unit tests; more with
+ * Randomized runs of two-phase commit. The unit tests run a fixed set of seeds. To run others:
  *
- *     QUORATE_SEEDS=1000:5000 node --test src/client/transactions/protocol/swarm.test.ts      5000 seeds from 1000 on
+ *     QUORATE_SEEDS=1000:5000 node --test src/client/transactions/protocol/swarm.test.ts      5000 seeds, starting at 1000
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -10,11 +10,11 @@ import { runSwarm } from "./testing/swarm.ts";
 const [first = 1, count = 300] = (process.env.QUORATE_SEEDS ?? "1:300").split(":").map(Number);
 
 describe("random runs of two-phase commit", () => {
-  it("the same seed is the same run", () => {
+  it("the same seed produces the same result", () => {
     assert.deepEqual(runSwarm(7), runSwarm(7));
   });
 
-  it(`survives seeds ${first} to ${first + count - 1}`, () => {
+  it(`no property is violated for seeds ${first} to ${first + count - 1}`, () => {
     assert.ok(Number.isInteger(first) && Number.isInteger(count) && count > 0, "QUORATE_SEEDS is start:count");
     const sums = { committed: 0, aborted: 0, crashes: 0 };
     for (let seed = first; seed < first + count; seed++) {
@@ -24,7 +24,7 @@ describe("random runs of two-phase commit", () => {
       sums.aborted += aborted;
       sums.crashes += crashes;
     }
-    // A swarm in which nothing happens proves nothing.
+    // Check that the runs actually exercised commits, aborts and crashes.
     for (const [name, sum] of Object.entries(sums)) assert.ok(sum > count, `${sum} ${name} in ${count} runs`);
   });
 });

@@ -1,12 +1,12 @@
 /**
- * One call of a step or a compensation, from which something always comes: what it returned, or why not.
+ * One attempt at a step or compensation. It always produces a result: the return value or the reason for the failure.
  *
  *     called ──returns──▶ done
- *       ├──throws, its time is over──▶ failed: it may have been done all the same
- *       └──throws `refused`──────────▶ failed for good, with nothing done
+ *       ├──throws or times out──▶ failed, but may have taken effect
+ *       └──throws `refused`─────▶ failed permanently, with no effect
  *
- * A function that was told to stop by its signal has a little time to do so: then it is waited for no longer, and what it
- * does later is kept apart by its key, its fence, and the service's barrier.
+ * After its signal is aborted, the function has a short grace period to stop, and is then abandoned. The idempotency
+ * key, the fencing token and the service's barrier protect against anything that it does later.
  */
 
 import type { Clock } from "../../../environment.ts";
@@ -17,21 +17,21 @@ import { hasCode } from "../../context/operation-context.ts";
 import type { CompensationContext, Step } from "./plan.ts";
 import type { AttemptStart, SagaInput } from "./transitions.ts";
 
-/** How long one that was told to stop is waited for. */
+/** How long to wait for a function after its signal is aborted. */
 const GRACE_MS = 1_000;
 
-/** What an attempt is told beside what its step is. */
+/** The inputs of an attempt, other than the step definition. */
 export interface AttemptOptions {
   readonly clock: Clock;
   /** Names the saga type in warnings. */
   readonly sagaName: string;
   readonly input: unknown;
   readonly id: string;
-  /** `order/42`: of all sagas of all types. */
+  /** Identifies the saga across all types, such as `saga/order/42`. */
   readonly path: string;
   readonly fence: bigint;
   readonly outputs: Readonly<Record<string, unknown>>;
-  /** Of a compensation. */
+  /** The step's output, which is passed to its compensation. */
   readonly output: unknown;
 }
 
@@ -79,7 +79,7 @@ export class SagaAttempt {
       return { type: "done", step: name, kind, output: stored };
     } catch (error) {
       const final = hasCode(error, "STEP_REFUSED");
-      // One that was told to stop says so in its own words.
+      // After an abort, report the signal's reason instead of the error that the function threw in response.
       const reason = signal.aborted && !final ? signal.reason : error;
       return { type: "failed", step: name, kind, reason: messageOf(reason), final, clean: final };
     } finally {
@@ -87,7 +87,7 @@ export class SagaAttempt {
     }
   }
 
-  /** What comes of a call, unless it was told to stop and goes on for too long. */
+  /** Waits for the call. Rejects with the abort reason if the call is still running `GRACE_MS` after the abort. */
   async #awaitWithGracePeriod(call: Promise<unknown>): Promise<unknown> {
     call.catch(() => undefined);
     const { promise: abandoned, reject } = Promise.withResolvers<never>();
@@ -105,7 +105,8 @@ export class SagaAttempt {
 }
 
 /**
- * A step's output as a process that takes over will read it; undefined stays so.
+ * Returns a step's output after a JSON round trip, as a process that resumes the saga would read it. Preserves
+ * undefined.
  * @param saga names the saga type in a warning
  */
 export function storedOutput(value: unknown, saga: string, step: string, maxBytes?: number): unknown {

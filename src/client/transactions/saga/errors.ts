@@ -1,10 +1,11 @@
 /**
- * Errors of sagas, beside those of the store, of `client/context/operation-context.ts` and of `client/work/errors.ts`.
+ * Errors specific to sagas. Sagas can also throw the errors of the store, `client/context/operation-context.ts` and
+ * `client/work/errors.ts`.
  *
- * - `SAGA_COMPENSATED`: it did not come to its end, and what its steps had done is undone; the message says why.
- * - `SAGA_STUCK`: a step that has to succeed did not, in all its attempts: an operator has to look.
- * - `SAGA_UNKNOWN`: there is no such saga, or it was not kept so long.
- * - `STEP_REFUSED`: what a step throws to say that it has done nothing, and that there is no use in trying again.
+ * - `SAGA_COMPENSATED`: the saga did not complete, and its steps were compensated. The message gives the reason.
+ * - `SAGA_STUCK`: a step or compensation that must succeed used up its attempts. An operator must intervene.
+ * - `SAGA_UNKNOWN`: the saga does not exist, or its retention period has passed.
+ * - `STEP_REFUSED`: thrown by a step to report that it had no effect and must not be retried.
  */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 

@@ -1,4 +1,4 @@
-/** A saga as who waits for it sees it, from any process that knows its id. */
+/** A handle to a saga, usable from any process that knows the saga's ID. */
 
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
@@ -59,7 +59,7 @@ export class SagaHandle<Outputs> {
   readonly #store: Store;
   readonly #keySet: SagaKeySet;
 
-  /** @internal Types of sagas make them. */
+  /** @internal Created by `SagaType`. */
   constructor(store: Store, keys: SagaKeys, id: string, duplicate: boolean) {
     this.id = id;
     this.duplicate = duplicate;
@@ -111,7 +111,7 @@ export class SagaHandle<Outputs> {
     const { active, cancel, record } = this.#keySet;
     const isActive = comparison(active, { createRevision: 0 }, "!=");
     const put = putOp(cancel, byteStringOfText(reason));
-    // The first one's reason is told.
+    // If the saga is cancelled more than once, keep the first reason.
     const inner: TxnRequest = { compare: [isAbsent(cancel)], success: [put], failure: [] };
     const { succeeded, responses } = await txnWithRetries(this.#store, options, {
       compare: [isActive],
@@ -138,11 +138,11 @@ export function statusOf<Outputs>(id: string, record: SagaRecord, owned: boolean
   return { id, state, reason, owned, startedAt, endedAt, steps, outputs, audit };
 }
 
-/** A transaction that does no harm when it is made twice. */
+/** Executes an idempotent transaction, retrying after transient errors and lost responses. */
 async function txnWithRetries(store: Store, options: CallOptions, request: TxnRequest): Promise<TxnResult> {
   using ctx = clusterContext(store, options);
   const backoff = new Backoff(store.random);
-  // One write for the caller: after a lost response, the outcome stays unknown until an attempt is answered.
+  // The retries count as one write: after a lost response, the outcome stays unknown until a retry gets a response.
   return await ctx.raceWrite("the cancellation", async () => {
     for (;;) {
       try {

@@ -1,4 +1,7 @@
-/** What operators do with sagas: see them, and help those that are stuck. Each action leaves an audit entry in the record. */
+/**
+ * Operator actions on sagas: listing them and repairing stuck ones. Each repair adds an audit entry to the saga's
+ * record.
+ */
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
@@ -51,7 +54,7 @@ export class SagaOperations<Outputs> {
   readonly #writer: SessionWriter;
   readonly #keys: SagaKeys;
 
-  /** @internal Types of sagas have one. */
+  /** @internal Created by `SagaType`. */
   constructor(writer: SessionWriter, keys: SagaKeys) {
     this.#writer = writer;
     this.#keys = keys;
@@ -154,7 +157,8 @@ export class SagaOperations<Outputs> {
         { at, what: eventType, note, ...(audit.step === undefined ? {} : { step: audit.step }) },
       );
       const unchanged = comparison(keySet.record, { modRevision: kv.modRevision });
-      // It can't be cancelled any more, in either direction.
+      // Write the `forward` key instead of `active`, because a repaired saga cannot be cancelled, whether it runs or
+      // compensates.
       const success = [putOp(keySet.record, encodeRecord(repaired)), putOp(keySet.forward, repaired.shape)];
       const writing = this.#writer.write({ compare: [unchanged], success });
       const { succeeded } = await this.#writer.orUnknown(`the saga ${id}`, writing, options);

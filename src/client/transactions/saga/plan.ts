@@ -1,11 +1,11 @@
 /**
- * What a saga is to do: stages one after the other, each of one step or of several at once.
+ * The plan of a saga: a sequence of stages, each with one step or several concurrent steps.
  *
  *     stage 0 ──▶ stage 1: [a, b] ──▶ pivot ──▶ stage 2 ──▶ done
  *        ◀── compensated in reverse ─────┘         │
- *                                                  └─ from here on there is no way back: it is tried until it succeeds
+ *                                                  └─ steps after the pivot are retried, never compensated
  *
- * Source: Garcia-Molina and Salem 1987, Sagas; the pivot and what is retried behind it: Richardson 2018.
+ * Sources: Garcia-Molina and Salem 1987, Sagas. The pivot and the retriable steps after it follow Richardson 2018.
  */
 
 import {
@@ -126,7 +126,7 @@ export class SagaPlan<Input, Outputs> {
   readonly stages: readonly Stage[];
   readonly #forward: boolean;
 
-  /** @internal `saga()` makes the first. */
+  /** @internal Use `saga()` to create an empty plan. */
   constructor(stages: readonly Stage[], forward: boolean) {
     this.stages = stages;
     this.#forward = forward;

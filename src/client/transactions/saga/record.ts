@@ -1,14 +1,14 @@
 /**
- * The log of a saga, folded into one value, and where it is:
+ * The stored record of a saga, and its key layout:
  *
  *     saga/<type>//r/<id>       the record
- *     saga/<type>//l/<id>/a     it is under way, and may be cancelled; the value is its plan's shape
- *     saga/<type>//l/<id>/f     it is under way, behind its pivot
- *     saga/<type>//l/<id>/o     who goes on with it: on the owner's lease
- *     saga/<type>//l/<id>/c     somebody wants it to be undone; the value says why
+ *     saga/<type>//l/<id>/a     the saga is in progress and can be cancelled; the value is its plan's shape
+ *     saga/<type>//l/<id>/f     the saga is in progress and cannot be cancelled (past its pivot, or repaired)
+ *     saga/<type>//l/<id>/o     the owner key, attached to the owner's lease
+ *     saga/<type>//l/<id>/c     cancellation was requested; the value is the reason
  *
- * The keys under `l` are what processes follow that go on with sagas of others; they are gone when a saga has ended or is
- * stuck. The record is only written by the owner, or by an operator while there is none.
+ * Processes watch the keys under `l/` to find sagas to take over. These keys are deleted when a saga finishes or
+ * becomes stuck. Only the owner updates the record, or an operator while there is no owner.
  */
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
@@ -78,18 +78,18 @@ export interface SagaRecord {
   readonly state: SagaState;
   readonly shape: string;
   readonly input: unknown;
-  /** Why it is undone, or stuck. */
+  /** Why the saga is compensating, compensated or stuck; otherwise null. */
   readonly reason: string | null;
   readonly startedAt: number;
   readonly endedAt: number | null;
-  /** Whether what is stuck goes on backwards. */
+  /** True once compensation has started. Determines whether a stuck saga resumes with compensations or with steps. */
   readonly undoing: boolean;
   readonly steps: Readonly<Record<string, StepRecord>>;
   readonly events: readonly SagaEvent[];
   readonly audit: readonly SagaAudit[];
 }
 
-/** What is remembered of a saga's history: the latest so many. */
+/** The history retains only this many of the most recent events. */
 const MAX_EVENTS = 200;
 const MAX_NOTE_LENGTH = 400;
 
@@ -100,7 +100,7 @@ export function withEvent(record: SagaRecord, event: SagaEvent): SagaRecord {
   return { ...record, events: [...record.events, truncated].slice(-MAX_EVENTS) };
 }
 
-/** Whether it goes on by itself. */
+/** Returns true if the saga is running or compensating, rather than finished or stuck. */
 export function isInProgress({ state }: SagaRecord): boolean {
   return state === "running" || state === "compensating";
 }
@@ -144,13 +144,13 @@ export class SagaKeys {
     };
   }
 
-  /** Of a key under `live`. */
+  /** Splits a key under `live` into the saga ID and the one-letter suffix. */
   parsed(key: ByteString): { readonly id: string; readonly letter: string } {
     const [part = "", letter = ""] = key.slice(this.live.length).split("/");
     return { id: textOfPart(part), letter };
   }
 
-  /** Of a record's key. */
+  /** Extracts the saga ID from the key of a record. */
   idOf(key: ByteString): string {
     return textOfPart(key.slice(this.records.length));
   }

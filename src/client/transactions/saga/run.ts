@@ -1,10 +1,10 @@
 /**
- * One saga in the hands of this process: what happened is put into the record, and only what the durable record says is
- * begun.
+ * Executes one saga that this process owns. Every input is applied to the record, and an attempt starts only after the
+ * record that lists it is durable.
  *
- *     happening ──transition──▶ record ──guarded write──▶ attempts are begun ──▶ happening …
- *                                           │ owned no longer
- *                                           └──▶ all attempts are aborted, nothing more is written
+ *     input ──transition──▶ record ──guarded write──▶ attempts start ──▶ input …
+ *                                       │ ownership lost
+ *                                       └──▶ all attempts are aborted, nothing more is written
  */
 import type { Scheduled } from "../../../environment.ts";
 import { assert, GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -31,38 +31,38 @@ import {
   transition,
 } from "./transitions.ts";
 
-/** What all sagas of a type have in common. */
+/** Dependencies and settings shared by all sagas of a type. */
 export interface RunOptions {
   readonly store: Store;
   readonly plan: SagaPlan<unknown, unknown>;
-  /** What is kept of those that have ended. */
+  /** The leases that retain the records of finished sagas. */
   readonly retentionLeases: TtlLeases;
-  /** `order`, `tcc/trip`: begins the keys that services are given. */
+  /** The prefix of the idempotency keys passed to services, such as `saga/order` or `tcc/trip`. */
   readonly path: string;
-  /** Of a whole saga, ms; then it is undone. */
+  /** Timeout of the whole saga in ms, after which it is cancelled. */
   readonly timeoutMs: number;
 }
 
-/** A saga as it was when it was claimed. */
+/** A saga's state at the time this process claimed it. */
 export interface ClaimedSaga {
   readonly id: string;
   readonly keySet: SagaKeySet;
   readonly record: SagaRecord;
   readonly modRevision: number;
   readonly ownership: Ownership;
-  /** What its record says is begun, and is to be; null: nobody knows what was begun by whom. */
+  /** The attempts that the record lists as begun and that this process must start. Null when resuming a stored saga. */
   readonly begin: readonly AttemptStart[] | null;
 }
 
-/** The largest record, as JSON; etcd takes 1.5 MiB in all. */
+/** Maximum size of a record as JSON. etcd limits the whole request to 1.5 MiB. */
 export const MAX_RECORD_BYTES = 900_000;
-/** An output of so many bytes is kept even in a full record: 100 of them fit in the rest of a request. */
+/** An output up to this size is stored even if the record is full. 100 such outputs fit in the rest of a request. */
 const SMALL_OUTPUT_BYTES = 1_024;
 const MAX_BACKOFF_MS = 10_000;
 
 export class Run {
   readonly id: string;
-  /** Resolves when this process has no more to do with it. Never rejects. */
+  /** Resolves when this process has stopped working on the saga. Never rejects. */
   readonly ended: Promise<void>;
   readonly #options: RunOptions;
   readonly #keySet: SagaKeySet;
@@ -88,12 +88,12 @@ export class Run {
     this.ended = this.#drive();
   }
 
-  /** Somebody wants it undone. */
+  /** Requests that the saga be compensated. Has no effect after the pivot. */
   cancel(reason: string): void {
     this.#enqueue({ type: "cancelled", reason });
   }
 
-  /** Begins nothing more; what is under way may end, and then others go on. */
+  /** Stops starting attempts. Once the running attempts have finished, the saga is released to other processes. */
   leave(): void {
     this.#leaving = true;
     for (const pause of this.#retryTimers.values()) pause.cancel();
@@ -101,7 +101,7 @@ export class Run {
     this.#wake();
   }
 
-  /** What is under way is aborted, too. */
+  /** Like `leave`, but also aborts the running attempts. */
   abort(reason: QuorateError): void {
     this.leave();
     for (const attempt of this.#attempts.values()) attempt.abort(reason);
@@ -127,7 +127,7 @@ export class Run {
       }
       if (!this.#sessionEnded && isInProgress(this.#record)) await this.#ownership.release();
     } catch (error) {
-      // Others go on: it is theirs already, or will be.
+      // Another process has taken over the saga, or will do so after the release.
       this.abort(error instanceof QuorateError ? error : lostSaga(this.id, error));
       await this.#ownership.release();
     } finally {
@@ -159,13 +159,13 @@ export class Run {
     if (next === null) return;
     this.#record = next.record;
     if (before.state === "running" && next.record.state !== "running") this.#abortForwardSteps();
-    // It was told to leave while this was written: whoever takes over begins them again.
+    // `leave` was called, possibly during the write. The next owner will start these attempts.
     if (this.#leaving) return;
     if (next.retryAfterBackoff !== null) this.#scheduleRetry(next.retryAfterBackoff);
     for (const begin of next.begin) this.#begin(begin);
   }
 
-  /** @param more attempts that count as under way beside */
+  /** @param extraBusy additional attempts to count as in flight */
   #decide(record: SagaRecord, input: SagaInput, extraBusy: number): TransitionResult {
     const { plan, store } = this.#options;
     const busy = this.#attempts.size + this.#retryTimers.size + extraBusy;
@@ -180,7 +180,7 @@ export class Run {
     return transition(plan, record, { ...input, output }, context);
   }
 
-  /** Makes a decision durable. Null: there was nothing to decide. @throws QuorateError if it is owned no longer */
+  /** Persists a transition. Returns null if the record did not change. @throws QuorateError if ownership was lost */
   async #save(input: SagaInput, decide: (record: SagaRecord) => TransitionResult): Promise<TransitionResult | null> {
     let next = decide(this.#record);
     while (next.record !== this.#record) {
@@ -189,7 +189,7 @@ export class Run {
         this.#modRevision = revision;
         return next;
       }
-      // Something was not as it should be: it was cancelled before this could be written, or is another's.
+      // The guard failed: either the saga was cancelled before this write, or another process owns it.
       const reason = await this.#readCancelReason();
       const before = this.#decide(this.#record, { type: "cancelled", reason }, 1).record;
       if (before === this.#record) throw lostSaga(this.id);
@@ -207,9 +207,10 @@ export class Run {
       try {
         return await this.#ownership.write(await this.#buildWrite(record, ctx));
       } catch (error) {
-        // What the store refuses for other reasons (no space, no permission) may be mended; nothing was written.
+        // Nothing was written. Retry while the session is alive, because errors such as no space or no permission can
+        // be fixed.
         if (!session.check()) throw error;
-        // That of sagas which have ended, before its time: as when the store was restored from a backup.
+        // The retention lease disappeared early, for example because the store was restored from a backup.
         if (hasCode(error, "LEASE_NOT_FOUND")) this.#options.retentionLeases.retire();
         await ctx.sleep(backoff.next());
       }
@@ -225,7 +226,7 @@ export class Run {
     const unchanged = comparison(key, { modRevision: this.#modRevision });
     const value = encodeRecord(record);
     const wasPastPivot = isPastPivot(plan, this.#record);
-    // Here it is decided whether a cancellation came in time.
+    // This comparison decides whether a cancellation arrived before the saga passed its pivot or completed.
     const notCancelled = record.state === "running" || record.state === "done" ? [isAbsent(cancel)] : [];
     if (!isInProgress(record)) {
       const lease = record.state === "stuck" ? 0n : await retentionLeases.lease(ctx);
@@ -244,7 +245,7 @@ export class Run {
     return { compare: [unchanged], success: [putOp(key, value)] };
   }
 
-  /** Why somebody wants it undone. @throws QuorateError if it is owned no longer, or nobody does */
+  /** Reads the cancellation reason. @throws QuorateError if ownership was lost or no cancellation was requested */
   async #readCancelReason(): Promise<string> {
     const { store } = this.#options;
     const { fence, key } = this.#ownership;
@@ -283,7 +284,7 @@ export class Run {
     this.#retryTimers.set(attemptKey(step, kind), timer);
   }
 
-  /** It is to be undone: nothing that goes forward goes on. */
+  /** Aborts the running steps and cancels their retries, because the saga has stopped moving forward. */
   #abortForwardSteps(): void {
     const reason = sagaCompensated(this.id, this.#record.reason ?? "");
     for (const attempt of this.#attempts.values()) if (attempt.begin.kind === "run") attempt.abort(reason);
@@ -296,7 +297,7 @@ export class Run {
   }
 }
 
-/** Whether somebody had it before. */
+/** Returns true if the saga has had an owner before. */
 function hadOwner({ steps, audit }: SagaRecord): boolean {
   return Object.keys(steps).length > 0 || audit.length > 0;
 }

@@ -1,12 +1,12 @@
 /**
- * The sagas of one type that this process goes on with: its own, and those that nobody has.
+ * Runs sagas of one type in this process: those that it starts, and those that have no owner.
  *
- *     follow saga/<type>//l/ ──▶ under way, without an owner? ──(a little later, by chance)──▶ claim ──▶ Run
- *                                         ▲                                                       │
- *                                         └──(the owner's lease ends, or it gives the saga up)────┘
+ *     watch saga/<type>//l/ ──▶ in progress, without an owner? ──(random delay)──▶ claim ──▶ Run
+ *                                         ▲                                                   │
+ *                                         └──(the owner's lease expires, or it releases)──────┘
  *
- * All processes that have defined the type see the same; the claim lets one. A saga of another shape (the steps of an
- * older or newer program) is left to those that have it.
+ * Every process that defines the type sees the same sagas, and only one claim succeeds. A saga with a different shape
+ * (from an older or newer version of the application) is left to the processes whose plan matches.
  */
 import type { QuorateError } from "../../../errors.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
@@ -23,27 +23,27 @@ import { decodeRecord, encodeRecord, isInProgress, type SagaKeys, type SagaRecor
 import { type ClaimedSaga, Run, type RunOptions } from "./run.ts";
 import { transition } from "./transitions.ts";
 
-/** So that not all processes claim at the same moment. */
+/** Maximum random delay before a claim, so that processes do not all claim at the same moment. */
 const JITTER_MS = 50;
 
 export interface SagaRunnerOptions extends RunOptions {
   readonly ledger: SessionWriter;
   readonly keys: SagaKeys;
-  /** How many at once; those beyond wait, or are other processes'. */
+  /** Maximum number of concurrent sagas. Further sagas wait, or are claimed by other processes. */
   readonly concurrency: number;
 }
 
 export class SagaRunner {
-  /** Resolves when it was closed. @throws QuorateError why it cannot go on with sagas of others */
+  /** Resolves when the runner is closed. @throws QuorateError the error that stopped recovery of orphaned sagas */
   readonly ended: Promise<void>;
   readonly #options: SagaRunnerOptions;
   readonly #running = new Map<string, Run>();
-  /** Being claimed or created. */
+  /** IDs of the sagas that are being claimed or created. */
   readonly #claiming = new Set<string>();
-  /** Values of the keys of each saga that is under way, by their letters. */
+  /** For each saga in progress, the values of its keys under `l/`, by suffix letter. */
   readonly #liveKeys = new Map<string, Map<string, ByteString>>();
   readonly #waiting = new Set<string>();
-  /** Of another shape, as their records say. */
+  /** IDs of the sagas that this process cannot run, because the record has a different shape or is malformed. */
   readonly #incompatible = new Set<string>();
   readonly #stop = new AbortController();
   readonly #backoff: Backoff;
@@ -55,12 +55,12 @@ export class SagaRunner {
     this.ended = endedPromise(options.store, this.#watch());
   }
 
-  /** Ids of those that it goes on with. */
+  /** IDs of the sagas that this process is running. */
   get running(): readonly string[] {
     return [...this.#running.keys()];
   }
 
-  /** Creates a saga, and goes on with it if there is room. Returns false if there was one. */
+  /** Creates a saga, and runs it if there is free capacity. Returns false if the ID already exists. */
   async create(id: string, initial: SagaRecord): Promise<boolean> {
     if (this.#closing) throw closedDefinition(this.#options.keys.type);
     if (this.#isFull || this.#claiming.has(id)) return await createUnowned(this.#options, id, initial);
@@ -83,7 +83,10 @@ export class SagaRunner {
     }
   }
 
-  /** Takes no more, and lets attempts end; then others go on. @throws QuorateError `TIMEOUT`, `ABORTED`: they were aborted */
+  /**
+   * Stops claiming sagas, waits for the running attempts, and releases the sagas to other processes.
+   * @throws QuorateError `TIMEOUT`, `ABORTED`; the running attempts are then aborted
+   */
   async close(options?: CallOptions): Promise<void> {
     this.#closing = true;
     using ctx = new OperationContext(this.#options.store.clock, options);
@@ -195,7 +198,9 @@ export class SagaRunner {
   }
 }
 
-/** A saga that whoever has room goes on with. Returns false if there was one. */
+/**
+ * Creates a saga without an owner, for any process with free capacity to claim. Returns false if the ID already exists.
+ */
 export async function createUnowned(
   { ledger, keys }: { readonly ledger: SessionWriter; readonly keys: SagaKeys },
   id: string,

@@ -1,23 +1,30 @@
 /**
- * Sagas: steps in services that can't prepare, each with what undoes it. Either all steps are done in the end, or all that
- * may have been done are undone.
+ * Sagas: sequences of steps with compensations, for services that cannot prepare a transaction. Eventually either every
+ * step completes, or every step that may have taken effect is compensated.
  *
- *     start ──▶ running ──▶ done                    the log is in the store, each change of it durable before the next call
+ *     start ──▶ running ──▶ done
  *                  └──▶ compensating ──▶ compensated
  *                              └──▶ stuck ──(operator: retry, skip)──▶ …
  *
- * Promises: a saga whose start was acknowledged comes to an end, or is stuck and says so, as long as some process that has
- * defined it lives. Each step's beginning is durable before it is called, and its end before the next one is: a process
- * that dies is followed by another, which goes on from there. One process has a saga at a time; what a former one still
- * writes is refused, its steps' signals are aborted, and fences grow.
+ * Guarantees:
+ * - A saga whose start was acknowledged finishes or is reported as stuck, provided that a process that defines its type
+ *   is running.
+ * - The start of each step is durable in the store before the step is called, and its result before the next step is
+ *   called. If the owner crashes, another process resumes from that point.
+ * - A saga has one owner at a time. A former owner's writes are rejected, its steps' signals are aborted, and each new
+ *   owner has a higher fencing token.
  *
- * Does not promise: isolation: others see what steps have done before the saga ends, and after it was undone. That a step
- * runs once: it has a key that stays the same, for the service to know it again (`../tcc/barrier.ts`). An order among
- * processes' clocks: a saga's time limit is counted by the clock of who has it.
+ * Not guaranteed:
+ * - Isolation. Other clients see the effects of steps before the saga finishes, even if they are later compensated.
+ * - Exactly-once execution. Each step has a stable idempotency key, with which the service can deduplicate calls
+ *   (`../tcc/barrier.ts`).
+ * - Agreement between clocks. A saga's timeout is measured on its current owner's clock.
  *
- *     plan.ts ─── transitions.ts (pure) ─── record.ts          what, what next, the log
- *     sagas.ts ── saga-runner.ts ── run.ts ── attempt.ts              defined, claimed, gone on with, called
- *     handle.ts, operations.ts                                 seen from elsewhere; what operators do
+ * Files:
+ *
+ *     plan.ts, transitions.ts, record.ts    the plan, the pure state machine and the stored record
+ *     saga-runner.ts, run.ts, attempt.ts    claiming sagas, executing one saga and calling one step
+ *     handle.ts, operations.ts              access from other processes, and operator actions
  */
 
 import { checkOptions, invalidArgument, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
@@ -65,14 +72,14 @@ export interface StartSagaOptions extends CallOptions {
 
 const START: Spec<StartSagaOptions> = { ...is.CALL, id: identifier };
 
-/** A lease must not end while a write that hangs on it is under way. */
+/** Extra lease lifetime, so that a lease does not expire while a write that uses it is in flight. */
 const LEASE_MARGIN_MS = 60_000;
 const DAY_MS = 86_400_000;
 const DEFAULT_CONCURRENCY = 100;
-/** Of a saga's input, as JSON. */
+/** Maximum size of a saga's input as JSON. */
 const MAX_INPUT_BYTES = MAX_RECORD_BYTES / 2;
 
-/** What all definitions of one program share. */
+/** Dependencies shared by all saga types of a client. */
 export interface SagaParts {
   readonly store: Store;
   readonly ledger: SessionWriter;
@@ -93,7 +100,7 @@ export class SagaType<Input, Outputs> {
   protected readonly keys: SagaKeys;
   readonly #store: Store;
 
-  /** @internal `q.sagas` makes them. @throws QuorateError `INVALID_ARGUMENT` */
+  /** @internal Created by `q.sagas`. @throws QuorateError `INVALID_ARGUMENT` */
   constructor(parts: SagaParts, name: string, kind: string) {
     this.name = name;
     this.parts = parts;
@@ -124,6 +131,7 @@ export class SagaType<Input, Outputs> {
     return createUnowned({ ledger: this.parts.ledger, keys: this.keys }, id, record);
   }
 
+  /** Returns the initial record of a new saga. */
   protected fresh(input: Input): SagaRecord {
     const at = this.#store.clock.wallClock();
     return {
@@ -141,7 +149,9 @@ export class SagaType<Input, Outputs> {
   }
 }
 
-/** As others will read it. @throws QuorateError `INVALID_ARGUMENT` */
+/**
+ * Returns the input after a JSON round trip, as other processes will read it. @throws QuorateError `INVALID_ARGUMENT`
+ */
 function asJson(input: unknown): unknown {
   const text = stringifyExact(input ?? null, "saga.start", "input");
   const { length } = byteStringOfText(text);
@@ -158,7 +168,7 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
   readonly #plan: SagaPlan<Input, Outputs>;
   readonly #runner: SagaRunner;
 
-  /** @internal `q.sagas.define()` makes them. @throws QuorateError `INVALID_ARGUMENT` */
+  /** @internal Use `q.sagas.define()`. @throws QuorateError `INVALID_ARGUMENT` */
   constructor(
     parts: SagaParts,
     name: string,
@@ -232,7 +242,7 @@ export class Sagas {
   readonly #parts: SagaParts;
   readonly #kind: string;
 
-  /** @internal `q.sagas` and `q.tcc` are such. */
+  /** @internal Use `q.sagas`. `q.tcc` wraps a second instance. */
   constructor(sessions: SessionSource, kind = "saga") {
     const { store } = sessions;
     this.#kind = kind;

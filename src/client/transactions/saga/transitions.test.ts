@@ -19,21 +19,21 @@ const INITIAL_RECORD: SagaRecord = {
 
 type Plan = Pick<SagaPlan<unknown, unknown>, "stages">;
 
-/** A record, and what the process that has the saga has under way. */
+/** A saga's record, with the attempts and retry backoffs in progress at its owner. */
 interface ModelState {
   readonly record: SagaRecord;
   readonly attempts: readonly AttemptStart[];
   readonly pauses: readonly AttemptStart[];
 }
 
-/** Everything that may happen at a place, as `run.ts` would carry it out. */
+/** Yields every successor of a state, applying inputs as `run.ts` does. */
 function* successors(
   plan: Plan,
   node: ModelState,
 ): Generator<{ readonly description: string; readonly node: ModelState }> {
   const { record, attempts, pauses } = node;
   const nothing = { attempts: [], pauses: [] };
-  /** The process records what happened, gives the saga up, and another one takes it over. */
+  /** The owner records the input and releases the saga, and another process takes it over. */
   const afterHandover = (input: SagaInput): ModelState => {
     const { record: left, attempts: started } = after(input, nothing, record, true);
     assert.equal(started.length, 0, "an owner that is releasing the saga started an attempt");
@@ -74,7 +74,7 @@ function* successors(
   yield { description: "cancelled", node: after({ type: "cancelled", reason: "c" }, { attempts, pauses }) };
 }
 
-/** What must be true wherever a saga can get to. */
+/** Asserts the invariants that must hold in every reachable state. */
 function check(plan: Plan, { record, attempts, pauses }: ModelState, trace: string): void {
   const { steps, state } = record;
   const defined = plan.stages.flatMap((stage) => stage.steps.map((step) => ({ ...step, forward: stage.forward })));
@@ -126,7 +126,7 @@ function check(plan: Plan, { record, attempts, pauses }: ModelState, trace: stri
   }
 }
 
-/** Every place that can be reached. */
+/** Checks every reachable state. Returns the number of terminal states for each saga state. */
 function explore(plan: Plan): Map<string, number> {
   const ends = new Map<string, number>();
   const first = transition(
@@ -159,7 +159,7 @@ const run = (): number => 1;
 const twice = { attempts: 2 };
 const undone = { run, compensate: run, retry: twice, compensateRetry: twice };
 
-test("wherever failures, deaths and cancellations lead, all is done in the end, or undone, or stuck", () => {
+test("a saga ends done, compensated or stuck under every sequence of failures, crashes and cancellations", () => {
   const plan = saga<number>()
     .step("a", undone)
     .parallel({ b: undone, c: { run, retry: twice } })
@@ -169,7 +169,7 @@ test("wherever failures, deaths and cancellations lead, all is done in the end, 
   assert.deepEqual([...ends.keys()].sort(), ["compensated", "done", "stuck"]);
 });
 
-test("a stage of three behind another, and two behind the pivot", () => {
+test("the invariants hold with three parallel steps before the pivot and two after it", () => {
   const once = { run, compensate: run, retry: { attempts: 1 }, compensateRetry: { attempts: 1 } };
   const plan = saga<number>()
     .step("a", once)

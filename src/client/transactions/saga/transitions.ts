@@ -1,15 +1,16 @@
 /**
- * What a saga does next, as a pure function: a record and what happened give the record to be written, and what may be
- * begun once it is durable.
+ * The saga state machine. A pure function takes a record and an input, and returns the record to write and the attempts
+ * to start once it is durable.
  *
  *     running ──(all steps done)──────────────────────────▶ done
- *        │ a step failed for good, cancelled, out of time
+ *        │ a step failed permanently, cancellation or timeout
  *        ├──(before the pivot)──▶ compensating ──(all undone)──▶ compensated
- *        │                             │ a compensation failed for good
- *        └──(behind the pivot)─────────┴──▶ stuck ──(an operator's retry or skip)──▶ as before
+ *        │                             │ a compensation failed permanently
+ *        └──(after the pivot)──────────┴──▶ stuck ──(an operator's retry or skip)──▶ previous state
  *
- * A step is compensated if it may have been done: it answered, or failed with an answer that may be lost, or was under
- * way when its process died. Compensation waits until nothing runs that this process has begun.
+ * Cancellation and timeouts are ignored after the pivot. A step is compensated if it may have taken effect: it
+ * succeeded, failed with an unknown outcome, or was in flight when its process crashed. Compensation waits until all
+ * attempts that this process started have ended.
  */
 import { unreachable } from "../../../errors.ts";
 import type { SagaPlan, Stage, Step } from "./plan.ts";
@@ -17,19 +18,19 @@ import { isInProgress, type SagaEvent, type SagaRecord, type StepRecord, withEve
 
 export type StepKind = "run" | "compensate";
 
-/** One attempt that is to be begun. */
+/** An attempt to start. */
 export interface AttemptStart {
   readonly step: string;
   readonly kind: StepKind;
   readonly attempt: number;
 }
 
-/** What happened. */
+/** An input of the saga state machine. */
 export type SagaInput =
-  /** A process has the saga from now on: whatever was under way is tried again. */
+  /** A process has become the saga's owner. Attempts that were in flight are retried. */
   | { readonly type: "owned"; readonly takenOver: boolean }
   | { readonly type: "done"; readonly step: string; readonly kind: StepKind; readonly output: unknown }
-  /** `final`: no use in trying again. `clean`: nothing was done, in this attempt. */
+  /** An attempt failed. `final` means that it must not be retried, and `clean` that this attempt had no effect. */
   | {
       readonly type: "failed";
       readonly step: string;
@@ -38,27 +39,30 @@ export type SagaInput =
       readonly final: boolean;
       readonly clean: boolean;
     }
-  /** The pause before another attempt is over. */
+  /** The backoff before a retry has elapsed. */
   | { readonly type: "due"; readonly step: string; readonly kind: StepKind }
-  /** Somebody wants it undone, or its time is over. */
+  /** Cancellation was requested, or the saga timed out. */
   | { readonly type: "cancelled"; readonly reason: string };
 
 export interface TransitionResult {
   readonly record: SagaRecord;
   readonly begin: readonly AttemptStart[];
-  /** What is to be tried again after a pause: the attempt that failed. */
+  /** The failed attempt to retry after a backoff, or null. */
   readonly retryAfterBackoff: AttemptStart | null;
 }
 
 type Plan = Pick<SagaPlan<unknown, unknown>, "stages">;
 
-/** Where and when something happens. */
+/** The time and the owner's local state when an input is applied. */
 export interface TransitionContext {
-  /** ms of Unix time. */
+  /** Unix time in milliseconds. */
   readonly at: number;
-  /** Attempts and pauses under way in this process, without the one that this happening ends. */
+  /** The number of running attempts and retry timers in this process, excluding the one that this input ends. */
   readonly busy: number;
-  /** It gives the saga up: what happened is recorded, and whoever has it next begins what comes of it. */
+  /**
+   * True if the process is releasing the saga. The input is recorded, but the next owner starts the attempts that
+   * follow.
+   */
   readonly leaving: boolean;
 }
 
@@ -73,12 +77,12 @@ export function transition(
   return builder;
 }
 
-/** Whether a step behind the pivot was begun. */
+/** Returns true if a step after the pivot has started. */
 export function isPastPivot({ stages }: Plan, { steps }: SagaRecord): boolean {
   return stages.some((stage) => stage.forward && stage.steps.some(({ name }) => steps[name] !== undefined));
 }
 
-/** What the steps have returned so far, of those that return something. */
+/** Returns the outputs of the completed steps by name, omitting steps that returned undefined. */
 export function outputsOf({ steps }: SagaRecord): Readonly<Record<string, unknown>> {
   return Object.fromEntries(
     Object.entries(steps).flatMap(([name, { run, output }]) =>
@@ -132,10 +136,10 @@ class TransitionBuilder implements TransitionResult {
     if (!this.#leaving) this.#advance();
   }
 
-  /** Begins what this record says is to be done now, if it is not begun. */
+  /** Starts the steps or compensations that are due and have not started yet, or ends the saga. */
   #advance(): void {
     if (this.record.state === "running") this.#forward();
-    // What runs may still do something that is to be undone.
+    // Wait for the running attempts first, because they may still have effects that need compensation.
     if (this.record.state === "compensating" && this.#busy === 0 && this.begin.length === 0) this.#backward();
   }
 
@@ -177,7 +181,7 @@ class TransitionBuilder implements TransitionResult {
     });
   }
 
-  /** Nothing of it runs any more: what was begun is begun again. */
+  /** Retries the attempts that the previous owner left in flight, unless their attempt limit is reached. */
   #resume(): void {
     for (const { name, attempts, compensateAttempts } of this.#plan.stages.flatMap(({ steps }) => steps)) {
       const step = this.#stepRecord(name);
@@ -185,7 +189,7 @@ class TransitionBuilder implements TransitionResult {
       if (this.record.state === "running" && step.run === "begun")
         this.#tryOrFail(name, "run", step.attempts, attempts);
       if (this.record.state === "compensating") {
-        // It may have been done: that is what compensations are for.
+        // The interrupted step may have taken effect, so mark it as failed, which gets it compensated.
         if (step.run === "begun") this.#set(name, { ...step, run: "failed", reason: step.reason ?? "interrupted" });
         if (step.undo === "begun") this.#tryOrFail(name, "compensate", step.undoAttempts ?? 0, compensateAttempts);
       }
@@ -219,7 +223,8 @@ class TransitionBuilder implements TransitionResult {
     const isStillNeeded = this.record.state === (kind === "run" ? "running" : "compensating");
     const maxAttempts = kind === "run" ? definition.attempts : definition.compensateAttempts;
     if (final || !isStillNeeded || attempt >= maxAttempts) {
-      // An attempt before may have been done, and its answer lost.
+      // Only a first attempt proves that the step had no effect. An earlier attempt may have succeeded and lost its
+      // response.
       return this.#fail(name, kind, reason, clean && attempt === 1);
     }
     this.#set(name, { ...step, reason });

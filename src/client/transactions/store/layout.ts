@@ -1,14 +1,15 @@
 /**
- * Keys of a store that takes part in transactions, beside the keys themselves:
+ * The lock and record keys of a store that participates in transactions:
  *
- *     txn/branch/<name>       a prepared branch: what it writes, and what it has locked
- *     txn/write/<key>         the key is going to be changed by the transaction that the value names; nobody else may
- *                             read or change it meanwhile
- *     txn/read/<key>//<name>  the key was read, and must not be changed before that transaction is over
- *     txn/range/<name>        the same for ranges
+ *     txn/branch/<name>       a prepared branch: its buffered writes and the keys that it has locked
+ *     txn/write/<key>         a write lock, whose value names the transaction; no other transaction may read or
+ *                             change the key
+ *     txn/read/<key>//<name>  a read lock; no other transaction may change the key
+ *     txn/range/<name>        read locks on ranges
  *     txn/3pc/<name>          the record of a three-phase transaction
  *
- * Those of prepared branches stay until they are ended; what a branch locks before that hangs on a lease of its own.
+ * The keys of a prepared branch remain until it commits or aborts. Locks taken before prepare are attached to the
+ * branch's own lease.
  */
 
 import type { ByteString, KeyValue, LeaseId } from "../../../shared/wire/kv.ts";
@@ -17,7 +18,7 @@ import { NO_END, prefixRange } from "../../kv/requests.ts";
 import { malformed } from "../errors.ts";
 import type { TransactionName } from "../participant.ts";
 
-/** Below which all keys of transactions are. Programs can't change them in a transaction. */
+/** The prefix of all lock and record keys. A transaction cannot write to application keys with this prefix. */
 export const RESERVED: ByteString = "txn/";
 export const BRANCHES: ByteString = "txn/branch/";
 const WRITES: ByteString = "txn/write/";
@@ -25,10 +26,10 @@ const READS: ByteString = "txn/read/";
 export const RANGES: ByteString = "txn/range/";
 export const RECORDS: ByteString = "txn/3pc/";
 
-/** A write that is kept back; null: the key is deleted. */
+/** A buffered write. Null means that the key is deleted. */
 export type BufferedWrite = { readonly value: ByteString; readonly lease: LeaseId } | null;
 
-/** What was locked and is written, by key. */
+/** The buffered writes and read locks of a prepared branch. */
 export interface BranchRecord {
   readonly writes: ReadonlyMap<ByteString, BufferedWrite>;
   readonly reads: readonly ByteString[];
@@ -58,7 +59,7 @@ export function readLock(key: ByteString, name: TransactionName): ByteString {
   return `${READS}${key}//${name}`;
 }
 
-/** All read locks of a key but one transaction's. */
+/** Returns the ranges that cover all read locks on a key, except that of the named transaction. */
 export function othersReadLocks(key: ByteString, name: TransactionName): readonly KeyRange[] {
   const { key: from, rangeEnd } = prefixRange(`${READS}${key}//`);
   const ownLock = readLock(key, name);
@@ -72,7 +73,7 @@ export function rangeLock(name: TransactionName): ByteString {
   return `${RANGES}${name}`;
 }
 
-/** Byte strings have a character for each byte, so that what JSON says of them is bytes again. */
+/** Encodes a branch as JSON. Byte strings have one character per byte, so the JSON text is also a valid byte string. */
 export function encodeBranch({ writes, reads, hasRanges }: BranchRecord): ByteString {
   const changes = [...writes].map(([key, write]) => (write === null ? [key] : [key, write.value, `${write.lease}`]));
   return JSON.stringify({ writes: changes, reads, hasRanges });

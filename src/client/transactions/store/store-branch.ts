@@ -1,17 +1,17 @@
 /**
- * A transaction's share in a store.
+ * A transaction's branch in a key-value store.
  *
- *     work     reads: at the present, together with all that was read before; writes are kept back
- *              (pessimistic: what is read or written is locked at once, on a lease)
- *     prepare  one etcd transaction: nothing that was read has changed, nobody has locked any of it
- *              ─▶ locks and the branch's record are there to stay
- *     commit   one etcd transaction: the record is still there ─▶ all writes made, all locks gone
+ *     work     each read returns current data and revalidates the earlier reads; writes are buffered
+ *              (pessimistic: a key is locked, under a lease, as soon as it is read or written)
+ *     prepare  one etcd transaction: if no key that was read has changed and no conflicting lock exists
+ *              ─▶ write the locks and the branch record, without a lease
+ *     commit   one etcd transaction: if the record still exists ─▶ apply all writes and delete all locks
  *
- * Optimistic work holds nothing and waits for nobody when it prepares, so that it can't be part of a deadlock; a
- * pessimistic one waits for locks for a limited time.
+ * An optimistic branch holds no locks during its work and does not wait during prepare, so it cannot deadlock. A
+ * pessimistic branch waits for locks up to a timeout.
  *
- * Everything that was read is locked from prepare on, also of a branch that writes nothing: else two transactions over
- * two stores could each read what the other one writes, and both commit (write skew).
+ * From prepare onwards, every key that was read is locked, even in a branch that writes nothing. Otherwise two
+ * transactions across two stores could each read a key that the other writes, and both commit (write skew).
  */
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -52,15 +52,18 @@ import {
 } from "./layout.ts";
 import { validateReads } from "./validate-reads.ts";
 
-/** How long a pessimistic transaction waits for a lock, unless told otherwise, ms. */
+/** The default time that a pessimistic transaction waits for a lock. */
 const DEFAULT_LOCK_TIMEOUT_MS = 5_000;
-/** What was read before is looked at again with each read, as long as the store takes so many comparisons. */
+/**
+ * Each read revalidates the earlier reads only up to this many keys, because the store limits the comparisons per
+ * request.
+ */
 const MAX_REVALIDATED_READS = 100;
-/** The lease of what is locked before it is prepared lives this much longer than the transaction may take, ms. */
+/** The lease of the locks taken before prepare outlasts the transaction's timeout by this margin. */
 const LEASE_MARGIN_MS = 10_000;
 const MAX_LEASE_MS = 3_600_000;
 
-/** How a read or a write takes its locks; null: when the transaction is prepared. */
+/** Settings of pessimistic locking. Null in place of this object means optimistic: locks are taken only at prepare. */
 export interface Locking {
   readonly timeoutMs: number;
 }
@@ -70,11 +73,11 @@ export function lockingOf(locking: "optimistic" | "pessimistic", timeoutMs?: num
   return { timeoutMs: timeoutMs ?? DEFAULT_LOCK_TIMEOUT_MS };
 }
 
-/** What a lock is for, in requests. */
+/** The comparisons and operations of one read or lock acquisition. */
 interface KeyAccess {
   readonly compare: readonly Compare[];
   readonly success: readonly RequestOp[];
-  /** Keys of locks that may be in the way. */
+  /** The key ranges in which conflicting locks may exist. */
   readonly locks: readonly KeyRange[];
   readonly description: string;
 }
@@ -85,18 +88,21 @@ export class StoreBranch implements Branch<StoreBranch> {
   readonly #name: TransactionName;
   readonly #ctx: OperationContext;
   readonly #endsAt: number;
-  /** What was read, by the revision that made it; 0: there was none. */
+  /** The mod revision of each key that was read, or 0 if the key did not exist. */
   readonly #reads = new Map<ByteString, number>();
   readonly #ranges: { readonly range: KeyRange; readonly revision: number }[] = [];
   readonly #writes = new Map<ByteString, BufferedWrite>();
-  /** Locks that it holds already, by the revision at which they were created. */
+  /** The locks that this branch holds, with the revision at which each was created. */
   readonly #held = new Map<ByteString, number>();
   #lease: Promise<LeaseId> | null = null;
-  /** How many answers what was read came with. */
+  /** The number of reads sent to the store that have succeeded. */
   #readCount = 0;
-  /** No more locks are taken. */
+  /** Set at prepare, commit or rollback. No more locks may be taken afterwards. */
   #isWorkFinished = false;
-  /** Others' locks of ranges were looked at up to this revision, and are not in the way; 0: not looked at. */
+  /**
+   * The revision up to which other transactions' range locks are known not to conflict, or 0 if they were never
+   * checked.
+   */
   #rangeLocksCheckedRevision = 0;
 
   constructor(participant: string, store: Store, name: TransactionName, { signal, timeoutMs }: CallOptions) {
@@ -213,7 +219,7 @@ export class StoreBranch implements Branch<StoreBranch> {
       write === null ? deleteOp(key) : putOp(key, write.value, write.lease),
     );
     if (writes.length > 0) await this.#transact([...writes, ...locked], ctx);
-    // What came with one answer was so at one moment.
+    // A single read is already a consistent snapshot, so only multiple reads need validation.
     else if (this.#readCount > 1) await this.#validateReadOnly(ctx);
     void this.#release();
   }
@@ -224,7 +230,10 @@ export class StoreBranch implements Branch<StoreBranch> {
     await this.#release();
   }
 
-  /** Of a branch that writes nothing: all that it has read was so at one moment. */
+  /**
+   * Verifies that all reads of a read-only branch are consistent at one revision. Waits while any of the keys is
+   * write-locked.
+   */
   async #validateReadOnly(ctx: OperationContext): Promise<void> {
     const backoff = new Backoff(this.#store.random, 4, 100);
     const ranges = this.#ranges.map(({ range }) => range);
@@ -240,7 +249,10 @@ export class StoreBranch implements Branch<StoreBranch> {
     }
   }
 
-  /** All that was read is as it was, all that is written is free, and what is held still is: then `success`. */
+  /**
+   * Executes `success` if all reads are unchanged, no conflicting locks exist, and the branch still holds its own
+   * locks.
+   */
   async #transact(
     success: readonly RequestOp[],
     ctx: OperationContext,
@@ -265,7 +277,7 @@ export class StoreBranch implements Branch<StoreBranch> {
       const request = { compare, success, failure: [getOp(key, { rangeEnd })] };
       let result: TxnResult & { readonly header: { readonly revision: number } };
       try {
-        // Not raced with the wait: a write that has left is told as such.
+        // Not wrapped in `ctx.race`, so that a write that was already sent is reported as having an unknown outcome.
         result = await this.#store.txn(request, ctx.callOptions());
       } catch (error) {
         throw hasCode(error, "TOO_MANY_OPS") ? this.#tooLarge(compare.length, error) : error;
@@ -278,8 +290,8 @@ export class StoreBranch implements Branch<StoreBranch> {
   }
 
   /**
-   * Reads at the present, if all that was read before is as it was; waits for others' locks that are in the way. With a
-   * lock, takes that at the same moment.
+   * Performs a read or lock acquisition at the current revision, provided that the earlier reads are unchanged. Waits
+   * for conflicting locks of other transactions. If `lock` is given, acquires it atomically with the read.
    */
   async #access(
     access: KeyAccess,
@@ -333,7 +345,11 @@ export class StoreBranch implements Branch<StoreBranch> {
     }
   }
 
-  /** Whether others' locks of ranges leave alone what is written; then they are not asked about again. */
+  /**
+   * Checks other transactions' range locks against the written keys. If none conflicts, records `revision` so that
+   * these locks are not checked again. Returns true if there are newly checked locks and none conflicts, so a retry may
+   * succeed.
+   */
   #checkRangeLocks(locks: readonly KeyValue[], revision: number, extraLock: ByteString | null = null): boolean {
     const others = locks.filter(({ key }) => key !== rangeLock(this.#name)).flatMap((kv) => decodeRanges(kv));
     const keys = [...this.#writes.keys(), ...(extraLock === null ? [] : [extraLock.slice(writeLock("").length)])];
@@ -353,13 +369,13 @@ export class StoreBranch implements Branch<StoreBranch> {
     return comparison(key, { modRevision: this.#rangeLocksCheckedRevision + 1 }, "<", rangeEnd);
   }
 
-  /** Nobody else is going to change it. */
+  /** Returns comparisons that hold if no other transaction has a write lock in the range. */
   #noWriteLocks(range: KeyRange): Compare[] {
     const { key, rangeEnd } = writeLocks(range);
     const ownLocks = [...this.#held.keys()].filter((lock) => isWithin({ key, rangeEnd }, lock)).sort();
     if (ownLocks.length === 0) return [isAbsent(key, rangeEnd)];
     if (rangeEnd === "") return [];
-    // The gaps between one's own.
+    // Check the gaps between this branch's own locks.
     const gaps: Compare[] = [];
     let from = key;
     for (const lock of ownLocks) {
@@ -370,7 +386,7 @@ export class StoreBranch implements Branch<StoreBranch> {
     return gaps;
   }
 
-  /** Nobody else has read it for good, or is going to change it. */
+  /** Returns comparisons that hold if no other transaction has a read or write lock on the key. */
   #noLocks(key: ByteString): Compare[] {
     const readers = this.#held.has(readLock(key, this.#name))
       ? othersReadLocks(key, this.#name)
@@ -401,9 +417,12 @@ export class StoreBranch implements Branch<StoreBranch> {
     }
   }
 
-  /** Of locks before they are prepared: longer than the transaction may take, so that it need not be kept alive. */
+  /**
+   * Returns the lease for locks taken before prepare. It outlasts the transaction's timeout, so it needs no
+   * keep-alives.
+   */
   #getLease(): Promise<LeaseId> {
-    // Nobody would give back what work that was not waited for takes now.
+    // A call that the application did not await can arrive here late, and a lock that it took would not be released.
     if (this.#isWorkFinished) throw transactionEnded();
     this.#lease ??= (async () => {
       const remainingMs = Math.max(0, this.#endsAt - this.#store.clock.now()) + LEASE_MARGIN_MS;
@@ -412,7 +431,9 @@ export class StoreBranch implements Branch<StoreBranch> {
     return this.#lease;
   }
 
-  /** Locks that are not there to stay. Never throws: the lease ends by itself. */
+  /**
+   * Releases the locks taken before prepare by revoking their lease. Never throws, because the lease expires anyway.
+   */
   async #release(): Promise<void> {
     const lease = this.#lease;
     if (lease === null) return;
@@ -448,7 +469,10 @@ export class StoreBranch implements Branch<StoreBranch> {
   }
 }
 
-/** What a key will be, as far as that can be said before it is: of no revision. */
+/**
+ * Returns the key-value pair that a buffered write will produce, or null for a delete. Its revisions are 0 until the
+ * commit.
+ */
 function kvOf(key: ByteString, write: BufferedWrite): KeyValue | null {
   if (write === null) return null;
   return { key, value: write.value, lease: write.lease, createRevision: 0, modRevision: 0, version: 0 };

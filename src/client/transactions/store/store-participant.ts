@@ -1,9 +1,8 @@
 /**
- * Keys and values as a participant of transactions: any store of Quorate or etcd, the coordinator's own or another
- * cluster's.
+ * A transaction participant for the key-value store of a Quorate or etcd cluster, either the coordinator's or another.
  *
- * What is promised and what not is in `docs/guide/transactions.md`; how, in `store-branch.ts`; with which keys, in
- * `layout.ts`.
+ * `docs/guide/transactions.md` lists the guarantees, `store-branch.ts` describes the protocol, and `layout.ts` the
+ * keys.
  */
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
@@ -18,7 +17,7 @@ import { BRANCHES, type BranchRecord, branchKey, decodeBranch, rangeLock, readLo
 import { StoreBranch } from "./store-branch.ts";
 import { StoreRecords } from "./store-records.ts";
 
-/** Keys and values of a store, as a participant. Made by `storeParticipant`. */
+/** A key-value store as a transaction participant. Created by `storeParticipant`. */
 export class StoreParticipant implements Participant<StoreBranch> {
   readonly name: string;
   readonly store: Store;
@@ -42,7 +41,7 @@ export class StoreParticipant implements Participant<StoreBranch> {
       if (kv === null) return;
       const record = decodeBranch(kv);
       const writes = [...record.writes].map(([key, write]) =>
-        // A key of a lease that has ended is gone with it.
+        // If the key's lease has expired, delete the key, as the expiry would have done.
         write === null || expiredLeases.has(write.lease) ? deleteOp(key) : putOp(key, write.value, write.lease),
       );
       try {
@@ -78,7 +77,7 @@ export class StoreParticipant implements Participant<StoreBranch> {
     return kvs[0] ?? null;
   }
 
-  /** Once, however often: only as long as the record is there. */
+  /** Executes `success` only if the branch record still exists, which makes commit and abort idempotent. */
   async #end(
     transaction: TransactionName,
     { createRevision }: KeyValue,
@@ -121,7 +120,7 @@ export function storeParticipant(name: string, kv: { readonly store: Store }): P
   return new StoreParticipant(name, kv.store);
 }
 
-/** All that a branch has locked, and its record. */
+/** Returns the operations that delete a branch's locks and its record. */
 function releaseOps(transaction: TransactionName, { writes, reads, hasRanges }: BranchRecord): readonly RequestOp[] {
   return [
     ...[...writes.keys()].map((key) => deleteOp(writeLock(key))),

@@ -1,4 +1,4 @@
-/** Keys and values within a transaction over several participants: typed, and of a namespace, as `Kv` is. */
+/** Key-value access within a distributed transaction, with the same codecs and namespaces as `Kv`. */
 
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
@@ -39,7 +39,7 @@ export class TransactionKv<In, Out> {
   readonly #calls: InFlightCalls;
   readonly #locking: Locking | null;
 
-  /** @internal `tx.on(kv)` makes them. @throws QuorateError `INVALID_ARGUMENT` */
+  /** @internal Use `tx.on(kv)`. @throws QuorateError `INVALID_ARGUMENT` */
   constructor(
     branch: Promise<StoreBranch>,
     scope: Scope<In, Out>,

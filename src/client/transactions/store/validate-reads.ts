@@ -1,9 +1,9 @@
 /**
- * Whether all that a transaction has read is so at one moment: of one that writes nothing, and takes part alone, nobody
- * else compares anything.
+ * Validates that all reads of a transaction are consistent at one revision. A read-only transaction with a single
+ * participant needs this, because it has no prepare or write that would compare the revisions.
  *
- * It is read once more, without values, at one revision. So are the locks of writers: who has locked a key may have
- * committed in another store already, and there others have read it.
+ * The keys are read again, without values, at a single revision. The write locks are read too: a transaction that has
+ * locked a key may already have committed in another store, where other clients may have seen its writes.
  */
 
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
@@ -13,10 +13,10 @@ import type { KeyRange } from "../../kv/list-and-watch.ts";
 import { getOp, prefixRange, rangeAt } from "../../kv/requests.ts";
 import { writeLock, writeLocks } from "./layout.ts";
 
-/** `locked`: as it was, and some of it is about to be changed, or not. */
+/** `locked` means that the reads are unchanged, but another transaction holds a write lock on one of the keys. */
 export type ReadValidation = "as read" | "changed" | "locked";
 
-/** @param reads what was read, ranges included, by the revision that made it; 0: there was none */
+/** @param reads the mod revision of each key that was read, including keys in ranges; 0 if the key did not exist */
 export async function validateReads(
   store: Store,
   reads: ReadonlyMap<ByteString, number>,

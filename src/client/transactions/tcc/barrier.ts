@@ -1,19 +1,22 @@
 /**
- * What keeps a service right when calls come twice, too late, or in the wrong order: a row for each call, written in the
- * transaction in which the service does what the call asks for.
+ * An idempotency barrier protects a service from duplicate, late and reordered calls. It writes one row per call, in
+ * the same local transaction as the call's work.
  *
- *     try, run           own row there? ─ of a try ──▶ duplicate: the first answer again
- *                                       ─ of a cancel ▶ refused: it would hang for ever
- *     cancel, compensate try's row not there? ─▶ empty: nothing to undo; the row is put in the try's place
- *                        own row there? ─▶ duplicate
- *     confirm            own row there? ─▶ duplicate
+ *     try, run            own row exists, written by a try ─────▶ duplicate: return the stored result
+ *                         own row exists, written by a cancel ──▶ refused: it would never be cancelled
+ *     cancel, compensate  the try's row is missing ─────────────▶ empty: nothing to undo; insert the try's row
+ *                         own row exists ───────────────────────▶ duplicate
+ *     confirm             own row exists ───────────────────────▶ duplicate
  *
- * Promises: each call takes effect at most once; what was cancelled before it was tried is never tried; who cancels what
- * was not tried is told so. Rows are kept for a time: longer than a saga goes on trying.
+ * Guarantees: each call takes effect at most once, a try that arrives after its cancel never runs, and a cancel without
+ * a try is reported as `empty`. Rows are retained for a limited time, which must exceed the time for which a saga
+ * retries.
  *
- * A call is known by its key, which sagas and TCC give to each step: `<kind>/<type>/<id>/<step>/<operation>`.
+ * A call is identified by the idempotency key that sagas and TCC pass to each step:
+ * `<kind>/<type>/<id>/<step>/<operation>`.
  *
- * Source: the three faults of TCC as Seata and DTM describe them; the row in the try's place is DTM's.
+ * Source: the three TCC anomalies as Seata and DTM describe them. Inserting the try's row on a cancel is DTM's
+ * technique.
  */
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -50,14 +53,14 @@ export interface CallBarrier<Tx> {
   once<T>(key: string, work: (tx: Tx) => Promise<T> | T): Promise<BarrierResult<T>>;
 }
 
-/** What a call does, by the last part of its key. */
+/** The operation of a call, which is the last segment of its key. */
 export type CallOperation = "run" | "compensate" | "try" | "confirm" | "cancel";
 
-/** A key taken apart. */
+/** A parsed idempotency key. */
 export interface ParsedCallKey {
   readonly branch: string;
   readonly operation: CallOperation;
-  /** What it undoes; null: it undoes nothing. */
+  /** The operation that this one undoes, or null. */
   readonly undoes: CallOperation | null;
 }
 
@@ -68,7 +71,7 @@ const UNDOES: Readonly<Record<CallOperation, CallOperation | null>> = {
   confirm: null,
   cancel: "try",
 };
-/** Rows have room for so many characters of a branch; an id of 60 Chinese characters gives more. */
+/** The width of a row's branch column. A percent-encoded ID can exceed it, for example with 60 Chinese characters. */
 const MAX_BRANCH_LENGTH = 500;
 const TRUNCATED_PREFIX_LENGTH = 400;
 
@@ -84,18 +87,21 @@ export async function parseCallKey(key: string): Promise<ParsedCallKey> {
   return { branch: await shortenBranch(key.slice(0, at)), operation: known, undoes: UNDOES[known] };
 }
 
-/** What is too long ends with its hash, behind a character that no key of a step has. */
+/**
+ * Truncates an overlong branch and appends "#" and its hash. Step keys never contain "#", so the result cannot collide
+ * with one.
+ */
 async function shortenBranch(branch: string): Promise<string> {
   if (branch.length <= MAX_BRANCH_LENGTH) return branch;
   return `${branch.slice(0, TRUNCATED_PREFIX_LENGTH)}#${await sha256(new TextEncoder().encode(branch))}`;
 }
 
-/** For a try that comes after its cancel. */
+/** The error for a try that arrives after its cancel. */
 export function cancelledBefore({ branch, operation }: ParsedCallKey): QuorateError {
   return refused(`${operation} of ${branch} arrived after its compensation, so it was rejected and had no effect`);
 }
 
-/** For a row that a barrier did not write. */
+/** The error for a row that was not written by a barrier. */
 export function malformedRow(key: string, found: unknown): QuorateError {
   return new QuorateError(
     "MALFORMED",

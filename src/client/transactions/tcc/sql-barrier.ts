@@ -1,6 +1,6 @@
 /**
- * A barrier for services with a database: a row is inserted in the transaction in which the service changes its tables.
- * The primary key decides who was first; who comes second waits for the first one's transaction to end.
+ * An idempotency barrier for services with an SQL database. It inserts a row in the same transaction as the service's
+ * own changes. The primary key orders concurrent calls: the second insert waits until the first transaction ends.
  */
 
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
@@ -102,7 +102,7 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
       return await transaction(async (tx): Promise<BarrierResult<T>> => {
         const insert = async (rowOperation: string): Promise<boolean> =>
           (await change(tx, statements.insert, [branch, rowOperation, operation, at])) === 1;
-        // The undone operation's row first: who does both waits here for the other.
+        // Insert the undone operation's row first, so that a concurrent try and cancel serialize on that row.
         const isEmpty = undoes !== null && (await insert(undoes));
         const isFirst = await insert(operation);
         if (isEmpty) return { did: "empty" };
@@ -136,9 +136,9 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
 }
 
 interface Row {
-  /** Which operation has inserted it: its own, or the one that undoes it. */
+  /** The operation that inserted the row: either the row's own operation, or the one that undoes it. */
   readonly cause: string;
-  /** JSON. */
+  /** The work's result as JSON, `PENDING` until there is one, or null if the work returned undefined. */
   readonly result: string | null;
 }
 

@@ -1,5 +1,6 @@
 /**
- * A barrier for services that keep what they change in a store: its rows are keys of the same transaction.
+ * An idempotency barrier for services that keep their data in the key-value store. Its rows are keys, written in the
+ * same transaction as the service's own changes.
  *
  *     barrier/<name>//<branch>/<operation>      {"by": …, "result": …}, on a lease of `keepMs`
  */
@@ -35,14 +36,14 @@ export interface StoreBarrier extends CallBarrier<Transaction<Encoded, string>> 
 }
 
 interface Row {
-  /** Which operation has put it: its own, or the one that undoes it. */
+  /** The operation that wrote the row: either the row's own operation, or the one that undoes it. */
   readonly by: string;
   readonly result?: unknown;
 }
 
 const WEEK_MS = 604_800_000;
 const LEASE_MARGIN_MS = 60_000;
-/** The default limit of a request. A larger result would fail the commit. */
+/** The store's default request size limit. A larger result would make the commit fail. */
 const MAX_RESULT_BYTES = 1.5 * 1024 * 1024;
 
 /**
@@ -110,7 +111,7 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
         return await attempt();
       } catch (error) {
         if (!hasCode(error, "LEASE_NOT_FOUND")) throw error;
-        // Its rows' lease may have gone before its time, as when the store was restored from a backup.
+        // The rows' lease may have disappeared early, for example because the store was restored from a backup.
         retentionLeases.retire();
         return await attempt();
       }

@@ -1,15 +1,17 @@
 /**
- * Try, confirm, cancel: services that can reserve. All reserve; then either all confirm, or all cancel.
+ * Try-confirm-cancel (TCC) transactions, for services that support reservations. Every service makes a reservation, and
+ * then either all are confirmed or all are cancelled.
  *
  *     try a, try b ──all done──▶ pivot ──▶ confirm a, confirm b ──▶ done
- *            └─one refuses, fails, is cancelled──▶ cancel those that may have reserved ──▶ compensated
+ *            └─refusal, failure or cancellation──▶ cancel every service that may have reserved ──▶ compensated
  *
- * It is a saga (`../saga/`) of two stages, with the same log, take-over and operators. More isolation than a saga: what
- * is reserved is nobody else's, and not yet sold. Confirmations and cancellations are tried until they succeed, or are
- * stuck: a service that has reserved must be able to do either.
+ * A TCC transaction is a two-stage saga (`../saga/`), with the same record, takeover and operator actions. It gives
+ * more isolation than a plain saga, because a reserved resource is unavailable to others but not yet consumed. Confirm
+ * and cancel calls are retried until they succeed or the transaction becomes stuck, so a service that has made a
+ * reservation must be able to do either.
  *
- * The three faults of TCC are the service's to keep out, with a barrier (`barrier.ts`): a cancel without a try, a try
- * after its cancel, and calls that come twice.
+ * The service must use a barrier (`barrier.ts`) to handle the three TCC anomalies: a cancel without a try, a try after
+ * its cancel, and duplicate calls.
  */
 
 import { implementation, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
@@ -68,7 +70,7 @@ const CONFIRM = ".confirm";
 export class TccPlan<Input, Outputs> {
   readonly #services: ReadonlyMap<string, TccService<Input, unknown>>;
 
-  /** @internal `tcc()` makes the first. */
+  /** @internal Use `tcc()` to create an empty plan. */
   constructor(services: ReadonlyMap<string, TccService<Input, unknown>>) {
     this.#services = services;
   }
@@ -87,7 +89,7 @@ export class TccPlan<Input, Outputs> {
     return new TccPlan(new Map([...this.#services, [name, service as TccService<Input, unknown>]]));
   }
 
-  /** @internal The saga that it is. */
+  /** @internal Converts this plan to the equivalent saga plan. */
   asSaga(): SagaPlan<Input, Outputs> {
     if (this.#services.size === 0) throw invalidArgument("the TCC plan has no services: add at least one");
     const tries: Record<string, StepOptions<Input, unknown, unknown>> = {};
@@ -106,7 +108,7 @@ export class TccPlan<Input, Outputs> {
         run: async (input, context) => {
           const output = (context.outputs as Readonly<Record<string, unknown>>)[name] ?? null;
           await service.confirm(input, serviceContext({ ...context, output }, name, "confirm"));
-          // What a confirmation says is of no use to anybody.
+          // No later step needs the result of `confirm`, so it is not stored.
           return undefined;
         },
         retry: endRetry,
@@ -118,7 +120,10 @@ export class TccPlan<Input, Outputs> {
   }
 }
 
-/** A step's context as the service is to see it: a service is one branch, whatever it is told. */
+/**
+ * Returns the context to pass to a service. Its try, confirm and cancel calls share one branch and differ in the key's
+ * suffix.
+ */
 function serviceContext<Context extends StepContext<unknown>>(
   context: Context,
   name: string,
@@ -157,7 +162,7 @@ export function tcc<Input>(): TccPlan<Input, Readonly<Record<never, never>>> {
 export class Tcc {
   readonly #sagas: Sagas;
 
-  /** @internal `q.tcc` is one. */
+  /** @internal Use `q.tcc`. */
   constructor(sessions: SessionSource) {
     this.#sagas = new Sagas(sessions, "tcc");
   }

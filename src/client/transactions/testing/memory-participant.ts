@@ -1,6 +1,7 @@
 /**
- * A participant in the memory of a test: a map of texts, whose keys each transaction locks when it reads or writes them. It
- * keeps the contract of `participant.ts` to the letter, and fails to order. Any number of processes share one place.
+ * An in-memory participant for tests: a map of strings, in which a transaction locks each key that it reads or writes.
+ * It follows the contract in `participant.ts` exactly, and supports fault injection. Any number of simulated processes
+ * can share one `MemoryDatabase`.
  */
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -14,10 +15,13 @@ import type {
   TransactionRecords,
 } from "../participant.ts";
 
-/** What becomes of one call. `lost`: carried out, but the answer does not arrive; `late`: carried out only after it. */
+/**
+ * A fault to inject into one call. `refuse` fails it without executing it, and `lost` executes it but drops the
+ * response. `lateMs` reports a lost response, and executes the call after that delay.
+ */
 export type CallFault = "refuse" | "lost" | { readonly lateMs: number };
 
-/** A call of a participant: `prepare`, `commit`, … */
+/** The name of a participant call, such as `prepare` or `commit`. */
 export type CallName =
   | "begin"
   | "work"
@@ -31,27 +35,27 @@ export type CallName =
   | "delete"
   | "list";
 
-/** What a program writes and reads with. */
+/** The handle through which a transaction reads and writes. */
 export interface MemoryHandle {
   get(key: string): Promise<string | null>;
   set(key: string, value: string): Promise<void>;
 }
 
 interface BranchState {
-  /** Keys that it has read or written, which nobody else has meanwhile. */
+  /** The keys that the branch has read or written. The locks are exclusive. */
   readonly locked: Set<string>;
   readonly writes: Map<string, string>;
   prepared: boolean;
 }
 
-/** What is kept, whoever looks at it. */
+/** The data and transaction branches that all processes share. */
 export class MemoryDatabase {
   readonly name: string;
   readonly values: Map<string, string> = new Map();
   /** The records of three-phase commit. */
   readonly records: Map<TransactionName, string> = new Map();
   readonly #branches = new Map<TransactionName, BranchState>();
-  /** What was asked for, of all processes, in its order: `commit quorate-…`. */
+  /** The calls from all processes in order of arrival, such as `commit quorate-…`. */
   readonly log: string[] = [];
 
   constructor(name: string) {
@@ -74,7 +78,7 @@ export class MemoryDatabase {
     return this.#branches.has(name);
   }
 
-  /** @throws QuorateError `CONFLICT` if another one has it */
+  /** @throws QuorateError `CONFLICT` if another transaction holds the lock */
   lock(name: TransactionName, key: string): void {
     for (const [other, { locked }] of this.#branches) {
       if (other !== name && locked.has(key)) throw lockConflict(`${key} of ${this.name} is locked by ${other}`);
@@ -100,17 +104,17 @@ export class MemoryDatabase {
     this.#branches.delete(name);
   }
 
-  /** @param prepared only what was prepared, or only what was not */
+  /** Discards a branch, but only if its prepared state equals `prepared`. */
   undo(name: TransactionName, prepared: boolean): void {
     if (this.#branches.get(name)?.prepared === prepared) this.#branches.delete(name);
   }
 }
 
-/** One process's way to a place. */
+/** One process's client of a `MemoryDatabase`. */
 export class MemoryParticipant implements Participant<MemoryHandle> {
   readonly name: string;
   readonly database: MemoryDatabase;
-  /** Milliseconds that a call takes, there and back. */
+  /** The round-trip time of a call, in milliseconds. */
   latencyMs = 2;
   readonly records: TransactionRecords = {
     ready: () => Promise.resolve(),
@@ -138,17 +142,19 @@ export class MemoryParticipant implements Participant<MemoryHandle> {
     this.#clock = clock;
   }
 
-  /** What becomes of the next call of this kind; several in the order in which they are given. */
+  /**
+   * Injects a fault into the next call with this name. Several faults apply to successive calls, in the order given.
+   */
   injectFault(call: CallName, fault: CallFault): void {
     this.#faults.push({ call, fault });
   }
 
-  /** Its process is gone, and with it what it had not prepared. */
+  /** Simulates a crash of the process, which rolls back its unprepared branches. */
   crash(): void {
     for (const name of this.#startedBranches) this.database.undo(name, false);
   }
 
-  /** Whether calls come through at all. */
+  /** While true, calls fail with `UNAVAILABLE`. */
   set unreachable(unreachable: boolean) {
     this.#unreachable = unreachable;
   }
@@ -228,7 +234,7 @@ export class MemoryParticipant implements Participant<MemoryHandle> {
           try {
             run();
           } catch {
-            // It came too late, and nobody hears of it.
+            // The caller has already received an error, so the failure of the late call is ignored.
           }
         });
         return;

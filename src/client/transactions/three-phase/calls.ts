@@ -4,7 +4,7 @@ import type { Clock, Random } from "../../../environment.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 
-/** All that three-phase commit needs from its process. */
+/** The clock and random source that three-phase commit uses. */
 export interface Ports {
   readonly clock: Clock;
   readonly random: Random;

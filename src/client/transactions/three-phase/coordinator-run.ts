@@ -17,9 +17,11 @@ import { Driver } from "./driver.ts";
 import { noMajority } from "./errors.ts";
 import { RecordAccess } from "./records.ts";
 
-/** How long a pre-commit in flight may still take once the caller has given up. */
+/** How long to wait for an in-flight pre-commit after the caller has timed out or aborted. */
 const DECISION_GRACE_MS = 1_000;
-/** How long after the decision an unresponsive participant is left to recovery. */
+/**
+ * How long the coordinator keeps retrying after the decision, before it leaves unresponsive participants to recovery.
+ */
 const FINISH_LIMIT_MS = 60_000;
 
 export class CoordinatorRun implements Commit {
@@ -50,7 +52,7 @@ export class CoordinatorRun implements Commit {
     this.driver = new Driver(ports, run, {
       send: (request) => this.#send(request),
       persistent: true,
-      // The monotonic clock may stand still while the machine is suspended.
+      // The monotonic clock may pause while the machine is suspended, so check the wall clock too.
       permits: () => Math.max(clock.now() - startedAt, clock.wallClock() - createdAt) < COORDINATOR_LIMIT_MS,
     });
     this.driver.stopAfter(COORDINATOR_LIMIT_MS);

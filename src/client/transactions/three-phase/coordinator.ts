@@ -73,7 +73,10 @@ export class ThreePhaseCoordinator {
   }
 }
 
-/** Failed work is already rolled back, and a sole participant commits in one phase. */
+/**
+ * Ends a transaction that needs no vote: failed work is already rolled back, and a sole participant commits in one
+ * phase.
+ */
 function withoutVoting({ participants, refused, ctx, voteTimeoutMs }: CommitRequest): Commit {
   const votes: Record<string, RecordedVote> = Object.fromEntries(participants.map(({ name }) => [name, "none"]));
   const decide = async (): Promise<CommitResult> => {

@@ -9,7 +9,7 @@ import { callWithTimeout, type Ports } from "./calls.ts";
 import { unregistered } from "./errors.ts";
 import { supportsThreePhase } from "./records.ts";
 
-/** The process in which recovery runs. Only a client has the optional members. */
+/** The dependencies of recovery. The optional members are provided only when it runs in a client. */
 export interface RecoveryContext extends Ports {
   readonly participants: ReadonlyMap<string, Participant<object>>;
   readonly callTimeoutMs: number;
@@ -25,7 +25,10 @@ type Send<T> = (participant: Participant<object>, call: CallOptions) => Promise<
 
 export class Directory {
   readonly context: RecoveryContext;
-  /** Participants that have timed out. Further calls fail at once, so that each costs a pass only one timeout. */
+  /**
+   * Participants that have timed out. Further calls to them fail immediately, so each delays a pass by at most one
+   * timeout.
+   */
   readonly #timedOut = new Map<string, unknown>();
   readonly #ctx: OperationContext;
 
@@ -64,7 +67,7 @@ export class Directory {
    */
   async trustsAbsence(name: TransactionName): Promise<boolean> {
     const { clock, callTimeoutMs } = this.context;
-    // Not through `call`: a cached realm answers this even after the store has timed out.
+    // Bypass `call`, because a cached coordinator ID can decide this even after the store has timed out.
     const isOwn = async (call: CallOptions): Promise<boolean> => !(await this.context.isForeign?.(KV, name, call));
     return await callWithTimeout(clock, KV, callTimeoutMs, isOwn).catch(() => false);
   }

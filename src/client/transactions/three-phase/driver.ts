@@ -18,7 +18,7 @@ export interface DriverOptions {
 
 const RETRY_MS = 50;
 const MAX_RETRY_MS = 2_000;
-/** Rounds that a run that is not persistent may lose to other processes. */
+/** The maximum number of rounds that a non-persistent run may lose to other processes before it stops. */
 const MAX_LOST_ROUNDS = 8;
 
 export class Driver {

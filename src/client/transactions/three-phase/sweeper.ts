@@ -98,7 +98,8 @@ export class Sweeper {
       const run = new Termination(directory, name, { foundAt });
       latest.set(name, run);
       runs.push(run);
-      // Waiting for its end would let one unresponsive participant delay the other transactions.
+      // Wait only for the decision. Waiting for the end would let one unresponsive participant delay the other
+      // transactions.
       await run.decided;
     };
     await Promise.all(

@@ -82,8 +82,9 @@ export class Termination {
   }
 
   /**
-   * Fencing a missing record aborts without a majority. A participant that was configured with the wrong address has
-   * no record either, so fencing is the last resort, and a pre-commit, which shows that all had a record, rules it out.
+   * Returns true if recovery should fence the missing records, which aborts without a majority. This is the last
+   * resort, because a participant that is configured with the wrong address also has no record. A pre-commit proves
+   * that every participant had a record, so it rules out fencing.
    */
   #needsFence(): boolean {
     const seen = [...this.#records.seen.values()];

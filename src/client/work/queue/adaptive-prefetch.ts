@@ -1,16 +1,16 @@
 /**
- * How many messages a worker holds: quick handlers are given as much ahead as they do in a while, so that they need not
- * wait for the store. What slow ones would hold, others can have.
+ * Adapts a worker's prefetch count to the speed of its handlers. Fast handlers get about `AHEAD_MS` of work in advance,
+ * so that they do not wait for the store. Slow handlers get little, which leaves the messages for other workers.
  */
 import type { Clock } from "../../../environment.ts";
 
-/** Quick handlers have so much work before them; ms. */
+/** How much work to prefetch for each handler, in ms of handler time. */
 const AHEAD_MS = 20;
-/** A handler that takes as long is not quick; ms. */
+/** A handler that is still running after about this many ms is recorded as slow without waiting for it to finish. */
 const SLOW_MS = 250;
-/** One handler more or less counts for one in so many. */
+/** Smoothing factor of the moving average: each handler's duration has a weight of 1 / `WEIGHT`. */
 const WEIGHT = 8;
-/** Messages held for quick handlers, at most. */
+/** Upper limit of the adaptive prefetch count. */
 const MAX_PREFETCH = 512;
 
 const COHORT_MS = 50;
@@ -22,9 +22,9 @@ interface Cohort {
 }
 
 export interface AdaptivePrefetchOptions {
-  /** Handlers at once. */
+  /** Number of concurrent handlers. */
   readonly concurrency: number;
-  /** Held however slow they are. */
+  /** Minimum prefetch count, however slow the handlers are. */
   readonly minPrefetch: number;
 }
 
@@ -32,18 +32,18 @@ export class AdaptivePrefetch {
   readonly #clock: Clock;
   readonly #options: AdaptivePrefetchOptions;
   readonly #setPrefetch: (prefetch: number) => void;
-  /** About how long a handler takes. Not known to be quick at first. */
+  /** Moving average of the handlers' duration. The initial value is too high to cause extra prefetching. */
   #handlerMs = 2 * AHEAD_MS;
   #cohort: Cohort | null = null;
 
-  /** @param aim is told how many to hold */
+  /** @param setPrefetch called with the new prefetch count after each measurement */
   constructor(clock: Clock, options: AdaptivePrefetchOptions, setPrefetch: (prefetch: number) => void) {
     this.#clock = clock;
     this.#options = options;
     this.#setPrefetch = setPrefetch;
   }
 
-  /** A handler begins; the result is to be called when it has ended. */
+  /** Records the start of a handler. Call the returned function when the handler finishes. */
   startHandler(): () => void {
     const startedAt = this.#clock.now();
     if (this.#cohort === null || startedAt - this.#cohort.startedAt >= COHORT_MS)

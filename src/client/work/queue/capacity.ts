@@ -1,10 +1,12 @@
 /**
- * Room in a bounded queue: how many messages may be sent before they are counted again.
+ * Enforces a queue's `maxLength` by tracking how many messages this client may send before it must count the queue
+ * again.
  *
- *     count ──▶ free: a quarter of what is left ──take, take, …──▶ none ──(all taken have arrived)──▶ count …
+ *     count ──▶ allowance: a quarter of the free capacity ──reserve──▶ used up ──(sends finish)──▶ count …
  *
- * Only a quarter, so that several programs that count at the same time do not fill it several times; and only after what
- * was taken has arrived, so that a program never exceeds the bound alone, however many sends it begins at once.
+ * The allowance is only a quarter so that clients that count at the same time do not each fill the whole queue. A count
+ * waits for this client's sends in flight, so a single client never exceeds the limit, however many sends it starts at
+ * once.
  */
 
 import type { ByteString } from "../../../shared/wire/kv.ts";
@@ -15,7 +17,7 @@ import { getOp, prefixRange } from "../../kv/requests.ts";
 import { queueFull } from "../errors.ts";
 
 const ALLOWANCE_DIVISOR = 4;
-/** How long a count is trusted: other clients fill the queue meanwhile. */
+/** How long a count stays valid, in ms. Other clients may fill the queue in the meantime. */
 const COUNT_TTL_MS = 1_000;
 
 export class Capacity {
@@ -25,12 +27,12 @@ export class Capacity {
   readonly #maxLength: number;
   #allowance = 0;
   #countedAt = 0;
-  /** Taken, and not known to be written or given up. */
+  /** Number of reservations whose sends have not yet succeeded or failed. */
   #inFlight = 0;
   #drained: PromiseWithResolvers<void> | null = null;
   #counting: Promise<boolean> | null = null;
 
-  /** @param what the queue, for people */
+  /** @param description names the queue in error messages */
   constructor(store: Store, prefixes: readonly ByteString[], description: string, maxLength: number) {
     this.#store = store;
     this.#prefixes = prefixes;
@@ -39,9 +41,9 @@ export class Capacity {
   }
 
   /**
-   * Room for one message, to be given back with `arrived`.
-   * @param isPatient waits for room
-   * @throws QuorateError `QUEUE_FULL`; what ends the wait
+   * Reserves capacity for one message. The caller must call `finishSend` when the send has succeeded or failed.
+   * @param shouldWait whether to wait for capacity instead of throwing `QUEUE_FULL`
+   * @throws QuorateError `QUEUE_FULL`, or the error that ended `ctx`
    */
   async reserve(ctx: OperationContext, shouldWait: boolean): Promise<void> {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return;
@@ -49,7 +51,8 @@ export class Capacity {
     const backoff = new Backoff(this.#store.random, 10, 500);
     while (this.#allowance === 0) {
       const isFull = await this.#isFull(ctx, shouldWait);
-      // Others who waited for the count may have taken what it found: then there is more to be found.
+      // Other senders that waited for the same count may have used up the allowance. In that case the loop counts
+      // again.
       if (!isFull) continue;
       if (!shouldWait) throw queueFull(this.#description, this.#maxLength);
       ctx.beforeBlocking();
@@ -59,7 +62,7 @@ export class Capacity {
     this.#inFlight += 1;
   }
 
-  /** Like `take`, but returns false instead of counting or waiting. */
+  /** Like `reserve`, but returns false instead of counting or waiting. */
   tryReserve(): boolean {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return true;
     if (this.#allowance === 0) return false;
@@ -68,14 +71,17 @@ export class Capacity {
     return true;
   }
 
-  /** One that took room is in the queue, or is not going to be. */
+  /** Records that `count` sends with a reservation have succeeded or failed. */
   finishSend(count = 1): void {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return;
     this.#inFlight -= count;
     if (this.#inFlight === 0) this.#drained?.resolve();
   }
 
-  /** Who waits for room also waits for a store that cannot be reached. */
+  /**
+   * With `shouldWait`, a retryable error counts as a full queue, so that the sender also waits for an unreachable
+   * store.
+   */
   async #isFull(ctx: OperationContext, shouldWait: boolean): Promise<boolean> {
     try {
       return await ctx.race(this.#count());
@@ -85,7 +91,7 @@ export class Capacity {
     }
   }
 
-  /** One count for all who wait for it. Resolves with whether there is no room. */
+  /** Counts the messages, sharing one request among concurrent callers. Resolves to true if the queue is full. */
   #count(): Promise<boolean> {
     this.#counting ??= this.#countNow().finally(() => {
       this.#counting = null;

@@ -1,6 +1,7 @@
 /**
- * Who has a message, or a line of messages: a key on the holder's lease. Its create revision is the fence: every write for
- * what is held compares it, so that one who lost it can neither acknowledge nor return it.
+ * A consumer's exclusive claim on a message or message group, stored as a key on the consumer's lease. The key's create
+ * revision is the fencing token. Every write under the claim compares it, so a consumer that has lost the claim can
+ * neither acknowledge nor release the message.
  */
 import type { QuorateError } from "../../../errors.ts";
 import type { ByteString, Compare, KeyValue, RangeRequest, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
@@ -14,7 +15,7 @@ import { fenced } from "../errors.ts";
 export class Claim implements EndSignal {
   readonly key: ByteString;
   readonly fence: number;
-  /** For people. */
+  /** Names the message or message group in error messages. */
   readonly description: string;
   readonly #batcher: TxnBatcher;
   readonly #unsubscribe: () => void;
@@ -30,7 +31,7 @@ export class Claim implements EndSignal {
     this.#unsubscribe = batcher.session.onEnd((reason) => this.end(() => reason));
   }
 
-  /** On whose lease it is. */
+  /** The session whose lease the claim key is attached to. */
   get session(): Session {
     return this.#batcher.session;
   }
@@ -40,13 +41,15 @@ export class Claim implements EndSignal {
     return this.#reason === null;
   }
 
-  /** Why it is held no longer. */
+  /** The error that explains why the claim is no longer held. */
   get reason(): QuorateError {
     this.#error ??= (this.#reason ?? (() => fenced(this.description)))();
     return this.#error;
   }
 
-  /** Calls `handle` when it is held no longer, at once if it is not; the result takes that back. */
+  /**
+   * Calls `handle` when the claim ends, or immediately if it has already ended. Returns a function that unsubscribes.
+   */
   onEnd(handle: (reason: QuorateError) => void): () => void {
     if (!this.held) {
       handle(this.reason);
@@ -55,17 +58,19 @@ export class Claim implements EndSignal {
     return this.#listeners.add(handle);
   }
 
-  /** Holds as long as nobody else had it. */
+  /** A comparison that succeeds only while this claim's key exists with its original create revision. */
   get condition(): Compare {
     return isCreatedAt(this.key, this.fence);
   }
 
-  /** Lets others have it, as part of a step. */
+  /** An operation that deletes the claim key, for use in a larger write. */
   get releaseOp(): RequestOp {
     return deleteOp(this.key);
   }
 
-  /** It is over on this side. @param reason default: it is held no longer */
+  /**
+   * Ends the claim locally, without deleting its key. @param reason creates the error for listeners; default `FENCED`
+   */
   end(reason: () => QuorateError = () => fenced(this.description)): void {
     if (this.#reason !== null) return;
     this.#reason = reason;
@@ -73,19 +78,21 @@ export class Claim implements EndSignal {
     for (const handle of this.#listeners.take()) handle(this.reason);
   }
 
-  /** Reads, however long it takes while its session lives. */
+  /** Reads a range, retrying until the session ends. */
   read(request: RangeRequest): Promise<readonly KeyValue[]> {
     return this.#batcher.read(request);
   }
 
-  /** `read` of several ranges, all of one revision. */
+  /** Like `read`, but reads several ranges at the same revision. */
   readAll(ranges: readonly RequestOp[]): Promise<readonly ResponseOp[]> {
     return this.#batcher.readAll(ranges);
   }
 
   /**
-   * Writes as long as it is held. @throws QuorateError `FENCED` if it is not, or why the store refuses it: then nothing was
-   * written
+   * Applies a write on condition that the claim is still held. If the write has comparisons of its own, a claim that
+   * the store no longer has is reported as `succeeded: false` instead of an error.
+   * @throws QuorateError `FENCED` if the claim is lost, or the store's error if it rejects the write. Nothing is
+   * written in either case.
    */
   async write(write: BatchedWrite): Promise<WriteResult> {
     if (!this.held) throw this.reason;
@@ -96,14 +103,14 @@ export class Claim implements EndSignal {
     return result;
   }
 
-  /** Ends it on this side, and then lets others have it. Never rejects. */
+  /** Ends the claim locally, then deletes its key and puts `wakeKeys` to notify other consumers. Never rejects. */
   async drop(wakeKeys: readonly ByteString[]): Promise<void> {
     if (!this.held) return;
     this.end();
     await this.#batcher.discard(this.key, this.fence, wakeKeys);
   }
 
-  /** Ends it, because a write said that it is held no longer. */
+  /** Ends the claim after a failed write has shown that it is lost. Returns the error to throw. */
   markLost(): QuorateError {
     this.end();
     return this.reason;

@@ -1,4 +1,4 @@
-/** Claims the messages and message groups that a search has found, and counts delivery attempts. */
+/** Claims the messages and message groups that a scan has found, and counts delivery attempts. */
 import type { ByteString, Compare, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import { ORDERED_ID_LENGTH } from "../../kv/ordered-ids.ts";
 import { getOp, isAbsent, isCreatedAt, putOp, putRequest, rangeAt, rangeRequest } from "../../kv/requests.ts";
@@ -9,19 +9,22 @@ import type { StoredMessage } from "./delivery.ts";
 import { decodeLenient } from "./envelope.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 
-/** A message that was claimed. `begun`: how often before. */
+/** A successfully claimed message. */
 export interface ClaimedMessage {
   readonly type: "message";
   readonly claim: Claim;
   readonly message: StoredMessage;
+  /** Number of attempts started before this claim. */
   readonly priorAttempts: number;
-  /** A number says so, and has to be written anew. */
+  /**
+   * The attempts key stored the count as its value instead of its version, so the new count must be written explicitly.
+   */
   readonly hasExplicitCount: boolean;
-  /** Who had it before has said nothing of it: it may have died of it. */
+  /** The previous holder never settled the message, so the message may have crashed that consumer. */
   readonly isSuspect: boolean;
 }
 
-/** A line that was claimed. */
+/** A successfully claimed message group. `groupKey` is the group's key, encoded for use in store keys. */
 export interface ClaimedGroup {
   readonly type: "group";
   readonly claim: Claim;
@@ -35,9 +38,9 @@ export interface MessageCandidate {
   readonly type: "message";
   readonly partition: number;
   readonly kv: Pick<KeyValue, "key" | "createRevision">;
-  /** Priority and token, whatever the lane. */
+  /** The sort key, `<priority>/<message ID>`, which is comparable across partitions. */
   readonly order: ByteString;
-  /** Its index in a listing of the partition, or NaN if it was not listed. */
+  /** The message's index in a listing of the partition, or NaN if it was not listed. */
   readonly position: number;
 }
 
@@ -45,7 +48,7 @@ export type Candidate =
   | MessageCandidate
   | { readonly type: "group"; readonly partition: number; readonly groupKey: ByteString };
 
-/** With two puts for each message, a run stays within the operations of one step. */
+/** With two puts for each message, a run stays within the operation limit of one batched write. */
 const MAX_RUN = 24;
 
 /** Messages of one priority that are adjacent in their partition. */
@@ -198,28 +201,30 @@ function stillUnclaimed(run: Run, responses: WriteResult["responses"]): readonly
   return run.filter(({ kv }) => free.has(messageIdOf(kv.key)));
 }
 
-/** As `Promise.all`, but rejects only when none is pending. */
+/** Like `Promise.all`, but waits for all promises to settle before it rejects. */
 async function allFinished(promises: readonly Promise<void>[]): Promise<void> {
   for (const result of await Promise.allSettled(promises)) if (result.status === "rejected") throw result.reason;
 }
 
 /**
- * Notes that a message is begun. The store counts: how often its key was put is how often it was begun; unless somebody
- * wrote a number, because a time did not count.
+ * Returns an operation that counts a delivery attempt by putting an empty value at the attempts key. The count is the
+ * key's version. If an attempt was ever undone, the version is too high, and the count is stored as the key's value
+ * instead.
  */
 export function countAttemptOp(key: ByteString): RequestOp {
   return { type: "put", request: { ...putRequest(key, ""), prevKv: true } };
 }
 
-/** How often a message had been begun, by what `begin` left. */
+/** Returns the attempt count that an attempts key stores, or 0 if the key does not exist. */
 export function attemptCountOf(kv: Pick<KeyValue, "version" | "value"> | null | undefined): number {
   if (kv === null || kv === undefined) return 0;
   return kv.value === "" ? kv.version : Number(kv.value);
 }
 
 /**
- * How often a message had been begun before `begin`, the operation `at` of a step, and whether a number says so. `countedAt`: the
- * revision that said it; 0: none is known.
+ * Returns a message's attempt count from before the `countAttemptOp` at `opIndex` of a write, and whether that count
+ * was stored as the key's value. `countRevision` is the revision at which that count was written, or 0 if there is none
+ * or it is unknown.
  */
 export async function readPriorAttempts(
   batcher: Pick<TxnBatcher, "read">,
@@ -235,7 +240,8 @@ export async function readPriorAttempts(
     return { priorAttempts: attemptCountOf(prevKv), hasExplicitCount, countRevision: prevKv?.modRevision ?? 0 };
   }
   const [kv] = await batcher.read(rangeRequest(layout.attempts(messageId)));
-  // That time is counted there; a number that was there is lost, which makes it more at most.
+  // The response was lost, and the key already includes this attempt. An explicit count has been overwritten, so the
+  // result may be too high, but never too low.
   const priorAttempts = kv === undefined || kv.createRevision === revision ? 0 : attemptCountOf(kv) - 1;
   return { priorAttempts, hasExplicitCount: false, countRevision: 0 };
 }

@@ -1,4 +1,4 @@
-/** Messages that were given up, with the reason; to be looked at, replayed or forgotten. */
+/** A queue's dead letters: failed messages, stored with the reason, that can be listed, replayed or deleted. */
 
 import { checkOptions, type Rule } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
@@ -43,7 +43,7 @@ export class DeadLetters<T> {
   readonly #sessions: SessionSource;
   readonly #decode: (payload: ByteString) => T;
 
-  /** @internal Queues make them. */
+  /** @internal Use `queue.deadLetters`. */
   constructor(layout: Layout, sessions: SessionSource, decode: (payload: ByteString) => T) {
     this.#layout = layout;
     this.#sessions = sessions;

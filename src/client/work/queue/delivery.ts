@@ -1,13 +1,13 @@
 /**
- * A message in the hands of a consumer.
+ * A message that has been delivered to a consumer.
  *
- *     delivered ──ack──────▶ gone, and what is written with it
- *        ├───────retry─────▶ ready again, now or later
+ *     delivered ──ack──────▶ deleted, atomically with any additional operations
+ *        ├───────retry─────▶ ready again, immediately or after a delay
  *        ├───────reject────▶ dead letter
- *        └─(session, visibility over)──▶ somebody else's; ack is FENCED
+ *        └─(session or visibility timeout expires)──▶ redelivered; ack throws FENCED
  *
- * An end that the store refuses, as for what is to be written beside, changes nothing: the message is still held, and its
- * holder may say something else of it.
+ * If the store rejects a settlement, for example because of an additional operation, nothing changes. The consumer
+ * still holds the message and can settle it again.
  */
 
 import type { QuorateError } from "../../../errors.ts";
@@ -26,7 +26,7 @@ import { type DecodedMessage, encodeStored } from "./envelope.ts";
 import type { Layout } from "./layout.ts";
 import { cleanupOps, type MessageLocation } from "./sender.ts";
 
-/** What a message is, wherever it is. */
+/** A message as read from the store, with its key and ID. */
 export interface StoredMessage {
   readonly key: ByteString;
   readonly createRevision: number;
@@ -34,7 +34,7 @@ export interface StoredMessage {
   readonly stored: DecodedMessage;
 }
 
-/** What becomes of it is told to who delivered it. */
+/** How an attempt ended: the message was removed from the queue, was requeued, or is to be retried after a delay. */
 export type Settlement = "removed" | "requeued" | { readonly retryInMs: number };
 
 export interface DeliveryParts {
@@ -42,13 +42,13 @@ export interface DeliveryParts {
   readonly layout: Layout;
   readonly claim: Claim;
   readonly message: StoredMessage;
-  /** Greater than that of each attempt before. */
+  /** Fencing token, greater than that of every earlier attempt. */
   readonly fence: number;
-  /** Holds as long as this attempt does. */
+  /** A comparison that succeeds only while this attempt holds the message. */
   readonly condition: Compare;
-  /** How often it was begun, this time included. */
+  /** Attempt number, starting at 1. */
   readonly attempt: number;
-  /** Its line is claimed, not the message alone: the claim outlives it. */
+  /** Whether the claim covers the message's whole group, and so outlives this attempt. */
   readonly inGroup: boolean;
   readonly visibilityMs: number;
   readonly onEnd: (settlement: Settlement) => void;
@@ -61,15 +61,15 @@ export class Delivery<T = unknown> {
   readonly #parts: DeliveryParts;
   #unsubscribe: () => void = () => undefined;
   #controller: AbortController | null = null;
-  /** Why it is held no longer; made when somebody asks. */
+  /** Lazily creates the error that explains why the message is no longer held. Null until the attempt ends. */
   #endReason: (() => QuorateError) | null = null;
   #onLost: ((reason: QuorateError) => void) | null = null;
   #settling = false;
-  /** Somebody has it who may say what becomes of it. */
+  /** Whether the application has received the message from the prefetch buffer. */
   #isReceived = false;
   #visibilityTimer: { cancel(): void } | null = null;
 
-  /** @internal Consumers make them. */
+  /** @internal Created by the consumer. */
   constructor(parts: DeliveryParts, value: T) {
     this.#parts = parts;
     this.value = value;
@@ -134,7 +134,7 @@ export class Delivery<T = unknown> {
     });
   }
 
-  /** @internal For the consumer: somebody receives it, and has all its visibility time. */
+  /** @internal Records that the application has received the message, and restarts the visibility timeout. */
   markReceived(): void {
     this.#isReceived = true;
     this.extend();
@@ -151,13 +151,17 @@ export class Delivery<T = unknown> {
     const requests = toRequests(operations, "message.write", "operations");
     if (!this.held) throw this.#reason;
     const { claim, condition, inGroup } = this.#parts;
-    // A line's claim may outlive the attempt, also while the write is under way.
+    // A group's claim outlives the attempt, which may end while this write is in flight.
     const compare = inGroup ? [condition] : [];
     const { succeeded } = await claim.write({ request: { compare, success: requests, failure: [] } });
     if (!succeeded) throw this.#endReason === null ? claim.markLost() : fenced(this.#description);
   }
 
-  /** Acknowledges and deletes the message. @param beside committed atomically with the ack: once, if still held */
+  /**
+   * Acknowledges and deletes the message.
+   * @param operations committed atomically with the acknowledgement: at most once, and only if the message is still
+   * held
+   */
   async ack(operations: readonly MessageOperation[] = []): Promise<void> {
     const requests = toRequests(operations, "message.ack", "operations");
     const { layout, message } = this.#parts;
@@ -171,8 +175,8 @@ export class Delivery<T = unknown> {
   }
 
   /**
-   * @internal `retry`, with writes in the same transaction by where it is until then. They are made only of one that is in no
-   * line.
+   * @internal Like `retry`, but also commits the operations that `extraOps` returns for the message's new location.
+   * They are not committed for a message in a message group.
    */
   async retryWith(delayMs: number, extraOps: (location: MessageLocation) => readonly RequestOp[]): Promise<void> {
     delayMs = delay(delayMs, "message.retryWith", "delayMs");
@@ -180,7 +184,7 @@ export class Delivery<T = unknown> {
     await this.#requeue(delayMs, extraOps);
   }
 
-  /** Moves the message to the dead-letter queue without retrying. @param beside additional operations, as in `ack` */
+  /** Moves the message to the dead-letter queue without retrying. @param operations additional operations, as in `ack` */
   async reject(reason: string, operations: readonly MessageOperation[] = []): Promise<void> {
     const requests = toRequests(operations, "message.reject", "operations");
     // Callers often pass what they caught, and JSON would store an Error as {}.
@@ -212,7 +216,8 @@ export class Delivery<T = unknown> {
   #settle(success: readonly RequestOp[]): Promise<void> {
     this.#beginSettlement();
     const { message, inGroup } = this.#parts;
-    // A claim of the message is deleted with it, and nobody deletes a message that is claimed; a line's claim stays.
+    // A message's own claim proves that the message exists, because both are deleted together. A group's claim does
+    // not.
     const compare = inGroup ? [isCreatedAt(message.key, message.createRevision)] : [];
     return this.#commitSettlement("removed", [deleteOp(message.key), ...success], compare);
   }
@@ -221,7 +226,7 @@ export class Delivery<T = unknown> {
     const { store, layout, message, inGroup, onEnd } = this.#parts;
     const { stored, messageId } = message;
     if (inGroup) {
-      // Order: the line stands still until it is tried again, here or by who has the line then.
+      // To preserve order, the whole group waits until this consumer or the group's next holder retries the message.
       this.#finish();
       return onEnd({ retryInMs: delayMs });
     }
@@ -234,7 +239,7 @@ export class Delivery<T = unknown> {
     await this.#commitSettlement("requeued", [deleteOp(message.key), putDelayed, ...extraOps(location)]);
   }
 
-  /** Its time is over. */
+  /** Requeues a received message whose visibility timeout has expired. */
   async #expire(): Promise<void> {
     this.#lose();
     await this.#requeue(0, () => []);
@@ -250,7 +255,7 @@ export class Delivery<T = unknown> {
     const request = { compare, success: inGroup ? success : [claim.releaseOp, ...success], failure: [] };
     try {
       const { succeeded } = await claim.write({ request, marks: wakeKeys });
-      // In a line it may be the message alone that is gone. If it is the line, its next write says so.
+      // In a group, only the message may be gone. If the group's claim is lost too, the next write detects that.
       if (!succeeded) throw inGroup ? fenced(this.#description) : claim.markLost();
     } catch (error) {
       const isRefused = claim.held && !hasCode(error, "FENCED", "OUTCOME_UNKNOWN");
@@ -258,20 +263,20 @@ export class Delivery<T = unknown> {
         this.#settling = false;
         this.extend();
       } else {
-        // Nobody is left to say anything else of it: if it is still there, it comes again.
+        // The application can no longer settle the message. If it still exists, it will be redelivered.
         this.#finish();
         if (!inGroup) await claim.drop([layout.wake(message.stored.envelope.l)]);
         onEnd(hasCode(error, "FENCED") ? "removed" : { retryInMs: 0 });
       }
       throw error;
     }
-    // Nobody hears of the end of the claim then: it is no news to anybody.
+    // Finish first, so that the end of the claim is not reported to `onLost` as a loss.
     this.#finish();
     onEnd(settlement);
     if (!inGroup) claim.end();
   }
 
-  /** @throws QuorateError if it is held no longer, or its end is under way */
+  /** @throws QuorateError if the message is no longer held, or a settlement is already in flight */
   #beginSettlement(): void {
     if (!this.held) throw this.#reason;
     if (this.#settling) throw fenced(this.#description);

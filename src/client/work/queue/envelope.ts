@@ -1,7 +1,9 @@
 /**
- * A message as it is stored: a line of JSON about it, then its payload.
+ * The stored format of a message: one line of JSON metadata, followed by the payload.
  *
- *     {"l":3,"p":5,"at":1700000000000, …}\n<payload>        with `c`: the payload is in so many chunks instead
+ *     {"l":3,"p":5,"at":1700000000000, …}\n<payload>
+ *
+ * If the metadata has a `c` field, the payload is stored in that many chunks instead.
  */
 import type { QuorateError } from "../../../errors.ts";
 import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
@@ -9,32 +11,33 @@ import type { ByteString } from "../../../shared/wire/kv.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { malformed } from "../../kv/errors.ts";
 
-/** What is known of a message beside its payload. */
+/** A message's metadata. The field names are part of the stored format. */
 export interface Envelope {
-  /** Its lane. */
+  /** Partition. */
   readonly l: number;
-  /** Its priority. */
+  /** Priority. */
   readonly p: number;
-  /** When it was sent; ms of Unix time, by the sender's clock. */
+  /** When the message was sent, in Unix milliseconds by the sender's clock. */
   readonly at: number;
-  /** The key of its line. */
+  /** Message group key. */
   readonly k?: string;
-  /** The sender's id. */
+  /** Deduplication ID. */
   readonly i?: string;
-  /** Chunks. */
+  /** Number of payload chunks. */
   readonly c?: number;
+  /** Headers. */
   readonly h?: Readonly<Record<string, string>>;
-  /** Of a dead letter: why, when, how often it was begun. */
+  /** Set on a dead letter: the reason, the time in Unix milliseconds, and the number of attempts. */
   readonly dead?: { readonly reason: string; readonly at: number; readonly attempts: number };
 }
 
 export interface Stored {
   readonly envelope: Envelope;
-  /** Empty if it is in chunks. */
+  /** Empty if the payload is stored in chunks. */
   readonly payload: ByteString;
 }
 
-/** A message as it is, or what can be kept of something that is none, and why. */
+/** The result of `decodeLenient`. If the value is malformed, `decodeError` is set and `payload` is the raw value. */
 export interface DecodedMessage extends Stored {
   readonly decodeError: QuorateError | null;
 }
@@ -57,7 +60,10 @@ export function decodeStored(key: ByteString, value: ByteString): Stored {
   throw malformed(`the message at ${key}`);
 }
 
-/** For those who must get rid of whatever they find: what others wrote there is a payload without an envelope. */
+/**
+ * Like `decodeStored`, but returns a malformed value as a payload with a default envelope, so that it can be
+ * dead-lettered.
+ */
 export function decodeLenient(key: ByteString, value: ByteString, partition: number): DecodedMessage {
   try {
     const { envelope, payload } = decodeStored(key, value);

@@ -12,7 +12,7 @@ import { type Layout, messageIdOf } from "./layout.ts";
 export const OFFER_MS = 250;
 /** Offers cost writes and watches, so they start only after this many single messages in quick succession. */
 const MIN_STREAK = 5;
-/** The message is written twice. */
+/** Limits the size of a handed-off message, because it is written twice. */
 const MAX_HANDOFF_BYTES = 16_384;
 
 /** The partitions that a consumer owns, in ascending order. It has handled their wake-ups up to `revision`. */
@@ -62,7 +62,7 @@ export class Handoff {
   readonly #store: Store;
   readonly #layout: Layout;
   readonly #streak = new Streak();
-  /** By partition. */
+  /** The latest offer for each partition. */
   readonly #offers = new Map<number, Offer>();
   #isWatching = false;
   #isDisabled = false;
@@ -98,7 +98,7 @@ export class Handoff {
     return { type: "txn", request: { compare, success, failure: [putOp(layout.wake(partition), name)] } };
   }
 
-  /** For a sender that lacks the permission to use its consumers' leases. */
+  /** Turns off handoffs. Used when the sender lacks permission to attach keys to its consumers' leases. */
   disable(): void {
     this.#isDisabled = true;
   }
@@ -134,7 +134,7 @@ export class Handoff {
       isAbsent(layout.inbox(consumer)),
       isAbsent(layout.paused),
     ];
-    // No other message is waiting for the consumer. One comparison covers adjacent partitions.
+    // Require that no other message is waiting for the consumer. One comparison covers adjacent partitions.
     for (const first of partitions.filter((partition) => !partitions.includes(partition - 1))) {
       let end = first + 1;
       while (partitions.includes(end)) end++;

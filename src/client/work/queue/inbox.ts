@@ -85,7 +85,7 @@ export class Inbox {
     this.#writes = this.#writes.then(run).catch(() => this.#disable());
   }
 
-  /** The consumer still finds all messages by searching, and reports a lasting error there. */
+  /** The consumer still finds all messages by scanning, and reports a lasting error there. */
   #disable(): void {
     this.#isDisabled = true;
   }

@@ -1,18 +1,22 @@
 /**
- * The last attempts at what may have killed the programs that had it: in one program they begin one after the other. So of all that
- * were in the hands of the same dead, only the one that kills again is counted for it.
+ * Isolates poison messages. A consumer crash costs every message that it held an attempt. A process therefore starts
+ * the last attempts of such messages one at a time, up to 5 s apart, so that only the message that causes the crash is
+ * dead-lettered.
  */
 import type { Clock } from "../../../environment.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import type { Session } from "../../session/session.ts";
 
-/** One that its program has survived for so long lets the next one begin; ms. */
+/** If the process survives an attempt for this many ms, the next attempt may start. */
 const ISOLATION_MS = 5_000;
 
-/** When the turn of the last one that came is over; a session is a program's. */
+/** For each session, which stands for a process, a promise that resolves when the most recently queued slot ends. */
 const lastSlots = new WeakMap<Session, Promise<void>>();
 
-/** Resolves when it may begin; the result is to be called when it has ended. @throws QuorateError what ended the wait */
+/**
+ * Resolves when the attempt may start. Call the returned function when the attempt has ended.
+ * @throws QuorateError the error that ended `ctx`
+ */
 export async function acquireLastAttemptSlot(
   session: Session,
   clock: Clock,

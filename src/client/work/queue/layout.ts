@@ -1,4 +1,4 @@
-/** Where a queue keeps what; `docs/internals/work.md` says why. All below `queue/<name>//`. */
+/** The keys of a queue, all under `queue/<name>//`. `docs/internals/work.md` explains the layout. */
 
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { decodeKeyTime, encodeKeyTime, hex, ORDERED_ID_LENGTH } from "../../kv/ordered-ids.ts";
@@ -18,7 +18,7 @@ export class Layout {
     this.partitions = partitions;
   }
 
-  /** A message that is ready: smaller priorities first, then in the order of tokens. */
+  /** The key of a ready message. Keys sort by priority number, then by message ID. */
   message(partition: number, priority: number, messageId: ByteString): ByteString {
     return `${this.ready(partition)}${priority}/${messageId}`;
   }
@@ -26,7 +26,7 @@ export class Layout {
     this.#ready[partition] ??= `${this.prefix}m/${hex(partition, 2)}/`;
     return this.#ready[partition];
   }
-  /** Who has a message, on the holder's lease. */
+  /** The key of a message's claim, which is attached to the holder's lease. */
   claim(partition: number, messageId: ByteString): ByteString {
     return `${this.claims(partition)}${messageId}`;
   }
@@ -34,22 +34,25 @@ export class Layout {
     this.#claims[partition] ??= `${this.prefix}c/${hex(partition, 2)}/`;
     return this.#claims[partition];
   }
-  /** A line of messages with one key. */
+  /** The prefix of the messages in a message group. */
   group(partition: number, groupKey: ByteString): ByteString {
     return `${this.prefix}k/${hex(partition, 2)}/${groupKey}/`;
   }
-  /** Says that a line may have messages. */
+  /** The marker key that exists while a message group may have messages. */
   groupMarker(partition: number, groupKey: ByteString): ByteString {
     return `${this.groupMarkers(partition)}${groupKey}`;
   }
   groupMarkers(partition: number): ByteString {
     return `${this.prefix}s/${hex(partition, 2)}/`;
   }
-  /** Who has a line. No token begins with "@". */
+  /**
+   * The key of a message group's claim. It cannot collide with a message's claim, because no message ID starts with
+   * "@".
+   */
   groupClaim(partition: number, groupKey: ByteString): ByteString {
     return `${this.claims(partition)}@${groupKey}`;
   }
-  /** How often a message was begun. */
+  /** The key that counts a message's delivery attempts. */
   attempts(messageId: ByteString): ByteString {
     return `${this.prefix}a/${messageId}`;
   }
@@ -63,7 +66,7 @@ export class Layout {
   get allDelayed(): ByteString {
     return `${this.prefix}d/`;
   }
-  /** Where messages count towards `maxLength`: ready, in a message group, or delayed. */
+  /** The prefixes of the messages that count towards `maxLength`: ready, in a message group, or delayed. */
   get backlogPrefixes(): readonly ByteString[] {
     return [`${this.prefix}m/`, `${this.prefix}k/`, this.allDelayed];
   }
@@ -73,7 +76,7 @@ export class Layout {
   get allDead(): ByteString {
     return `${this.prefix}x/`;
   }
-  /** An id that was used. */
+  /** The key that records a used deduplication ID. */
   dedupeKey(encodedId: ByteString): ByteString {
     return `${this.prefix}i/${encodedId}`;
   }
@@ -83,7 +86,9 @@ export class Layout {
   chunks(messageId: ByteString): ByteString {
     return `${this.prefix}b/${messageId}/`;
   }
-  /** Put whenever something came into a lane: what consumers watch. */
+  /**
+   * A partition's wake-up key. Consumers watch it, and it is put whenever a message becomes available in the partition.
+   */
   wake(partition: number): ByteString {
     return `${this.wakes}${hex(partition, 2)}`;
   }
@@ -94,7 +99,7 @@ export class Layout {
   get paused(): ByteString {
     return `${this.wakes}paused`;
   }
-  /** Who consumes, on its lease. */
+  /** A consumer's registration key, which is attached to its lease. */
   consumer(id: ByteString): ByteString {
     return `${this.consumers}${id}`;
   }
@@ -109,12 +114,12 @@ export class Layout {
   inbox(consumer: ByteString): ByteString {
     return `${this.prefix}f/m/${consumer}`;
   }
-  /** How many lanes all who use it have. */
+  /** The key that stores the partition count, which all clients of the queue must share. */
   get partitionCount(): ByteString {
     return `${this.prefix}t`;
   }
 
-  /** What the combiner leaves. */
+  /** The prefix of the marker keys that `TxnBatcher` writes to resolve unknown outcomes. */
   get writers(): ByteString {
     return `${this.prefix}o/`;
   }
@@ -124,12 +129,12 @@ export class Layout {
   }
 }
 
-/** The token at the end of a key. */
+/** Returns the message ID at the end of a key. */
 export function messageIdOf(key: ByteString): ByteString {
   return key.slice(-ORDERED_ID_LENGTH);
 }
 
-/** The place of a message in its line: `…/<place>.<token>`. */
+/** Returns a message's sequence number within its group, from a key that ends in `/<sequence>.<message ID>`. */
 export function sequenceOf(key: ByteString): ByteString {
   return key.slice(-(2 * ORDERED_ID_LENGTH + 1), -(ORDERED_ID_LENGTH + 1));
 }

@@ -1,10 +1,12 @@
 /**
- * Works through a line that was claimed: one message after the other, in their order, until it is empty or it has had its
- * share.
+ * Delivers the messages of a claimed message group one at a time, in order, until the group is empty or
+ * `MAX_MESSAGES_PER_CLAIM` have been processed.
  *
- *     claimed ─▶ read ─▶ begin ─▶ delivered ─▶ gone ─▶ next …      empty: claim and mark go, if it is still empty then
- *                          ▲          └─ retry: after a while ┐
- *                          └──────────────────────────────────┘
+ *     claimed ─▶ read ─▶ count attempt ─▶ deliver ─▶ removed ─▶ next message …
+ *                              ▲             │
+ *                              └─── retry ───┘
+ *
+ * At the end, the claim and the group's marker are deleted by a transaction that checks that the group is still empty.
  */
 
 import type { KeyValue } from "../../../shared/wire/kv.ts";
@@ -17,33 +19,36 @@ import { decodeLenient } from "./envelope.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 
 const PAGE_SIZE = 16;
-/** Messages until others' lines get their turn. */
+/** The claim is released after this many messages, so that other groups are not starved. */
 const MAX_MESSAGES_PER_CLAIM = 64;
 
-/** One that is its line's first, and begun. */
+/** A started attempt to deliver the first message of a group. */
 export interface GroupAttempt {
   readonly message: StoredMessage;
-  /** How often before. */
+  /** Number of attempts started before this one. */
   readonly priorAttempts: number;
-  /** Greater than that of each attempt before. */
+  /** Fencing token, greater than that of every earlier attempt. */
   readonly fence: number;
 }
 
-/** Who takes the messages of a line. */
+/** The consumer that receives the messages of a group. */
 export interface GroupReceiver {
-  /** Delivers one message; `ended` is called with what became of it. */
+  /** Delivers one message, and calls `onSettled` when the attempt ends. */
   deliver(attempt: GroupAttempt, ended: (ended: Settlement) => void): Promise<void>;
-  /** Whether nobody here takes messages any more. */
+  /** Whether the consumer has stopped accepting messages. */
   isClosing(): boolean;
-  /** The line waits for the next attempt at a message: others may have its room until then. */
+  /** Called when the group starts to wait out a retry delay. Other messages may use its prefetch slot meanwhile. */
   park(): void;
-  /** It goes on. Returns whether there is room for it; else it is given back. */
+  /** Called after the retry delay. Returns false if no prefetch slot is free, in which case the group is released. */
   tryUnpark(): boolean;
-  /** Delays a last attempt as `last-attempts.ts` describes, and returns what ends its slot. Null for earlier attempts. */
+  /**
+   * Delays a last attempt as `last-attempts.ts` describes, and returns a function that ends its slot. Returns null for
+   * other attempts.
+   */
   isolate(priorAttempts: number): Promise<(() => void) | null>;
 }
 
-/** Resolves when the line is given back, or was lost. */
+/** Delivers the group's messages, and finishes when the group's claim is released or lost. */
 export async function runGroup(
   store: Store,
   layout: Layout,
@@ -59,7 +64,7 @@ export async function runGroup(
     while (claim.held) {
       const kvs = await ctx.race(claim.read(rangeRequest(key, { rangeEnd, limit: PAGE_SIZE })));
       for (const kv of kvs) {
-        // What is behind one that stays must not come before it.
+        // Stop at the first message that remains in the group, so that later messages do not overtake it.
         if (receiver.isClosing() || count >= MAX_MESSAGES_PER_CLAIM || !(await deliverUntilRemoved(kv))) return;
         count += 1;
       }
@@ -68,7 +73,7 @@ export async function runGroup(
     }
   } finally {
     endIsolation?.();
-    // However it ends: nobody else would let it go as long as the session lives.
+    // Always release the claim. Otherwise it would block the group until the session ends.
     await claim.drop([layout.wake(partition)]);
   }
 
@@ -84,7 +89,10 @@ export async function runGroup(
     return succeeded;
   }
 
-  /** False: it stays, since nobody here takes it. */
+  /**
+   * Returns true once the message is removed, or false if this consumer stops delivering it and the group must be
+   * released.
+   */
   async function deliverUntilRemoved(kv: KeyValue): Promise<boolean> {
     const messageId = messageIdOf(kv.key);
     const stored = decodeLenient(kv.key, kv.value, partition);

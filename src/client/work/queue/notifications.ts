@@ -13,7 +13,7 @@ interface Watched {
   readonly pause: PauseState;
 }
 
-/** Updates `lanes` and `pause` until the signal is aborted. The watch moves to the leader, which sees commits first. */
+/** Updates `partitions` and `pause` until the signal is aborted. The watch moves to the leader, which sees commits first. */
 export async function watchWakeUps(
   { store, layout, partitions, pause }: Watched,
   signal: AbortSignal,

@@ -1,14 +1,15 @@
 /**
- * Which lanes a consumer looks into: its own first, those of others when they have waited.
+ * Decides which partitions a consumer scans: its own first, and those of other consumers after a grace period.
  *
- *     clean ──(wake, poll)──▶ dirty ──(own: at once; another's: after a while)──▶ looked into ──▶ clean, if all was seen
+ *     clean ──(wake-up, poll)──▶ dirty ──(own: at once; others: after `GRACE_MS`)──▶ scan ──▶ clean, if fully seen
  *
- * A wake names the messages that came with it. If nothing else is to be looked for, these can be claimed at once, and the
- * look comes after.
+ * A wake-up carries the names of the new messages. If no other scan is pending, the consumer claims these messages
+ * immediately and scans afterwards.
  *
- * Every lane belongs to one of the consumers (rendezvous hashing), so that they do not fight for the same messages. That
- * is a hint and no lock: who idles takes from any, and the claims decide. Of more consumers than lanes some own none: these
- * help with the lane for which they come first after its owner, so that they do not all meet at the same messages.
+ * Rendezvous hashing assigns each partition to one consumer, so that consumers do not compete for the same messages.
+ * Ownership is a hint, not a lock: an idle consumer steals from any partition, and claims ensure exclusivity. With more
+ * consumers than partitions, some own none. Each of those assists with the partition for which it ranks highest, so
+ * that they do not all compete for the same messages.
  */
 
 import type { ByteString } from "../../../shared/wire/kv.ts";
@@ -18,25 +19,25 @@ import type { IdlePartitions } from "./handoff.ts";
 
 interface PartitionState {
   dirtySince: number | null;
-  /** Of the wake that made it dirty; 0: it was no wake. */
+  /** The revision of the wake-up that made the partition dirty, or 0 if the cause was not a wake-up. */
   firstRevision: number;
-  /** The last wake that was told. */
+  /** The revision of the latest wake-up. */
   revision: number;
   own: boolean;
-  /** Another's, to be helped with before all others. */
+  /** Whether another consumer owns the partition and this consumer prefers it when stealing. */
   assisted: boolean;
 }
 
-/** A message that has just come into a lane. */
+/** A new message that a wake-up has announced. */
 export interface Arrival {
   readonly partition: number;
-  /** Its key after that of the lane's messages. */
+  /** The message's key without the partition's prefix. */
   readonly name: ByteString;
-  /** Its create revision. */
+  /** The create revision of the message's key. */
   readonly revision: number;
 }
 
-/** How long the owner of a lane has for itself, ms. */
+/** How long other consumers leave a dirty partition to its owner, in ms. */
 const GRACE_MS = 30;
 
 export class Partitions {
@@ -45,7 +46,7 @@ export class Partitions {
   #placement: Placement | null = null;
   #consumerId = "";
   #needsLinearizableScan = true;
-  /** Of one revision. */
+  /** The announced messages, which all have the same revision. */
   #arrivals: Arrival[] = [];
 
   constructor(count: number, now: number) {
@@ -58,7 +59,7 @@ export class Partitions {
     }));
   }
 
-  /** Divides them among all who consume, in proportion to their weights: how many messages they hold at once. */
+  /** Assigns the partitions to the consumers in proportion to their weights, which are their prefetch counts. */
   assign(members: readonly PlacementNode[], consumerId: string, now: number): void {
     const signature = members.map(({ id, weight }) => `${id}*${weight}`).join();
     if (signature === this.#membersSignature) return;
@@ -72,7 +73,7 @@ export class Partitions {
       const wasAssigned = partition.own || partition.assisted;
       partition.own = ranks[index] === 0;
       partition.assisted = bestRank > 0 && index === ranks.indexOf(bestRank);
-      // Whoever had it is gone, perhaps, and with it the claims there.
+      // The previous owner may have crashed, in which case its claims expired without a wake-up.
       if (!wasAssigned && (partition.own || partition.assisted)) this.#forceScan(partition, now);
     }
   }
@@ -94,7 +95,7 @@ export class Partitions {
     return this.#partitions[index]?.own === true;
   }
 
-  /** How many others come before this one for a key. */
+  /** Returns how many other consumers rank before this one for `key`. */
   rankFor(key: string): number {
     let rank = 0;
     for (const { id } of this.#placement?.preference(key) ?? []) {
@@ -104,7 +105,10 @@ export class Partitions {
     return rank;
   }
 
-  /** @param names of messages that came into it at this revision, with spaces between; not all that came need be named */
+  /**
+   * Records a wake-up and marks the partition dirty.
+   * @param names space-separated names of the messages added at this revision; the list may be incomplete
+   */
   wake(index: number, revision: number, now: number, names: ByteString): void {
     const partition = this.#partitions[index];
     if (partition === undefined) return;
@@ -118,12 +122,12 @@ export class Partitions {
     partition.firstRevision = revision;
   }
 
-  /** Something may be there that no wake told of. */
+  /** Marks all partitions for an immediate scan, because they may have messages that no wake-up announced. */
   wakeAll(now: number): void {
     for (const partition of this.#partitions) this.#forceScan(partition, now);
   }
 
-  /** `wakeAll` for those lanes alone that others leave to this consumer. */
+  /** Like `wakeAll`, but only for the partitions that this consumer owns or assists with. */
   wakeAssigned(now: number): void {
     for (const partition of this.#partitions) if (partition.own || partition.assisted) this.#forceScan(partition, now);
   }
@@ -135,28 +139,38 @@ export class Partitions {
     partition.firstRevision = 0;
   }
 
-  /** Whether the next look must find all that there is: what wakes told of, the member that told it knows, too. */
+  /**
+   * Whether the next scan must be linearizable. A scan after a wake-up need not be, because the member that sent the
+   * wake-up already has its messages.
+   */
   get needsLinearizableScan(): boolean {
     return this.#needsLinearizableScan;
   }
 
-  /** Somebody has looked, and found all that there is. */
+  /** Records that a linearizable scan has completed. */
   recordLinearizableScan(): void {
     this.#needsLinearizableScan = false;
   }
 
-  /** Everything that was there at a revision has been seen. */
+  /**
+   * Marks a partition clean after all its messages at `revision` have been seen, unless a later wake-up has arrived.
+   */
   markScanned(index: number, revision: number): void {
     const partition = this.#partitions[index];
     if (partition !== undefined && partition.revision <= revision) partition.dirtySince = null;
   }
 
-  /** What came while nothing else was to be looked for; once. Its lanes are still to be looked into. */
+  /**
+   * Removes and returns the messages that were announced while no other scan was pending. Their partitions stay dirty.
+   */
   takeArrivals(): readonly Arrival[] {
     return this.#arrivals.splice(0);
   }
 
-  /** Own ones; if none of these is dirty, others' that have waited, that which it helps with first. */
+  /**
+   * Returns this consumer's dirty partitions. If there are none, returns other consumers' dirty partitions whose grace
+   * period has passed, or only the assisted partition if it is among them. Discards the announced messages.
+   */
   selectForScan(now: number): readonly number[] {
     this.#arrivals = [];
     const dirty = [...this.#partitions.entries()].filter(([, partition]) => partition.dirtySince !== null);
@@ -167,14 +181,17 @@ export class Partitions {
     return (assisted.length > 0 ? assisted : eligible).map(([index]) => index);
   }
 
-  /** Whether all own lanes are clean, but for what came at a revision: what waits comes first. */
+  /**
+   * Whether every own partition is clean or only became dirty at `revision`. Otherwise older messages must be claimed
+   * first.
+   */
   #isIdleExceptAt(revision: number): boolean {
     return this.#partitions.every(
       (partition) => !partition.own || partition.dirtySince === null || partition.firstRevision === revision,
     );
   }
 
-  /** When others' lanes may be looked into; ms from now; null: there is nothing to wait for. */
+  /** Returns the ms until the first dirty partition's grace period ends, or null if no partition is dirty. */
   graceLeftMs(now: number): number | null {
     const left = this.#partitions
       .filter(({ dirtySince }) => dirtySince !== null)

@@ -1,4 +1,4 @@
-/** Decides when an idle consumer searches without a wake-up: for delayed messages, expired claims and work to steal. */
+/** Decides when an idle consumer scans without a wake-up: for delayed messages, expired claims and work to steal. */
 import type { Store } from "../../connection/store.ts";
 import type { Partitions } from "./partitions.ts";
 
@@ -30,7 +30,7 @@ export class Polling {
     return Math.max(1, Math.min(poll, due, Math.max(grace, PROMOTION_SLACK_MS)));
   }
 
-  /** Marks partitions for the next search if the interval has passed. */
+  /** Marks partitions for the next scan if the interval has passed. */
   pollIfDue(): void {
     const now = this.#store.clock.now();
     if (now - this.#polledAt < this.#jitteredMs) return;

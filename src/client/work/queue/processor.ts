@@ -1,4 +1,4 @@
-/** Handlers at work on a queue: so many at once, each message acknowledged, tried again, or buried. */
+/** Runs concurrent handlers on a queue, and acknowledges, retries or dead-letters each message. */
 
 import { checkOptions, MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
@@ -53,7 +53,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   /** Resolves when the processor has stopped. @throws QuorateError the error that stopped it */
   readonly ended: Promise<void>;
 
-  /** @internal Queues and groups make them. */
+  /** @internal Use `process()` of a queue or consumer group. */
   constructor(
     host: BackgroundHost,
     consumer: Source<Message>,

@@ -1,4 +1,7 @@
-/** Brings delayed messages into their lanes when they are due. Any consumer may; the transaction lets one. */
+/**
+ * Moves delayed messages into their partitions when they are due. Any consumer may try, and the transaction lets only
+ * one succeed.
+ */
 
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
@@ -13,7 +16,9 @@ import { entryOf, type QueueEntry } from "./sender.ts";
 
 const MAX_BATCH = 32;
 
-/** Returns how many there were. */
+/**
+ * Promotes up to `MAX_BATCH` due messages, and dead-letters malformed ones. Returns how many messages this call moved.
+ */
 export async function promote(
   store: Store,
   layout: Layout,
@@ -22,7 +27,7 @@ export async function promote(
 ): Promise<number> {
   const from = layout.allDelayed;
   const rangeEnd = `${from}${encodeKeyTime(store.clock.wallClock() + 1)}`;
-  // All who consume come at the same time, and the transaction decides: what a member knows will do.
+  // All consumers read at the same time. A stale read is safe, because the transaction checks each message again.
   const call = { ...ctx.callOptions(), consistency: "session" } as const;
   const { kvs } = await ctx.race(store.range(rangeRequest(from, { rangeEnd, limit: MAX_BATCH }), call));
   const orderedIds = new OrderedIds(store);
@@ -60,14 +65,18 @@ export async function promote(
   return (await Promise.all(moves)).filter(Boolean).length;
 }
 
-/** Reads why a message could not go from where it is into its line. */
+/**
+ * Returns the reads that show why a move from `from` into a message group failed. Returns none for an ungrouped
+ * message.
+ */
 export function conflictReads(from: ByteString, { readLast }: QueueEntry): readonly RequestOp[] {
   return readLast === null ? [] : [getOp(from, { keysOnly: true }), readLast];
 }
 
 /**
- * Whether it could not because its line has a later place, given by a clock that is ahead. Then the next stamp is later still:
- * who waited for its own clock to come so far would try again all the time.
+ * Returns true if the move failed because the message group already has a later sequence number, from a client whose
+ * clock is ahead. Advances `orderedIds` past that number, so that the retry succeeds without waiting for the local
+ * clock.
  */
 export function advancePastConflict({ responses }: WriteResult, orderedIds: OrderedIds): boolean {
   if (responses === null || responses.length === 0 || rangeAt(responses, 0).kvs.length === 0) return false;

@@ -1,19 +1,20 @@
 /**
- * A durable queue: what is sent is received at least once, by one consumer at a time, until it is acknowledged.
+ * A durable queue. Each message is delivered at least once, to one consumer at a time, until it is acknowledged.
  *
- *     send ──▶ ready (or delayed, or in the line of its key) ──claim──▶ held ──ack──▶ gone
- *                ▲                                                       │ ├─reject──▶ dead letter ──replay──▶ ready
- *                └────────(retry; the holder's session ends)─────────────┘ └ too often begun ┘
+ *     send ──▶ ready (or delayed, or in its message group) ──claim──▶ held ──ack──▶ deleted
+ *                ▲                                                    │ └─reject, or no attempts left──▶ dead letter
+ *                ├───────(retry, or the holder's session ends)────────┘                                       │
+ *                └─────────────────────────────────────────replay─────────────────────────────────────────────┘
  *
- * Promises: a message whose send was acknowledged is there until it is acknowledged or a dead letter; what is written with
- * an acknowledgement is written once, by who holds the message; messages of one key come one at a time, in the order in
- * which their sends were acknowledged; a message with an id is sent once in `dedupeMs`.
+ * Guarantees: after `send` succeeds, the message is kept until it is acknowledged or dead-lettered. Operations passed
+ * to `ack` are committed at most once, and only by the message's holder. Messages with the same key are delivered one
+ * at a time, in the order in which their sends completed. A deduplication ID is accepted once within `dedupeMs`.
  *
- * Does not promise: that a handler runs once (its holder may have died after it); order between messages without a key
- * beyond "about the time at which they were sent"; that `maxLength` is not exceeded by what several senders have under way;
- * delays more exact than the clocks of the programs agree.
+ * Not guaranteed: a handler may run more than once, because its consumer can crash before the acknowledgement. Messages
+ * without a key are only roughly in send order. Concurrent sends from several clients can exceed `maxLength`. Delays
+ * are only as accurate as the clients' clocks.
  *
- * How it fails: `FENCED`, `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `MISMATCH`, `MALFORMED` (`../errors.ts`).
+ * Errors: `FENCED`, `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `MISMATCH`, `MALFORMED` (`../errors.ts`).
  */
 
 import type { QuorateError } from "../../../errors.ts";
@@ -108,13 +109,13 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   readonly #attempts: number;
   readonly #lastAttempt: number;
   readonly #description: string;
-  /** Null: those who use it can't give another number of partitions. */
+  /** Null for a queue with an owner, whose clients cannot choose a different partition count. */
   readonly #partitionCount: PartitionCount | null;
 
   /**
-   * @internal `q.queue()` makes them.
-   * @param sessions of consumers: short, so that others get soon what a dead one held
-   * @param writers of senders: long, so that outcomes become known
+   * @internal Use `q.queue()`.
+   * @param sessions for consumers, with a short TTL so that a crashed consumer's messages are redelivered soon
+   * @param senderSessions for senders, with a long TTL so that unknown outcomes can be resolved
    * @throws QuorateError `INVALID_ARGUMENT`
    */
   constructor(
@@ -190,7 +191,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return await this.#sender.sendInOrder(payloads, options.key, options, ctx);
   }
 
-  /** @internal `send`, with writes in the same transaction. */
+  /** @internal Like `send`, but commits additional operations in the same transaction. */
   async sendWith(
     value: In,
     options: SendOptions,

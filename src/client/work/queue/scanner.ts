@@ -1,9 +1,10 @@
 /**
- * Finds what is ready, and claims it: two round trips for any number of messages.
+ * Finds ready messages and claims them, in two round trips for any number of messages.
  *
- *     1  one transaction reads, of every dirty lane: names of messages, names of claims, marks of lines
- *        (one that comes while nothing else is there is named by its wake, and claimed before anybody looks)
- *     2  `claimer.ts` claims and reads the unclaimed ones
+ * 1. One transaction lists the message keys, claim keys and group markers of every dirty partition.
+ * 2. `claimer.ts` claims and reads the unclaimed messages.
+ *
+ * A message that arrives while the consumer is idle is named in its wake-up, and is claimed without the first step.
  */
 
 import type { ByteString, KeyValue, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
@@ -21,28 +22,30 @@ import { type Backlog, WorkStealing } from "./stealing.ts";
 
 export interface ScanResult {
   readonly claimed: readonly Claimed[];
-  /** When the next delayed message is due, ms of Unix time; null: none is known. */
+  /** When the next delayed message is due, in Unix milliseconds, or null if none is known. */
   readonly nextDue: number | null;
 }
 
-/** What was found by the last look, and not tried to be claimed. */
+/** The candidates from the last scan that the consumer has not yet tried to claim. */
 interface Listing {
   readonly scannedAt: number;
   readonly revision: number;
-  /** The last comes first. */
+  /** In reverse delivery order, so that `pop` returns the next message. */
   readonly messages: Candidate[];
   readonly groups: Candidate[];
-  /** Of each lane: how many are left of it, and whether that is all there was. */
+  /** For each partition, how many candidates remain and whether the scan listed the whole partition. */
   readonly partitions: ReadonlyMap<number, { remaining: number; readonly isComplete: boolean }>;
 }
 
-/** Names read of a lane beyond those that are wanted, because others may have them. */
+/** How many extra keys to list per partition, because other consumers may claim some of the messages. */
 const EXTRA_KEYS = 16;
 const MAX_GROUPS = 32;
 const MAX_KEYS = 2_048;
-/** Names read of a lane, at least: those that are not wanted now are soon. */
+/** Minimum number of keys to list per partition. Later claims use the surplus. */
 const MIN_KEYS = 64;
-/** How long what was found is good for. Others claim meanwhile, and what comes first may come meanwhile; ms. */
+/**
+ * How long a listing is reused, in ms. It goes stale as other consumers claim messages and higher-priority ones arrive.
+ */
 const LISTING_TTL_MS = 100;
 
 export class Scanner {
@@ -61,7 +64,10 @@ export class Scanner {
   #nextDue: number | null = null;
   #extraKeys = EXTRA_KEYS;
   #listing: Listing | null = null;
-  /** After which line the next look goes on, where there are more than it reads: each gets its turn. */
+  /**
+   * For each partition with more groups than one scan lists, the key at which the next scan resumes, so that no group
+   * starves.
+   */
   readonly #groupCursors = new Map<number, ByteString>();
 
   constructor(batcher: TxnBatcher, layout: Layout, partitions: Partitions, consumerId: ByteString, pause: PauseState) {
@@ -86,7 +92,7 @@ export class Scanner {
     return revision;
   }
 
-  /** Claims up to so many. */
+  /** Claims up to `want` messages and message groups. */
   async claim(want: number, ctx: OperationContext): Promise<ScanResult> {
     const listing = this.#reusableListing(want) ?? this.#announcedListing() ?? (await this.#scan(want, ctx));
     if (this.#pause.isPaused) return { claimed: [], nextDue: null };
@@ -106,7 +112,10 @@ export class Scanner {
     return this.#store.clock.now() - listing.scannedAt < LISTING_TTL_MS ? listing : null;
   }
 
-  /** What wakes have named. Lanes are seen only when somebody looks. */
+  /**
+   * Returns the messages that wake-ups have announced, or null if there are none. Their partitions stay dirty until a
+   * scan.
+   */
   #announcedListing(): Listing | null {
     const arrivals = this.#partitions.takeArrivals();
     if (arrivals.length === 0) return null;
@@ -130,7 +139,8 @@ export class Scanner {
       getPrefixOp(layout.allDelayed, { keysOnly: true, limit: 1 }),
       getOp(layout.paused),
     ];
-    // Claims decide, so that what a member knows will do, unless something may be missing.
+    // A stale read is safe because claims are transactional. Read linearizably only if messages may have had no
+    // wake-up.
     const { needsLinearizableScan } = this.#partitions;
     const call = { ...ctx.callOptions(), consistency: needsLinearizableScan ? "linearizable" : "session" } as const;
     const { responses, header } = await ctx.race(this.#store.txn({ compare: [], success, failure: [] }, call));
@@ -200,7 +210,7 @@ export class Scanner {
     const messages: MessageCandidate[] = [];
     const groups: Candidate[] = [];
     let needsDeeperScan = false;
-    // Unlisted messages may have this priority, so lower priorities have to wait for the next search.
+    // Unlisted messages may have this priority, so lower priorities have to wait for the next scan.
     let priorityCutoff = "\xff";
     const progress = partitions.map((partition, index) => {
       // The read showed that the partition now belongs to a new consumer.
@@ -232,7 +242,7 @@ export class Scanner {
       else this.#groupCursors.delete(partition);
       return [partition, { remaining: unclaimed + groupKeys.length, isComplete }] as const;
     });
-    // Many at the head that others have: look further next time.
+    // If other consumers hold most of what was listed, list more keys in the next scan.
     this.#extraKeys = needsDeeperScan ? Math.min(MAX_KEYS, 2 * this.#extraKeys) : EXTRA_KEYS;
     messages.sort(byDescendingOrder);
     messages.splice(0, messages.findLastIndex(({ order }) => order.charAt(0) > priorityCutoff) + 1);
@@ -250,9 +260,12 @@ export class Scanner {
     return getOp(this.#groupCursors.get(partition) ?? key, { rangeEnd, keysOnly: true, limit });
   }
 
-  /** Messages by priority, then by time; lines from anywhere, so that none is always the last. Half of each. */
+  /**
+   * Chooses up to `want` candidates, half messages and half groups if there are enough of both. Messages are taken by
+   * priority, then by age. Groups are taken at random, so that none starves.
+   */
   #choose({ messages, groups, partitions, revision }: Listing, want: number): readonly Candidate[] {
-    // Of an odd number, the one more is for either: who claims one at a time must not always claim a line.
+    // Round at random, so that a consumer that claims one candidate at a time does not always choose the same type.
     const half = Math.floor((want + (this.#store.random.uint32() & 1)) / 2);
     const groupCount = Math.min(groups.length, Math.max(half, want - messages.length));
     const chosen: Candidate[] = [];
@@ -289,7 +302,7 @@ function byDescendingOrder(a: MessageCandidate, b: MessageCandidate): number {
   return a.order < b.order ? 1 : -1;
 }
 
-/** How many a consumer registered that it holds at once; who said nothing is like who holds one. */
+/** Parses the prefetch count in a consumer's registration. A missing or invalid value counts as 1. */
 function parseCapacity(value: ByteString): number {
   const capacity = Number(value);
   return Number.isSafeInteger(capacity) && capacity >= 1 && capacity <= MAX_WEIGHT ? capacity : 1;

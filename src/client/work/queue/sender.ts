@@ -1,11 +1,13 @@
 /**
- * Puts messages into a queue. Those of one turn go in one transaction.
+ * Writes messages to a queue. Sends from the same event-loop iteration share one transaction.
  *
- *     id given?   i/<id> absent            ─▶ i/<id> on a lease of the window
- *     key given?  nothing later in its line ─▶ k/<lane>/<key>/<token>      else again, with a later token
- *     delayed?                              ─▶ d/<due>/<token>
- *     else                                  ─▶ m/<lane>/<priority>/<token>
- *     large?      chunks on the sender's lease first; the transaction takes them off it
+ *     with an id:   if i/<id> is absent            ─▶ i/<id>, on a lease that covers `dedupeMs`
+ *     with a key:   if the group has nothing later ─▶ k/<partition>/<key>/<sequence>.<message ID>
+ *     delayed:                                     ─▶ d/<due>/<message ID>
+ *     otherwise:                                   ─▶ m/<partition>/<priority>/<message ID>
+ *
+ * If the group has a later message, the write is retried with a higher sequence number. A large payload is first
+ * written as chunks on the sender's lease, and the transaction detaches them from it.
  */
 
 import { invalidArgument, MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
@@ -70,22 +72,26 @@ export interface Sent {
   readonly duplicate: boolean;
 }
 
-/** Writes that are made with the message, if it is taken, and what they depend on. */
+/** Additional operations that are committed atomically with a message, and the comparisons that must hold for both. */
 export interface ExtraOps {
   readonly compare?: readonly Compare[];
   readonly success: readonly RequestOp[];
   /** Prevents a direct handoff, which could spend the only attempt on a consumer that has just crashed. */
   readonly hasOneAttempt?: boolean;
-  /** The message is not in the queue yet, but kept at this key, by who then puts it there. */
+  /** Stores the message at `key` instead of enqueuing it, and puts `wakeKeys`. The queue's owner enqueues it later. */
   readonly deferred?: { readonly key: ByteString; readonly wakeKeys: readonly ByteString[] };
 }
 
-/** Where a message is going to be when it is ready. */
+/**
+ * Where a message is stored once it is ready. Task records store these fields as JSON, so their names must not change.
+ */
 export interface MessageLocation {
+  /** The partition. */
   readonly lane: number;
   readonly priority: number;
+  /** The message ID. */
   readonly token: ByteString;
-  /** It is delayed until then; ms of Unix time. */
+  /** When a delayed message is due, in Unix milliseconds. */
   readonly dueMs?: number;
 }
 
@@ -96,7 +102,10 @@ export interface SenderOptions {
 }
 
 export const DEFAULT_PRIORITY = 5;
-/** Longer than a writer's session, so that no write meets a lease that ended while its outcome was found out. */
+/**
+ * Longer than a sender's session TTL, so that a deduplication lease cannot expire while an unknown outcome is being
+ * resolved.
+ */
 const DEDUPE_MARGIN_MS = 900_000;
 
 /** Limits the payloads and headers of a batch from `sendInOrder`. */
@@ -145,7 +154,7 @@ export class Sender {
   }
 
   /**
-   * @param beside also written, in the same transaction
+   * @param extraOps returns operations to commit in the same transaction
    * @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`
    */
   async send(
@@ -161,7 +170,7 @@ export class Sender {
     await this.#capacity.reserve(ctx, waitsForCapacity(options));
     this.#writer.sending += 1;
     try {
-      // Not before: a session may end while its sender waits for room.
+      // Get the session only now, because it may expire while the sender waits for capacity.
       const batcher = this.#batcherFor(await this.#sessions.current(ctx.callOptions()));
       return await this.#put({
         batcher,
@@ -182,7 +191,7 @@ export class Sender {
 
   /**
    * Sends messages with one key in array order, and stops at the first failure. Concurrent sends could overtake each other
-   * while they wait for chunks or capacity, or retry behind another client. So each batch is one atomic step, and the next
+   * while they wait for chunks or capacity, or retry behind another client. So each batch is one atomic write, and the next
    * starts when it is stored.
    */
   async sendInOrder(
@@ -231,7 +240,7 @@ export class Sender {
     try {
       return await this.#enqueue(send, messageId, chunks);
     } catch (error) {
-      // Of a message that may be there its chunks must be, too.
+      // If the message may have been written, its chunks must be kept.
       if (!hasCode(error, "OUTCOME_UNKNOWN")) void chunks.discard();
       throw error;
     }
@@ -315,7 +324,10 @@ export class Sender {
     return dedupeKey === null ? [] : [putOp(dedupeKey, messageId, await this.#dedupeLeases.lease(ctx))];
   }
 
-  /** Whether only the line had a later message: the next token is greater than it. */
+  /**
+   * Returns true if the write should be retried because it failed on its group's order, and not as a duplicate.
+   * Advances `orderedIds` past the group's last sequence number.
+   */
   async #advancePastConflict(
     result: WriteResult,
     dedupeKey: ByteString | null,
@@ -329,7 +341,7 @@ export class Sender {
     return (await this.#originalMessageId(result, dedupeKey)) === "";
   }
 
-  /** Of the message that was sent with the id before. */
+  /** Returns the ID of the message that was already sent with this deduplication ID, or "" if there is none. */
   async #originalMessageId(result: WriteResult, dedupeKey: ByteString | null): Promise<string> {
     if (dedupeKey === null) return "";
     const response = result.responses?.[0];
@@ -340,7 +352,7 @@ export class Sender {
   #batcherFor(session: Session): TxnBatcher {
     session.store.preferLeader?.();
     if (this.#writer.batcher?.session !== session) {
-      // One transaction at a time: what this program sends first is there first.
+      // Allow one transaction in flight, so that this client's messages are stored in send order.
       this.#writer.batcher = new TxnBatcher(this.#sessions.store, session, this.#layout.writers, 1);
     }
     return this.#writer.batcher;
@@ -353,7 +365,7 @@ export class Sender {
   }
 }
 
-/** A message on its way, with what was checked of its options. */
+/** A send in progress, with its validated options. */
 interface PendingSend {
   readonly batcher: TxnBatcher;
   readonly ctx: OperationContext;
@@ -366,7 +378,9 @@ interface PendingSend {
   readonly followers: readonly Follower[];
 }
 
-/** A message that is written behind another in the same step. Each attempt to write assigns it a new token. */
+/**
+ * A message that is written after another in the same transaction. Each attempt to write assigns it a new message ID.
+ */
 interface Follower {
   readonly payload: ByteString;
   messageId: ByteString;
@@ -381,21 +395,26 @@ function waitsForCapacity({ timeoutMs, signal }: CallOptions): boolean {
   return timeoutMs !== undefined || signal !== undefined;
 }
 
-/** Where a message is put. */
+/** The key at which a message is enqueued, with the comparisons and notifications for that write. */
 export interface QueueEntry {
   readonly key: ByteString;
   readonly compare: readonly Compare[];
+  /** Keys to put with the message: the partition's wake-up key and, for a message group, its marker. */
   readonly wakeKeys: readonly ByteString[];
-  /** Tells consumers its name, so that they need not look for it. */
+  /** Passes the message's name to consumers in the wake-up key, so that they can claim it without a scan. */
   readonly news: WakeHint | null;
-  /** Reads what stands in the way, if `compare` did not hold. */
+  /**
+   * Reads the group's last message, which explains a failure of `compare`. Null unless the write appends to a group.
+   */
   readonly readLast: RequestOp | null;
 }
 
 /**
- * @param place its stamp decides on the order
- * @param token the message's name; differs from `place` only for one that comes into its line later than it was named
- * @param dueMs 0: now
+ * Returns where and how to enqueue a message.
+ * @param sequence determines the message's order within its group
+ * @param messageId differs from `sequence` only if the message enters its group later, after a delay, replay or
+ * conflict
+ * @param dueMs when the message is due, in Unix milliseconds, or 0 if it is not delayed
  */
 export function entryOf(
   layout: Layout,
@@ -431,7 +450,7 @@ export function entryOf(
   };
 }
 
-/** Takes all that belongs to a message away, but not the message. */
+/** Returns the operations that delete a message's attempts key and chunks, but not the message itself. */
 export function cleanupOps(layout: Layout, { c: chunks = 0 }: Envelope, messageId: ByteString): readonly RequestOp[] {
   const prefix = layout.chunks(messageId);
   return [deleteOp(layout.attempts(messageId)), ...(chunks === 0 ? [] : [deleteOp(prefix, prefixEnd(prefix))])];

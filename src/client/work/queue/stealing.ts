@@ -4,7 +4,7 @@
  */
 import type { Random } from "../../../environment.ts";
 
-/** Bounds the additional keys that a search reads, and how far it departs from send order. */
+/** Bounds the additional keys that a scan reads, and how far it departs from send order. */
 const MAX_SKIP = 1_024;
 /** How much each lost claim widens the range of the skip. */
 const SKIP_PER_LOSS = 16;
@@ -14,7 +14,7 @@ const MIN_BATCH = 32;
 export interface Backlog {
   readonly partition: number;
   readonly unclaimed: number;
-  /** Of its first message. */
+  /** The priority of the partition's first message. */
   readonly priority: number;
 }
 
@@ -40,7 +40,7 @@ export class WorkStealing {
     return chosen.map(({ partition }) => partition);
   }
 
-  /** Returns how many messages to leave to other consumers. It returns to 0 while no claim is lost. */
+  /** Returns how many messages to leave to other consumers. The number decays to 0 while no claim is lost. */
   nextSkip(): number {
     const spread = this.#spread;
     this.#spread = Math.floor(0.75 * spread);

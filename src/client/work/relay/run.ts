@@ -55,9 +55,9 @@ export class RelayRun implements Relay {
   readonly #options: RelayOptions;
   readonly #inFlight = new Set<Promise<void>>();
   readonly #stop = new AbortController();
-  /** Ends when the relay is told to stop. */
+  /** Ends when the relay is asked to stop. */
   readonly #runCtx: OperationContext;
-  /** Ends `STOP_GRACE_MS` later. */
+  /** Ends `STOP_GRACE_MS` after `#runCtx`. */
   readonly #sendCtx: OperationContext;
   readonly #abandon = new AbortController();
   #failure: { readonly error: unknown } | null = null;
@@ -130,7 +130,7 @@ export class RelayRun implements Relay {
     }
   }
 
-  /** Returns null once the target has the message, or the reason why it never will. */
+  /** Returns null once the target has confirmed the message, or the reason if the target rejects it permanently. */
   #deliver(message: RelayedMessage, call: CallOptions): Promise<string | null> {
     return this.#retrying(call, async (ctx) => {
       try {

@@ -1,6 +1,6 @@
 /**
- * When a schedule is due: cron patterns by croner, which knows time zones and what happens to them in spring and autumn.
- * Five fields, or six with seconds; `@hourly`, `@daily`, …
+ * Computes when a schedule is due. Cron patterns are evaluated by croner, which handles time zones and daylight saving
+ * time. A pattern has five fields, or six with seconds, or is a shorthand such as `@hourly` or `@daily`.
  *
  * Daylight saving follows Vixie cron: a pattern without `*` in its time fields names fixed times. Such a time runs once when the
  * clock repeats it, and right after the change when the clock skips it.
@@ -14,7 +14,10 @@ export type When =
   | { readonly cron: string; readonly timeZone?: string }
   | { readonly everyMs: number; readonly cron?: undefined };
 
-/** The first time after `afterMs`, ms of Unix time; null: never again. @throws QuorateError `INVALID_ARGUMENT` */
+/**
+ * Returns the first run after `afterMs`, in Unix milliseconds, or null if there is none. @throws QuorateError
+ * `INVALID_ARGUMENT`
+ */
 export function nextTime(when: When, afterMs: number): number | null {
   if (when.cron === undefined) {
     const { everyMs } = when;
@@ -31,7 +34,7 @@ export function nextTime(when: When, afterMs: number): number | null {
   }
 }
 
-/** Rewrites `2-14/6` in the time fields as `2,8,14`: croner takes every step for an interval. Invalid ranges are left for it to reject. */
+/** Rewrites `2-14/6` in the time fields as `2,8,14`: croner treats every stepped range as an interval. Invalid ranges are left for it to reject. */
 function expandSteppedRanges(cron: string): string {
   const fields = cron.trim().split(/\s+/);
   const timeFields = fields.length > 5 ? 3 : 2;

@@ -47,7 +47,10 @@ export function checkSchedule<T extends object>(given: T): T {
   return { ...(JSON.parse(stored) as object), ...options } as T;
 }
 
-/** False for an option, and for a misspelled one without which the schedule is invalid or runs at other times. */
+/**
+ * Whether a field is the caller's own data. False for an option, and for a misspelled option without which the schedule
+ * would be invalid or run at other times.
+ */
 function isExtra(given: object, key: string, value: unknown): boolean {
   if (Object.hasOwn(SCHEDULE, key) || value === undefined) return false;
   const has = (option: string): boolean => Reflect.get(given, option) !== undefined;

@@ -1,17 +1,18 @@
 /**
- * Tasks that are submitted at their times, each time once.
+ * Submits tasks on a schedule, once for each due time.
  *
- *     schedule//s/<name>      when, which task, and the next time
+ *     schedule//s/<name>      the timing, the task and the next due time
  *
- *     (next time has come) ─▶ txn: schedule as I saw it ─▶ schedule with the time after, task "<name>@<time>", its message
+ *     (due) ─▶ txn: if the schedule is unchanged ─▶ advance it, and write the task "<name>@<time>" and its message
  *
- * Any number of programs run schedules. All see the time come, and the transaction lets one: it moves the schedule on and
- * submits the task at once. Promises: each time is fired once, or is missed as `missed` says. Does not promise: to be more
- * exact than the clocks of the programs, or to fire while none of them runs.
+ * Any number of processes can run the scheduler. All of them see a run become due, but only one transaction succeeds,
+ * and it advances the schedule and submits the task atomically. Each run is therefore submitted once, or handled by the
+ * `missed` policy. Timing is only as accurate as the processes' clocks, and nothing is submitted while no scheduler
+ * runs. At most 1000 missed runs are caught up.
  *
- * A wrong clock: of a program that is ahead, schedules fire early, and their next time is as far ahead; a program whose
- * clock says that this cannot be moves it back, a minute later. That fires nothing twice, as long as the results of the
- * tasks are kept, since a time is a task's id. Made up for are at most a thousand times.
+ * A process whose clock is ahead fires schedules early and stores a next due time that is too far in the future. A
+ * process that detects this by its own clock moves the time back after a minute. No run is submitted twice as long as
+ * the task results are retained, because the task ID includes the due time.
  */
 
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
@@ -52,27 +53,32 @@ export type ScheduleOptions = When & {
 /** A stored schedule. `next` is its next run in Unix milliseconds, or null if there is none. */
 export type Schedule = ScheduleOptions & { readonly name: string; readonly next: number | null };
 
-/** `madeUp`: so many times that were missed have been fired in a row. */
+/** A schedule's stored JSON. `madeUp` is the number of consecutive missed runs that have been caught up. */
 type StoredSchedule = ScheduleOptions & { readonly next: number | null; readonly madeUp?: number };
 
-/** A schedule that this program knows. */
+/** A schedule in the scheduler's in-memory cache. */
 interface CachedSchedule {
   readonly kv: KeyValue;
   readonly stored: StoredSchedule;
-  /** Since when it is as it is, or when its next time was looked at last; ms of the clock that never jumps. */
+  /** When this version was cached or its next due time was last checked, in ms on the monotonic clock. */
   checkedAt: number;
 }
 
 const PREFIX = "schedule//s/";
-/** The id of a task says the schedule and the time, or the token of who triggered it. */
+/**
+ * Leaves space in a task ID for the due time or the unique ID of a manual trigger, which follows the schedule's name.
+ */
 const MAX_NAME_LENGTH = 480;
-/** Later than this is missed. */
+/** A run that is overdue by more than this counts as missed. */
 const GRACE_MS = 60_000;
-/** So that not all programs fire at the same moment. */
+/** Keeps the schedulers from all firing at the same moment. */
 const JITTER_MS = 25;
 const MAX_SLEEP_MS = 30_000;
 const MAX_CATCH_UP_RUNS = 1_000;
-/** A next time that cannot be is left for so long: who put it there may be right, and move it on soon. */
+/**
+ * How long to wait before correcting a next due time that seems too late, because its writer's clock may be the correct
+ * one.
+ */
 const SKEW_CHECK_MS = 60_000;
 /** Schedules handled per event-loop iteration. Evaluating a cron pattern in a time zone is slow. */
 const BATCH_SIZE = 100;
@@ -83,7 +89,7 @@ export class Schedules {
   readonly #taskType: (name: string) => TaskType<unknown, unknown>;
   readonly #orderedIds: OrderedIds;
 
-  /** @internal `q.schedules` is one. */
+  /** @internal Use `q.schedules`. */
   constructor(sessions: SessionSource, taskType: (name: string) => TaskType<unknown, unknown>) {
     this.#sessions = sessions;
     this.#taskType = taskType;
@@ -107,7 +113,7 @@ export class Schedules {
         `schedule name has ${name.length} characters, limit is ${MAX_NAME_LENGTH} because task IDs include it; use a shorter name`,
       );
     }
-    // A name that cannot be one must not be found out by who fires it.
+    // Validate the task name now, so that the error reaches the caller instead of the scheduler.
     this.#taskType(options.task);
     const { store } = this.#sessions;
     const first = nextTime(options, store.clock.wallClock());
@@ -115,10 +121,10 @@ export class Schedules {
     for (;;) {
       const existing = (await ctx.race(store.range(rangeRequest(key), ctx.callOptions()))).kvs[0];
       const progress = existing === undefined ? null : progressOf(existing, options);
-      // Not later than by this clock: another's may have been ahead.
+      // Cap the stored due time by the local clock, because a client whose clock was ahead may have written it.
       const next = progress === null ? first : Math.min(progress.next, first ?? Number.POSITIVE_INFINITY);
       const madeUp = progress?.madeUp ?? 0;
-      // Smaller than what a store takes, since who fires it writes more beside it.
+      // The size limit is below the store's, because firing the schedule writes more data in the same transaction.
       const value = encodeJson({ ...options, missed, next, madeUp } satisfies StoredSchedule);
       checkSize(value.length, "a schedule");
       const put = putOp(key, value);
@@ -126,7 +132,7 @@ export class Schedules {
       const { succeeded } = await ctx.raceWrite("schedules.put", () =>
         store.txn({ compare, success: [put], failure: [] }, ctx.callOptions()),
       );
-      // Else it was fired meanwhile, or put by another.
+      // On a conflict, the schedule was fired or replaced concurrently, so the loop reads it again.
       if (succeeded) return next;
     }
   }
@@ -192,7 +198,7 @@ export class Schedules {
           backoff.reset();
         } catch (error) {
           if (ctx.isDone) return;
-          // To fire it again does no harm: the schedule has moved on if it was fired.
+          // Retrying is safe: if the run was submitted, the schedule has advanced and the comparison fails.
           if (!isRetryable(error) && !hasCode(error, "OUTCOME_UNKNOWN", "NO_SPACE")) throw error;
           await ctx.sleep(backoff.next()).catch(() => undefined);
         }
@@ -218,12 +224,13 @@ export class Schedules {
     const { clock } = this.#sessions.store;
     try {
       const stored = decodeSchedule(kv);
-      // A time zone may be newer than this program.
+      // Throws if this process does not know the time zone, which may be newer than its runtime.
       nextTime(stored, clock.wallClock());
       this.#taskType(stored.task);
       cache.set(key, { kv, stored, checkedAt: clock.now() });
     } catch (error) {
-      // Others know it, or somebody spoiled it: all other schedules are fired all the same.
+      // Skip a schedule that is malformed or that only other processes can evaluate. The remaining schedules still
+      // fire.
       if (!hasCode(error, "MALFORMED", "INVALID_ARGUMENT")) throw error;
     }
   }
@@ -251,11 +258,12 @@ export class Schedules {
     const at = stored.next ?? now;
     const isMissed = now - at > GRACE_MS;
     const madeUp = isMissed && stored.missed === "all" ? (stored.madeUp ?? 0) + 1 : 0;
-    // All: one after the other. Else times in between are passed over.
+    // With `missed: "all"`, missed runs are caught up one at a time, up to the limit. Otherwise skip to the first run
+    // after now.
     const next = nextTime(stored, isMissed && (madeUp === 0 || madeUp >= MAX_CATCH_UP_RUNS) ? now : at);
     const putSchedule = putOp(kv.key, encodeJson({ ...stored, next, madeUp } satisfies StoredSchedule));
     const isUnchanged = comparison(kv.key, { modRevision: kv.modRevision });
-    // What comes of it is told by the watch; until then it is not fired again.
+    // Remove the schedule from the cache, so that it does not fire again until the watch reports its new state.
     cache.delete(kv.key);
     try {
       const isSkipped = isMissed && stored.missed === "skip";
@@ -266,17 +274,18 @@ export class Schedules {
         const { duplicate } = await outsideTrace(() => taskType.submitWith(stored.input ?? null, { id }, extraOps));
         if (!duplicate) return;
       }
-      // Passed over, or fired before the schedule was replaced. Where another was quicker, nothing is written.
+      // The run is skipped, or was submitted before the schedule was replaced. If another scheduler was first, this
+      // writes nothing.
       await store.txn({ compare: [isUnchanged], success: [putSchedule], failure: [] });
     } catch (error) {
-      // The same would be refused again: it is left alone until somebody puts it anew, and holds up no others.
+      // A retry would be rejected too. Ignore this schedule until it is replaced, so that it does not block the others.
       if (isRefusal(error) && !isPermanentError(error)) return;
       if (!cache.has(kv.key)) cache.set(kv.key, schedule);
       throw error;
     }
   }
 
-  /** Somebody's clock was ahead: its next time is the one after now again. */
+  /** Resets the next due time to the first run after now, to correct a write by a client whose clock was ahead. */
   async #resetNextRun(kv: KeyValue, stored: StoredSchedule, wall: number): Promise<void> {
     const putSchedule = putOp(
       kv.key,
@@ -314,7 +323,10 @@ function nameOf(key: ByteString): string {
   return textOfPart(key.slice(PREFIX.length));
 }
 
-/** How far a schedule is; null: it has other times, or no more. */
+/**
+ * Returns a stored schedule's next due time and catch-up count, or null if it is malformed, has no further run or its
+ * timing differs from `when`.
+ */
 function progressOf(kv: KeyValue, when: When): { readonly next: number; readonly madeUp: number } | null {
   const stored = tryDecodeSchedule(kv);
   if (stored === null) return null;
@@ -326,7 +338,7 @@ function describeTiming(when: When): string {
   return when.cron === undefined ? `every ${when.everyMs}` : `${when.cron} in ${when.timeZone ?? "UTC"}`;
 }
 
-/** Null: somebody spoiled it. */
+/** Returns null if the record is malformed. */
 function tryDecodeSchedule(kv: KeyValue): StoredSchedule | null {
   try {
     return decodeSchedule(kv);

@@ -1,10 +1,10 @@
 /**
- * One attempt at a task: what the handler is given, and what ends it.
+ * One attempt at a task: the context that the handler receives, and the events that end the attempt.
  *
- *     begun ──returns──▶ done      its result is written with the acknowledgement
- *       ├─────throws, a timeout──▶ again later, or failed
- *       ├─────cancelled──────────▶ cancelled
- *       └─────(session lost)─────▶ another worker goes on from the last checkpoint
+ *     started ──returns───────────▶ done; the result is committed with the acknowledgement
+ *        ├──────throws, times out─▶ retried later, or failed
+ *        ├──────is cancelled──────▶ cancelled
+ *        └──────(session lost)────▶ another worker resumes from the last checkpoint
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 import type { QuorateError } from "../../../errors.ts";
@@ -52,18 +52,18 @@ export interface TaskContext<State = unknown> {
   effect(this: void, key: string, value: Encoded): void;
 }
 
-/** When an attempt is ended by the clock of its worker, ms. */
+/** The timeouts of an attempt, in ms on the worker's clock. */
 export interface AttemptLimits {
   readonly runMs: number;
-  /** Until the first sign of life; null: as between two. */
+  /** Maximum time until the first heartbeat, or null to use `heartbeatMs`. */
   readonly startMs: number | null;
-  /** Between two signs of life. */
+  /** Maximum time between heartbeats. */
   readonly heartbeatMs: number;
 }
 
 const MAX_EFFECTS = 48;
 
-/** What an attempt is made of. */
+/** The constructor arguments of `Attempt`. */
 export interface AttemptParts<State> {
   /** Names the task type in warnings. */
   readonly description: string;
@@ -71,7 +71,7 @@ export interface AttemptParts<State> {
   readonly keys: TaskKeys;
   readonly clock: Clock;
   readonly limits: AttemptLimits;
-  /** Of the last checkpoint. */
+  /** The state from the last checkpoint, or null if there is none. */
   readonly state: State | null;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
 }
@@ -86,7 +86,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   readonly #keys: TaskKeys;
   readonly #clock: Clock;
   readonly #limits: AttemptLimits;
-  /** Made when it is asked for: most are not. */
+  /** Created lazily, because most handlers never use the signal. */
   #controller: AbortController | null = null;
   #reason: QuorateError | null = null;
   #onAbort: ((reason: QuorateError) => void) | null = null;
@@ -130,7 +130,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     return this.#controller.signal;
   }
 
-  /** Why it was ended before its handler returned. */
+  /** Why the attempt was aborted, or null if it was not. */
   get reason(): QuorateError | null {
     return this.#reason;
   }
@@ -148,7 +148,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     return this.#state;
   }
 
-  /** Written with the result. */
+  /** The writes to commit with the result. */
   get effects(): readonly RequestOp[] {
     return this.#effects;
   }
@@ -158,7 +158,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     return encodeResult(value, `${this.#description}: the result`, this.#effectBytes);
   }
 
-  /** There may be a checkpoint of it, or what it told of its progress. */
+  /** Whether this attempt may have written a checkpoint or a progress value. */
   get hasSavedState(): boolean {
     return this.#hasSavedState;
   }
@@ -187,7 +187,10 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     await this.#writeInOrder(putOp(key, value));
   }
 
-  /** One after the other, also when the handler does not wait: a checkpoint never goes back. */
+  /**
+   * Serializes writes even if the handler does not await them, so that an older checkpoint never overwrites a newer
+   * one.
+   */
   #writeInOrder(operation: RequestOp): Promise<void> {
     const previous = this.#lastWrite;
     const write = (async () => {
@@ -241,7 +244,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   }
 }
 
-/** A handler that does not wait for it may have ended when it fails: nobody is left to hear that, and no process must end of it. */
+/** Prevents an unhandled rejection, which would crash the process, if the handler does not await `promise`. */
 function suppressUnhandledRejection<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => undefined);
   return promise;

@@ -33,7 +33,7 @@ export class ClaimedTask {
     this.#history = historyOfJob(delivery.value, delivery.sentAt, delivery.priority);
   }
 
-  /** Its dependencies, after `load`. */
+  /** The task's dependencies. Valid after `load`. */
   get after(): readonly TaskReference[] {
     return this.#history.after ?? [];
   }
@@ -61,7 +61,7 @@ export class ClaimedTask {
     this.#history.errors = withFailure(errors, { attempt, startedAt, failedAt, error: toTaskError(thrown) });
   }
 
-  /** For a store that rejects the write with the history. */
+  /** Discards the history. Used when the store rejects a write that includes it. */
   dropHistory(): void {
     this.#history = {};
   }

@@ -1,12 +1,12 @@
 /**
- * Waiting for tasks of one type to end, however many a program waits for: one watch for all of them, as long as somebody
- * waits.
+ * Waits for tasks of one type to finish. All of a client's waiters share one watch, which stays open while there are
+ * waiters.
  *
- *     first waits ─▶ watch of all records ─▶ in place: read those waited for, a hundred at once ─▶ events …
- *                         ▲                                                                          │
- *                         └──────────── the watch ended with an error ───────────────────────────────┘
+ *     first waiter ─▶ watch all records ─▶ established: read the awaited records, 100 at a time ─▶ events …
+ *                          ▲                                                                          │
+ *                          └───────────────── the watch failed with a retryable error ────────────────┘
  *
- * The watch tells of the records of all the type's tasks; they are small, since larger results are beside them.
+ * The watch receives the records of all tasks of the type. Records are small, because large results have separate keys.
  */
 import type { Scheduled } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -18,7 +18,7 @@ import { getOp, prefixRange, rangeAt } from "../../kv/requests.ts";
 import { taskUnknown } from "./errors.ts";
 import { decodeRecord, type OpenRecord, type TaskKeys, type TaskRecord } from "./record.ts";
 
-/** What a task has come to. */
+/** The record of a finished task. */
 export type FinishedRecord = Exclude<TaskRecord, OpenRecord>;
 
 interface Waiter {
@@ -30,14 +30,14 @@ interface Waiter {
 }
 
 const READ_BATCH_SIZE = 100;
-/** The watch stays for those who wait for one task after the other. */
+/** How long the watch stays open after the last waiter leaves, so that consecutive waits can reuse it. */
 const LINGER_MS = 1_000;
 
 export class CompletionWatcher {
   readonly #store: Store;
   readonly #keys: TaskKeys;
   readonly #waiters = new Map<ByteString, Set<Waiter>>();
-  /** To be read as soon as the watch is in place. */
+  /** Record keys to read as soon as the watch is established. */
   #unread = new Set<ByteString>();
   #watchController: AbortController | null = null;
   #isEstablished = false;
@@ -49,7 +49,7 @@ export class CompletionWatcher {
     this.#keys = keys;
   }
 
-  /** @throws QuorateError `TASK_UNKNOWN`; what ends the wait */
+  /** Waits for a task to finish. @throws QuorateError `TASK_UNKNOWN`, or the timeout or abort error of `ctx` */
   async waitFor(id: string, ctx: OperationContext): Promise<FinishedRecord> {
     const key = this.#keys.record(id);
     const { promise, resolve, reject } = Promise.withResolvers<FinishedRecord>();
@@ -89,7 +89,7 @@ export class CompletionWatcher {
         try {
           await this.#watchOnce(signal);
           if (signal.aborted) break;
-          // A watch that ends by itself: the store is closed.
+          // A watch ends without an error or an abort only if the store is closed.
           throw new QuorateError("CLOSED", GrpcStatus.cancelled, "the store is closed: await task results first");
         } catch (error) {
           if (signal.aborted) break;
@@ -103,7 +103,7 @@ export class CompletionWatcher {
       this.#isEstablished = false;
       if (this.#watchController === controller) this.#watchController = null;
     }
-    // Somebody came while it ended.
+    // Restart the watch if a new waiter arrived while it was shutting down.
     if (signal.aborted && this.#watchController === null && this.#waiters.size > 0) void this.#watch();
   }
 
@@ -111,7 +111,7 @@ export class CompletionWatcher {
     const range = prefixRange(this.#keys.records);
     const request = { ...range, startRevision: 0, prevKv: false, without: [], progress: false };
     const watch = this.#store.watch(request, { signal });
-    // What happens before it is in place is found by reading; what happens after it is told.
+    // Changes made before the watch is established are found by a read. Later changes arrive as events.
     watch.ready.then(
       () => {
         this.#isEstablished = true;

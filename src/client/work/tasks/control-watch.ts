@@ -4,15 +4,21 @@ import type { DependencyResolver } from "./dependency-resolver.ts";
 import type { KeyLimiter } from "./key-limiter.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
-/** What a worker does about what all workers of a type are told. */
+/** Receivers of the control signals that all workers of a task type watch. */
 export interface SignalHandlers {
   readonly resolver: DependencyResolver;
   readonly limiter: KeyLimiter;
-  /** Somebody wants a task to end, or it has ended. */
+  /**
+   * Called with true when a task's cancellation is requested, and with false when the request is deleted because the
+   * task has finished.
+   */
   readonly onCancellation: (id: string, isRequested: boolean) => void;
 }
 
-/** Hands on what the type's small keys tell, until the signal is aborted. @throws QuorateError why it cannot go on */
+/**
+ * Watches the task type's signal keys and dispatches their changes until `signal` is aborted.
+ * @throws QuorateError if the watch fails permanently
+ */
 export async function watchControlKeys(
   { store, keys }: TaskTypeContext,
   { resolver, limiter, onCancellation }: SignalHandlers,
@@ -30,7 +36,7 @@ export async function watchControlKeys(
           else resolver.onUnblocked(control.id);
           break;
         case "key":
-          // A mark that is put, or a slot or window that is gone: one may come in.
+          // A task may be admissible if the backlog marker was written, or if a slot or rate window was deleted.
           if ((type === "put") === (control.kind === "n")) limiter.notify(control.part);
           break;
         default:

@@ -1,13 +1,15 @@
 /**
- * Tasks that come after others: a graph, since only tasks that were submitted before can be named.
+ * Task dependencies. They form an acyclic graph, because a task can only depend on tasks that were submitted earlier.
  *
- *     submit ─▶ blocked: j/<id> message, g/j/<id> what it waits for
- *                  │ all ended                               │ one failed, was cancelled, is forgotten (join "all")
- *                  ▼                                         ▼
- *     e/<id>, and the message in its queue, or its key's    record: failed
+ *     submit ─▶ blocked: j/<id> holds the message, g/j/<id> the dependencies
+ *                  │ all finished                                 │ one failed, was cancelled or expired (join "all")
+ *                  ▼                                              ▼
+ *     write e/<id>; move the message to the queue,           the task fails
+ *     or to the backlog of its limit key
  *
- * One worker of the type after the other waits for a blocked task, and the transaction, which compares g/j/<id>, lets one
- * release it: so a graph goes on as long as anybody could work on it at all, whoever dies.
+ * The workers of the task's type start monitoring a blocked task one after another. The releasing transaction compares
+ * g/j/<id>, so only one of them succeeds. The graph therefore makes progress as long as any worker of the type is
+ * alive.
  */
 
 import { ignoringFalsy, invalidArgument, type Rule } from "../../../shared/arguments/check.ts";
@@ -45,21 +47,23 @@ export type TaskOutcome = TaskReference &
     | { readonly state: "unknown" }
   );
 
-/** What is kept of one that waits for others. */
+/** The stored state of a task that is waiting for its dependencies. */
 export interface Blocked {
   readonly after: readonly TaskReference[];
   readonly join: Join;
+  /** The queue partition. `lane` is the stored field name. */
   readonly lane: number;
   readonly priority: number;
+  /** The message ID. `token` is the stored field name. */
   readonly token: ByteString;
-  /** Of its limits. */
+  /** The key to which the per-key limits apply. */
   readonly key?: string;
 }
 
 const MAX_DEPENDENCIES = 4_096;
 const READ_BATCH_SIZE = 16;
 
-/** A task handle has more members than these two, so none is unknown. */
+/** Validates a task reference. Extra properties are allowed, because a task handle has more than `type` and `id`. */
 const taskReference: Rule = (value, call, name) => {
   is.objectWith("a task handle, or { type, id }", "type", "id")(value, call, name);
   const { type, id } = value as TaskReference;
@@ -85,7 +89,10 @@ export function decodeBlocked(key: ByteString, value: ByteString): Blocked {
   return blocked as Blocked;
 }
 
-/** Why a task that comes after others cannot begin; null: it can. Resolves when that is certain. */
+/**
+ * Waits until the dependencies decide whether a task can start. Returns null if it can, or else the reason why it
+ * fails.
+ */
 export async function awaitDependencies(
   store: Store,
   { after, join }: Pick<Blocked, "after" | "join">,
@@ -109,7 +116,7 @@ export async function awaitDependencies(
     }
     return null;
   } catch (error) {
-    // The others are not waited for any more.
+    // Stop waiting for the remaining dependencies.
     decided.abort();
     if (error instanceof DependencyFailure) return error.message;
     throw error;
@@ -124,7 +131,7 @@ function failureReason({ type, id }: TaskReference, record: FinishedRecord | nul
   return record.state === "failed" ? `${description} failed: ${record.reason}` : `${description} was cancelled`;
 }
 
-/** Null: it is not there any more. */
+/** Waits for a task to finish. Returns null if its record no longer exists. */
 async function awaitRecord(
   { type, id }: TaskReference,
   completionWatcherFor: (type: string) => CompletionWatcher,

@@ -1,7 +1,9 @@
 /**
- * Releases tasks that wait for others, as soon as these have ended. Each worker has one. They take turns: one is the first for
- * a task, and the others come to it, one after the other, only if it is blocked for long. That saves work; the transaction lets
- * one of all.
+ * Releases blocked tasks when their dependencies have finished. Each worker has one resolver.
+ *
+ * To avoid duplicate work, the workers are ranked for each task. The first starts monitoring it immediately, and the
+ * others join one at a time if it stays blocked. Correctness does not depend on the ranking, because only one worker's
+ * transaction can succeed.
  */
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -16,15 +18,18 @@ import { finishWrites, readOpenHistory } from "./history.ts";
 import { encodeJson, encodeLimitKey } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
-/** So often a worker that is not the first looks whether it has become that; ms. */
+/** Interval at which a standby worker rechecks its rank for a task. */
 const RANK_CHECK_MS = 1_000;
-/** After so many reviews one more worker waits for what a task waits for, should those before it be dead. */
+/**
+ * After this many rank checks, one more worker starts monitoring the task, in case the workers ranked before it have
+ * died.
+ */
 const CHECKS_PER_RANK = 5;
-/** A worker has so long for itself, until the next one comes to a task that could be released; ms. */
+/** Delay per rank before a worker releases a task, which lets the workers ranked before it go first. */
 const DELAY_PER_RANK_MS = 100;
-/** However many workers there are, one that lives comes soon. */
+/** Caps the rank, so that the delays stay bounded however many workers there are. */
 const MAX_RANK = 10;
-/** Made once: most tasks are released by others. */
+/** Shared abort reason. It is allocated once because it is used often: most tasks are released by another worker. */
 const NO_LONGER_BLOCKED = new QuorateError(
   "ABORTED",
   GrpcStatus.cancelled,
@@ -37,7 +42,7 @@ export class DependencyResolver {
   readonly #onFailed: (id: string, reason: string) => void;
   readonly #waiting = new Map<string, AbortController>();
 
-  /** @param turnOf how many other workers come before this one for a task */
+  /** @param rankOf returns how many other workers rank before this one for a task */
   constructor(
     typeContext: TaskTypeContext,
     rankOf: (id: string) => number,
@@ -48,7 +53,7 @@ export class DependencyResolver {
     this.#rankOf = rankOf;
   }
 
-  /** A task waits for others. */
+  /** Starts monitoring a task that is waiting for its dependencies. */
   onBlocked(id: string, kv: KeyValue): void {
     // After a compaction, the watch can report a retried task without the deletion that preceded it.
     this.onUnblocked(id);
@@ -59,7 +64,7 @@ export class DependencyResolver {
     });
   }
 
-  /** It was released, or has ended. */
+  /** Stops monitoring a task that was released or has finished. */
   onUnblocked(id: string): void {
     this.#waiting.get(id)?.abort(NO_LONGER_BLOCKED);
     this.#waiting.delete(id);
@@ -93,12 +98,15 @@ export class DependencyResolver {
     }
   }
 
-  /** Workers come and go: asked each time. */
+  /** Returns this worker's rank for a task. It is not cached, because workers join and leave. */
   #rank(id: string): number {
     return Math.min(this.#rankOf(id), MAX_RANK);
   }
 
-  /** To do it twice does no harm: the second time it is blocked no more. */
+  /**
+   * Releases the task, or fails it if `failure` is not null. Idempotent: it has no effect once the task is no longer
+   * blocked.
+   */
   async #unblock(
     id: string,
     kv: KeyValue,
@@ -128,12 +136,12 @@ export class DependencyResolver {
       ops.push(deleteOp(keys.cancellation(id)), ...writes.commit);
     }
     ctx.throwIfDone();
-    // Not bound to `ctx`: this write's own watch event ends the wait, and can arrive before the response.
+    // This write is not bound to `ctx`, because its own watch event aborts `ctx` and can arrive before the response.
     const { succeeded } = await store.txn({ compare: [unchanged], success: ops, failure: [] });
     if (succeeded && failure !== null) this.#onFailed(id, failure);
   }
 
-  /** Into its queue, or to those that wait for the limits of its key. */
+  /** Returns the writes that move the message into its queue, or into its key's backlog if the task has a limit key. */
   #releaseOps({ lane, priority, token, key }: Blocked, value: ByteString): readonly RequestOp[] {
     const { keys, layout } = this.#typeContext;
     if (key === undefined) return [putOp(layout.message(lane, priority, token), value), putOp(layout.wake(lane), "")];

@@ -3,8 +3,8 @@ import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { hasCode } from "../../context/operation-context.ts";
 
 /**
- * Whether nothing gets better with time for who looks after others' tasks: one that cannot be read was written by somebody else
- * and stays, and of the store's end, or that this program may not write, others tell.
+ * Returns true if retrying cannot help a worker's background work on blocked tasks. A malformed task was written by
+ * another client and stays malformed. A closed store or a denied permission is reported to the application elsewhere.
  */
 export function isPermanentError(error: unknown): boolean {
   return hasCode(error, "CLOSED", "PERMISSION_DENIED", "MALFORMED");
@@ -49,7 +49,7 @@ export function taskUnknown(id: string): QuorateError {
   );
 }
 
-/** Why an attempt was ended by the clock. */
+/** Returns the error for a task or attempt that exceeded one of its timeouts. */
 export function taskTimeout(which: "queue" | "start" | "run" | "heartbeat", ms: number): QuorateError {
   const description = {
     queue: "it did not start",

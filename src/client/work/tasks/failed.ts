@@ -71,7 +71,7 @@ export async function retryFailed(typeContext: TaskTypeContext, options?: Failed
       if (typeof task === "string") continue;
       if (task.history.after?.some(({ type }) => type === typeContext.type)) dependents.add(task.id);
       else if ((task.history.chunks?.count ?? 0) <= 1) small.push(task);
-      // One at a time, to bound memory.
+      // Tasks with large inputs are resubmitted one at a time, to bound memory use.
       else if (await resubmit(typeContext, task, call, ctx)) retried++;
     }
     retried += await countTrue(small.map((task) => resubmit(typeContext, task, call, ctx)));

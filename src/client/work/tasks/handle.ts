@@ -1,4 +1,4 @@
-/** A task as who waits for it sees it, from any process that knows its id. */
+/** A handle to a task, available to any process that knows the task's ID. */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
@@ -20,7 +20,10 @@ import { decodeRecord, encodeLimitKey, type History, type OpenRecord, type TaskR
 import type { AttemptFailure } from "./task-error.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
-/** A task's state. `blocked`: by dependencies or per-key limits. `waiting`: for a worker, a delay or a retry. `reason`: why the last attempt failed. */
+/**
+ * A task's state. A `blocked` task is waiting for dependencies or per-key limits. A `waiting` task is waiting for a
+ * worker, or for a delay or retry backoff to end. `reason` describes why the last attempt failed.
+ */
 export type TaskStatus<Out> =
   | { readonly state: "blocked"; readonly by: "dependencies" | "limits" }
   | { readonly state: "waiting"; readonly attempts: number; readonly progress: unknown; readonly reason?: string }
@@ -55,7 +58,7 @@ export class TaskHandle<Out> implements TaskReference {
   readonly duplicate: boolean;
   readonly #typeContext: TaskTypeContext;
 
-  /** @internal Definitions of tasks make them. */
+  /** @internal Use `TaskType.submit()` or `TaskType.handle()`. */
   constructor(typeContext: TaskTypeContext, id: string, duplicate: boolean) {
     this.#typeContext = typeContext;
     this.type = typeContext.type;
@@ -179,7 +182,8 @@ export class TaskHandle<Out> implements TaskReference {
     using ctx = new OperationContext(store.clock, signal === undefined ? {} : { signal });
     ctx.signal.addEventListener("abort", () => end.abort(), { once: true });
     const [progress, record] = [keys.progress(this.id), keys.record(this.id)];
-    // The record decides on the end; it is written in the revision that deletes the progress.
+    // The record determines when the task has finished. It is written in the same revision that deletes the progress
+    // key.
     const ended = this.result({ signal: end.signal }).then(
       () => end.abort(),
       () => end.abort(),
@@ -229,13 +233,13 @@ export class TaskHandle<Out> implements TaskReference {
         ...commonOps,
         ...this.#deleteStateOps(record),
       ];
-      // Where its message is decides: in the queue and free, delayed, with those that are blocked, or in somebody's hands.
+      // The writes depend on where the message is: unclaimed in the queue, delayed, blocked, or claimed by a worker.
       const branches = [
         when([isAbsent(layout.claim(lane, token)), isPresent(message)], [deleteOp(message), ...queuedTaskOps]),
         when([isPresent(delayed)], [deleteOp(delayed), ...queuedTaskOps]),
         when([isPresent(blockedMessage)], [deleteOp(blockedMessage), deleteOp(keys.blocked(this.id)), ...commonOps]),
         when([isPresent(keyedMessage)], [deleteOp(keyedMessage), ...commonOps, ...this.#deleteStateOps(record)]),
-        // None of these: whoever has it is told.
+        // Otherwise a worker holds the task, so write a cancellation request for that worker.
         when([comparison(kv.key, { modRevision: kv.modRevision })], [putOp(keys.cancellation(this.id), "")]),
       ];
       const unchanged = comparison(kv.key, { modRevision: kv.modRevision });
@@ -252,7 +256,10 @@ export class TaskHandle<Out> implements TaskReference {
     }
   }
 
-  /** What one that was let into the queue leaves. */
+  /**
+   * Returns the deletions of the keys that a released task can have: checkpoint, progress, dependencies and concurrency
+   * slot.
+   */
   #deleteStateOps({ key }: OpenRecord): readonly RequestOp[] {
     const { keys } = this.#typeContext;
     const stateKeys = [keys.checkpoint(this.id), keys.progress(this.id), keys.after(this.id)];
@@ -275,7 +282,7 @@ function when(compare: readonly Compare[], success: readonly RequestOp[]): TxnRe
   return { compare, success, failure: [] };
 }
 
-/** The first whose conditions hold. */
+/** Nests the transactions so that only the first one whose comparisons hold is applied. */
 function chain([first, ...others]: readonly TxnRequest[]): RequestOp {
   const request = first as TxnRequest;
   return { type: "txn", request: others.length === 0 ? request : { ...request, failure: [chain(others)] } };

@@ -3,7 +3,7 @@
  *
  *     t/<id>            the record; holds a successful task's history if that is small, which saves a write
  *     n/<state>/<id>    any other history; these keys also index the failed and cancelled tasks
- *     y/<token>/<n>     chunks of a failed task's large input, written before the record
+ *     y/<msg>/<n>       chunks of a failed task's large input, written before the record
  */
 import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
@@ -25,7 +25,7 @@ const CHUNK_BYTES = 262_144;
 
 /** The writes that finish a task. */
 export interface FinishWrites {
-  /** To be written first, each in its own request. */
+  /** Input chunks, which must be written before `commit`, each in its own request. */
   readonly chunks: readonly RequestOp[];
   readonly commit: readonly RequestOp[];
 }

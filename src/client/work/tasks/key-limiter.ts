@@ -1,13 +1,15 @@
 /**
- * Lets tasks of a key into the queue, as many as its limits allow: each worker has one, the transaction lets one of all.
+ * Admits tasks to the queue as far as their per-key limits allow. Each worker has one limiter.
  *
- *     v/<key>/<token>  waits ──(free: concurrency − slots, limit − those of this window)──▶ queue, and g/l/<key>/<id>
- *                                                                                                 │
- *     a slot is gone, a window is over, a message came: look again  ◀──────────(the task ends)────┘
+ *     v/<key>/<msg> (backlog) ──(free = min(concurrency − slots, limit − window count))──▶ queue, and slot g/l/<key>/<id>
+ *                                                                                                  │
+ *     check again when a slot is freed, a window expires or a task arrives ◀──(the task finishes)──┘
  *
- * A slot is the task's, not its worker's: it stays through retries and deaths until the task has ended. So there are never
- * more at work than slots. Two gates cannot let in too many: the transaction compares that no slot was made, and the window
- * not counted, since they were read. Windows are leases: time is the store's.
+ * A slot belongs to the task, not to its worker, and is held through retries and crashes until the task finishes. There
+ * are therefore never more running tasks than slots.
+ *
+ * Concurrent limiters cannot admit too many tasks, because the transaction checks that no slot was created and that the
+ * window count has not changed since the read. Rate windows are leases, so they use the store's clock.
  */
 
 import type { ByteString, Compare, KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
@@ -35,10 +37,11 @@ const ADMIT_BATCH_SIZE = 12;
 const JITTER_MS = 15;
 const PAUSE_POLL_MS = 1_000;
 
-/** What was read of a key. */
+/** The state of one limit key, read at a single revision. */
 interface KeyState {
   readonly isPaused: boolean;
   readonly revision: number;
+  /** Modification revision of the backlog marker, or 0 if there is none. */
   readonly markerRevision: number;
   readonly waiting: readonly KeyValue[];
   readonly free: number;
@@ -49,7 +52,7 @@ export class KeyLimiter {
   readonly #typeContext: TaskTypeContext;
   readonly #limits: KeyLimits;
   readonly #closing = new AbortController();
-  /** Keys that are looked into; true: something has happened since. */
+  /** The keys that are being checked. The value is true if the key needs another check. */
   readonly #checking = new Map<ByteString, boolean>();
   /** Shared by all keys that wait for the type to be resumed. */
   #resumed: Promise<void> | null = null;
@@ -59,7 +62,7 @@ export class KeyLimiter {
     this.#limits = limits;
   }
 
-  /** Something happened to the tasks of a key. */
+  /** Schedules a check of a key whose backlog, slots or rate window changed. */
   notify(part: ByteString): void {
     if (this.#closing.signal.aborted) return;
     const isChecking = this.#checking.has(part);
@@ -93,13 +96,13 @@ export class KeyLimiter {
     }
   }
 
-  /** Returns whether it is worth another look at once. */
+  /** Admits one batch of the key's waiting tasks. Returns true if the key should be checked again immediately. */
   async #admit(part: ByteString, ctx: OperationContext): Promise<boolean> {
     const { store, keys } = this.#typeContext;
     const state = await this.#read(part, ctx);
     if (state.waiting.length === 0) {
       if (state.markerRevision === 0) return false;
-      // Whoever comes puts the mark again.
+      // The backlog is empty, so delete its marker. The next submission writes it again.
       const marker = keys.backlogMarker(part);
       const { key, rangeEnd } = prefixRange(keys.keyed(part));
       const compare = [comparison(marker, { modRevision: state.markerRevision }), isAbsent(key, rangeEnd)];
@@ -118,7 +121,7 @@ export class KeyLimiter {
     if (chosen.length === 0) return false;
     const { compare, success, lease } = await this.#buildAdmissionTxn(part, state, chosen, ctx);
     const { succeeded } = await ctx.race(store.txn({ compare, success, failure: [] }, ctx.callOptions()));
-    // A lease on which nothing hangs would end by itself.
+    // Revoke the unused lease. Errors are ignored, because it expires anyway.
     if (!succeeded && lease !== null) store.revokeLease(lease).catch(() => undefined);
     return !succeeded || chosen.length < state.waiting.length;
   }
@@ -168,7 +171,7 @@ export class KeyLimiter {
       partitions.add(envelope.l);
       success.push(deleteOp(key), putOp(layout.message(envelope.l, envelope.p, messageIdOf(key)), value));
       if (concurrency !== undefined) {
-        // Not in the payload, which may be in chunks.
+        // The task ID is read from a header, because the payload may be stored in chunks.
         const id = envelope.h?.[TASK_HEADER];
         if (id === undefined) throw malformed(`the message at ${key}`);
         success.push(putOp(keys.slot(part, id), ""));
@@ -189,7 +192,7 @@ export class KeyLimiter {
   }
 }
 
-/** The header that names the task of a message which waits for limits. */
+/** The message header that holds the task ID of a task with a limit key. */
 export const TASK_HEADER = "task";
 
 function getPrefixOp(

@@ -51,7 +51,7 @@ export interface ListedTask {
 /** A task takes four reads, and etcd allows 128 operations in a transaction. */
 const PAGE = 32;
 
-/** Those of a type, in the order of ids. */
+/** Yields the tasks of a type in ID order. */
 export async function* listTasks(
   typeContext: TaskTypeContext,
   options: TaskListOptions = {},

@@ -5,7 +5,10 @@ import type { FinishedRecord } from "./completion-watcher.ts";
 import { taskUnknown } from "./errors.ts";
 import { type TaskKeys } from "./record.ts";
 
-/** A result, from the record or beside it. @throws QuorateError `TASK_UNKNOWN` if it is forgotten by now */
+/**
+ * Returns a task's result from its record, or from its separate key if it is large.
+ * @throws QuorateError `TASK_UNKNOWN` if the result has expired
+ */
 export async function readResult(
   store: Store,
   keys: TaskKeys,

@@ -152,7 +152,10 @@ function sourcesOf(
   return [{ prefix: `${keys.records}${idPrefix}`, keysOnly: false, taskOf }];
 }
 
-/** A claim's key has the message's partition and token, but not its priority. */
+/**
+ * Finds the task of a claim. The claim's key has the partition and message ID but not the priority, so every priority
+ * is read.
+ */
 async function taskOfClaim(
   typeContext: TaskTypeContext,
   { key }: KeyValue,

@@ -1,8 +1,8 @@
 /**
- * How long a task may wait until it is begun: a key on a lease, that is gone when the time is over. So the store counts the
- * time, and no two programs' clocks are compared.
+ * Implements `queueMs`, the time within which a task must start. The task gets a key on a lease that expires after that
+ * time. The store thus measures the time, and the clocks of different clients are never compared.
  *
- * Tasks that may wait as long share a lease, which is used for a quarter of that time.
+ * Tasks with the same timeout share a lease, which is reused for a quarter of the timeout.
  */
 
 import { period } from "../../../shared/arguments/times.ts";
@@ -14,9 +14,9 @@ import { clusterContext } from "../../session/cluster-context.ts";
 import { TtlLeases } from "../../session/ttl-leases.ts";
 import { encodeJson, type TaskKeys } from "./record.ts";
 
-/** Programs give few different times; of more than these no lease is shared. */
+/** Maximum number of distinct timeouts that get shared leases. Applications typically use only a few. */
 const MAX_SHARED_TIMEOUTS = 64;
-/** A write is under way for a while. */
+/** Extra lease time that covers the latency of the write. */
 const MARGIN_MS = 1_000;
 
 export class QueueTimeouts {
@@ -29,7 +29,10 @@ export class QueueTimeouts {
     this.#keys = keys;
   }
 
-  /** Before the task is submitted; of one that is there already, nothing changes. */
+  /**
+   * Starts a task's queue timeout. Must be called before the task is submitted. Has no effect if the task already
+   * exists.
+   */
   async start(id: string, ms: number, options: CallOptions): Promise<void> {
     period(ms, "tasks.submit", "queueMs plus delayMs");
     const store = this.#store;
@@ -38,7 +41,8 @@ export class QueueTimeouts {
     for (;;) {
       const lease = await this.#leasesFor(ms).lease(ctx);
       const request = {
-        // One that is there is of a submit that came to nothing: its time began before this one's.
+        // Without a record, an existing timeout key was left by a failed submission and would expire too early, so it
+        // is overwritten.
         compare: [isAbsent(this.#keys.record(id))],
         success: [putOp(timeoutKey, encodeJson(ms), lease)],
         failure: [],
@@ -47,7 +51,8 @@ export class QueueTimeouts {
         await ctx.race(store.txn(request, ctx.callOptions()));
         return;
       } catch (error) {
-        // Not in time: with another lease. One whose answer was lost is not put twice.
+        // Retry with a new lease if this one has expired or the response was lost. Repeating the write only replaces
+        // the key.
         if (!(hasCode(error, "LEASE_NOT_FOUND") || isResponseLost(error)) || ctx.isDone)
           throw noSpaceOf(error) ?? error;
         this.#leasesByTimeout.delete(ms);

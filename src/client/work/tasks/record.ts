@@ -1,4 +1,7 @@
-/** What is kept of a task beside its message, and where: below `task/<type>//`, beside the keys of its queue. */
+/**
+ * The stored state of a task, and its key layout. The keys are under `task/<type>//`, together with those of the type's
+ * queue.
+ */
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { stringifyResult, warnTooLarge } from "../../../shared/arguments/result.ts";
@@ -14,11 +17,14 @@ import type { AttemptFailure } from "./task-error.ts";
 export interface Job {
   readonly id: string;
   readonly input: unknown;
-  /** It fails if it is not begun within so many ms: its ticket says whether it is still in time. */
+  /**
+   * The task fails unless it starts within this many ms. The timeout has expired once the key `queueTimeout(id)` is
+   * gone.
+   */
   readonly queueMs?: number | undefined;
-  /** Of its limits. */
+  /** The key to which the per-key limits apply. */
   readonly key?: string | undefined;
-  /** It came after others: which, is kept at `after(id)`. */
+  /** Set if the task has dependencies, which are stored at `after(id)`. `joins` is the stored field name. */
   readonly joins?: true | undefined;
   /** Overrides the type's `attempts`. */
   readonly attempts?: number | undefined;
@@ -26,18 +32,20 @@ export interface Job {
   readonly trace?: Carrier | undefined;
 }
 
-/** What is retained of a task for inspection and retry; see `history.ts`. Older clients wrote none of it. */
+/**
+ * The data retained for inspecting and retrying a task; see `history.ts`. Records written by older clients have none.
+ */
 export interface History {
   /** JSON text; empty for `undefined`. */
   readonly input?: string | undefined;
-  /** Replaces a large `input`. */
+  /** Replaces a large `input`. `token` is the stored field name of the message ID. */
   readonly chunks?: { readonly token: ByteString; readonly count: number } | undefined;
   readonly submittedAt?: number;
   readonly startedAt?: number | undefined;
   readonly finishedAt?: number;
   readonly errors?: readonly AttemptFailure[] | undefined;
   readonly after?: readonly { readonly type: string; readonly id: string }[] | undefined;
-  /** It failed because of a dependency. */
+  /** Set if the task failed because of a dependency. */
   readonly blocked?: true;
   readonly priority?: number;
   readonly key?: string | undefined;
@@ -46,22 +54,30 @@ export interface History {
   readonly trace?: Carrier | undefined;
 }
 
-/** Where the message of a task that has not ended is, or is going to be. */
+/**
+ * The record of an unfinished task. It locates the task's message in the queue, or where the message will be once
+ * released.
+ */
 export interface OpenRecord {
   readonly state: "open";
+  /** The queue partition. `lane` is the stored field name. */
   readonly lane: number;
   readonly priority: number;
+  /** The message ID. `token` is the stored field name. */
   readonly token: string;
-  /** It is delayed until then, or was; ms of Unix time. */
+  /** When the task's delay or backoff ends, in Unix milliseconds. May be in the past. */
   readonly dueMs?: number;
-  /** Of its limits. */
+  /** The key to which the per-key limits apply. */
   readonly key?: string;
-  /** Why its last attempt failed. */
+  /** Why the last attempt failed. */
   readonly reason?: string;
   readonly errors?: readonly AttemptFailure[] | undefined;
 }
 
-/** Written when it is submitted, when it is put off, and when it ends. `apart`: the result is at `result(id)`. */
+/**
+ * A task's record. It is written on submission, when a retry is scheduled, and when the task finishes. The stored field
+ * `apart` means that the result is in the separate key `result(id)`.
+ */
 export type TaskRecord =
   | OpenRecord
   | {
@@ -74,18 +90,24 @@ export type TaskRecord =
   | { readonly state: "failed"; readonly reason: string; readonly attempts: number }
   | { readonly state: "cancelled" };
 
-/** What of a task's keys is small, and changes: all workers of the type follow it. */
+/** A parsed control key. Control keys are small, and all workers of the type watch them. */
 export type Signal =
-  /** Somebody wants it to end. */
+  /** A client has requested the task's cancellation. */
   | { readonly type: "cancellation"; readonly id: string }
-  /** It waits for others. */
+  /** The task is waiting for its dependencies. */
   | { readonly type: "blocked"; readonly id: string }
-  /** Of the limits of a key: tasks may wait (n), one counts (l), some were let in (f). */
+  /** State of a per-key limit: the backlog marker (n), a concurrency slot (l) or the rate window (f). */
   | { readonly type: "key"; readonly kind: "n" | "l" | "f"; readonly part: ByteString };
 
-/** Results up to this are in the record, which everybody reads who waits for any task of the type; bytes. */
+/**
+ * Maximum size of a result that is stored in the record. Every client that awaits any task of the type receives all its
+ * records.
+ */
 export const MAX_INLINE_BYTES = 1_024;
-/** A checkpoint, or what is told of the progress; or a result with all its effects. Stores take 1.5 MiB at once. */
+/**
+ * Maximum size of a checkpoint, a progress report, or a result together with its effects. A request is limited to 1.5
+ * MiB.
+ */
 const MAX_VALUE_BYTES = 1_300_000;
 
 export class TaskKeys {
@@ -128,26 +150,29 @@ export class TaskKeys {
   checkpoint(id: string): ByteString {
     return `${this.#prefix}h/${encodeId(id)}`;
   }
-  /** As long as it is there, the task may still be begun. On a lease. */
+  /** A key on a lease that exists until the task's queue timeout expires. */
   queueTimeout(id: string): ByteString {
     return `${this.#prefix}q/${encodeId(id)}`;
   }
-  /** What it came after. */
+  /** The dependencies of a task that has been released. */
   after(id: string): ByteString {
     return `${this.#prefix}e/${encodeId(id)}`;
   }
-  /** The message of one that waits for others. */
+  /** The message of a task that is waiting for its dependencies. */
   blockedMessage(id: string): ByteString {
     return `${this.blockedMessages}${encodeId(id)}`;
   }
   get blockedMessages(): ByteString {
     return `${this.#prefix}j/`;
   }
-  /** The messages of those that wait for the limits of their key. */
+  /** Prefix of a limit key's backlog: the messages of the tasks that are waiting for its limits. */
   keyed(limitKey: ByteString): ByteString {
     return `${this.allKeyed}${limitKey}/`;
   }
-  /** Where a task waits for per-key limits. For a task without a key, a key that never exists. */
+  /**
+   * The key of a task's message while it waits for per-key limits. For a task without a limit key, returns a key that
+   * never exists.
+   */
   keyedMessage({ key, token }: Pick<OpenRecord, "key" | "token">): ByteString {
     return key === undefined ? `${this.allKeyed}?` : `${this.keyed(encodeLimitKey(key))}${token}`;
   }
@@ -161,27 +186,29 @@ export class TaskKeys {
   cancellation(id: string): ByteString {
     return `${this.signals}z/${encodeId(id)}`;
   }
-  /** What one waits for that waits for others. */
+  /** The dependencies of a task that is still blocked. */
   blocked(id: string): ByteString {
     return `${this.signals}j/${encodeId(id)}`;
   }
-  /** Tasks of the key may wait. */
+  /** The backlog marker, which signals that tasks may be waiting for this key's limits. */
   backlogMarker(limitKey: ByteString): ByteString {
     return `${this.signals}n/${limitKey}`;
   }
-  /** One that counts for the concurrency of its key, until it ends. */
+  /** A concurrency slot. The task counts against its key's limit until it finishes. */
   slot(limitKey: ByteString, id: string): ByteString {
     return `${this.slots(limitKey)}${encodeId(id)}`;
   }
   slots(limitKey: ByteString): ByteString {
     return `${this.signals}l/${limitKey}/`;
   }
-  /** How many of a key were let in, on a lease as long as the window. */
+  /**
+   * The number of tasks admitted for the key in the current rate window. Its lease expires at the end of the window.
+   */
   window(limitKey: ByteString): ByteString {
     return `${this.signals}f/${limitKey}`;
   }
 
-  /** What a key below `signals` tells; null: nothing that this version knows. */
+  /** Parses a key under `signals`. Returns null if this version does not recognize it. */
   parseSignal(key: ByteString): Signal | null {
     const [kind, name = ""] = key.slice(this.signals.length).split("/");
     switch (kind) {
@@ -203,17 +230,17 @@ function encodeId(id: string): ByteString {
   return keyPart(id, "a task's id");
 }
 
-/** The key of limits, as part of a store's key. @throws QuorateError `INVALID_ARGUMENT` */
+/** Encodes a task's limit key for use in a store key. @throws QuorateError `INVALID_ARGUMENT` */
 export function encodeLimitKey(key: string): ByteString {
   return keyPart(key, "a task's key");
 }
 
-/** The record of one that has not ended. */
+/** Encodes the record of an unfinished task. */
 export function encodeOpen(fields: Omit<OpenRecord, "state" | "key">, key: string | undefined): ByteString {
   return encodeJson({ state: "open", ...fields, ...(key === undefined ? {} : { key }) } satisfies OpenRecord);
 }
 
-/** JSON; undefined becomes null. @throws TypeError for what it cannot say */
+/** Encodes a value as JSON, with undefined as null. @throws TypeError if JSON cannot represent the value */
 export function encodeJson(value: unknown): ByteString {
   const encoded: string | undefined = JSON.stringify(value ?? null);
   if (encoded === undefined) throw new TypeError(`it is a ${typeof value}`);
@@ -221,16 +248,21 @@ export function encodeJson(value: unknown): ByteString {
 }
 
 /**
- * Encodes a handler's return value or progress report, in the space that `effectBytes` of effects leave.
- * @param what names it in a warning
- * @throws QuorateError `INVALID_ARGUMENT` if the effects alone are too large: they cannot commit, so the work is not done
+ * Encodes a handler's return value or progress report. `effectBytes`, the size of the task's effects, counts against
+ * the size limit.
+ * @param description names the value in a warning
+ * @throws QuorateError `INVALID_ARGUMENT` if the effects alone are too large to commit, in which case the task cannot
+ * succeed
  */
 export function encodeResult(value: unknown, description: string, effectBytes = 0): ByteString {
   checkSize(effectBytes, "the set of a task's effects");
   return byteStringOfText(stringifyResult(value, description, MAX_VALUE_BYTES - effectBytes) ?? "null");
 }
 
-/** Null if it is too large. The next attempt can continue from an earlier checkpoint, but not from part of this one. */
+/**
+ * Encodes a checkpoint, or returns null if it is too large. It is never truncated, because the next attempt can resume
+ * from an earlier checkpoint but not from a partial one.
+ */
 export function encodeCheckpoint(state: unknown, description: string): ByteString | null {
   const encoded = byteStringOfText(stringifyResult(state, description) ?? "null");
   if (encoded.length <= MAX_VALUE_BYTES) return encoded;
@@ -238,7 +270,7 @@ export function encodeCheckpoint(state: unknown, description: string): ByteStrin
   return null;
 }
 
-/** @throws QuorateError `INVALID_ARGUMENT` if one request cannot hold so many bytes together with a task's keys */
+/** @throws QuorateError `INVALID_ARGUMENT` if `bytes` do not fit in one request together with a task's keys */
 export function checkSize(bytes: number, description: string): void {
   if (bytes <= MAX_VALUE_BYTES) return;
   throw invalidArgument(

@@ -22,7 +22,7 @@ export interface AttemptFailure {
   readonly error: TaskError;
 }
 
-/** An error together with its causes and inner errors. */
+/** Maximum number of errors in one copy, including causes and inner errors. */
 const MAX_ERRORS = 8;
 const MAX_TEXT_LENGTH = 2_048;
 const MAX_ERROR_BYTES = 8_192;

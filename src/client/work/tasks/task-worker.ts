@@ -1,6 +1,6 @@
 /**
- * Works on tasks of one type, so many at once. It takes a task only when it has room for it, so that the least loaded
- * worker gets the next one; tasks of one affinity come to the same worker as long as that one has room.
+ * Runs tasks of one type with bounded concurrency. A worker claims a task only when it has free capacity, so the least
+ * loaded worker gets the next task. Tasks with the same affinity go to the same worker while it has capacity.
  */
 
 import { QuorateError } from "../../../errors.ts";
@@ -56,7 +56,7 @@ export interface TaskWorkerParts {
 
 type Handler = (input: never, context: TaskContext<never>) => unknown;
 
-/** What becomes of an attempt. */
+/** The outcome of an attempt. */
 type Outcome =
   | { readonly type: "done"; readonly result: ByteString; readonly returned: unknown }
   | { readonly type: "failed"; readonly thrown: unknown };
@@ -74,11 +74,12 @@ export class TaskWorker implements AsyncDisposable {
   readonly #prefetch: AdaptivePrefetch;
   readonly #events = new WorkerEvents();
 
-  /** @internal Definitions of tasks make them. */
+  /** @internal Use `TaskType.work()` or `TaskDefinition.start()`. */
   constructor(parts: TaskWorkerParts, handler: Handler, { concurrency = 1 }: TaskWorkerOptions) {
     this.#parts = parts;
     this.#handler = handler;
-    // What it held beside would wait while others idle, unless it is done in no time.
+    // Prefetch beyond the concurrency only if handlers are very fast. Otherwise prefetched tasks would wait while other
+    // workers are idle.
     const setPrefetch = (prefetch: number): void => parts.consumer.aim(prefetch);
     this.#prefetch = new AdaptivePrefetch(
       parts.typeContext.store.clock,
@@ -86,7 +87,7 @@ export class TaskWorker implements AsyncDisposable {
       setPrefetch,
     );
     const watching = this.#watchControlKeys();
-    // Deaf to cancellations it must not go on; `ended` says why.
+    // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
     watching.catch(() => parts.consumer.close());
     const runs = Array.from({ length: concurrency }, () => this.#run());
     const work = async (): Promise<void> => {
@@ -143,7 +144,7 @@ export class TaskWorker implements AsyncDisposable {
     const { consumer } = this.#parts;
     const { promise: finished, resolve, reject } = Promise.withResolvers<void>();
     finished.catch(() => undefined);
-    // This loop, and the tasks whose outcome is not committed yet.
+    // Counts this loop plus the tasks whose outcome is not committed yet.
     let pending = 1;
     const onDone = (): void => {
       if (--pending === 0) resolve();
@@ -181,7 +182,10 @@ export class TaskWorker implements AsyncDisposable {
     }
   }
 
-  /** Something came in between. Another has it, or will get it, unless the same would happen at each attempt. */
+  /**
+   * Handles an error outside the handler. The task is left to another attempt, unless the error would recur on every
+   * attempt, in which case the task fails.
+   */
   async #handleError(task: ClaimedTask, attempt: Attempt<unknown> | null, error: unknown, refusals = 0): Promise<void> {
     const { delivery } = task;
     if (!(error instanceof QuorateError) || hasCode(error, "CLOSED")) throw error;
@@ -201,7 +205,11 @@ export class TaskWorker implements AsyncDisposable {
     }
   }
 
-  /** Not counted, unless the next attempt were the first again, which looks for no checkpoint. */
+  /**
+   * Returns the task to the queue without counting the attempt. A first attempt that may have stored a checkpoint or
+   * progress is counted, because the next attempt would otherwise be a first attempt too, and would not load the
+   * checkpoint.
+   */
   #requeue({ delivery, maxAttempts }: ClaimedTask, attempt: Attempt<unknown> | null): Promise<void> {
     const mayHaveState = delivery.attempt === 1 && attempt?.hasSavedState === true && maxAttempts > 1;
     return mayHaveState ? delivery.retry() : delivery.unused();
@@ -214,7 +222,7 @@ export class TaskWorker implements AsyncDisposable {
     const { store, keys } = typeContext;
     const isLate = delivery.attempt === 1 && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
     const state = await task.load();
-    // After all that takes time: a cancellation that comes from now on finds the attempt.
+    // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
     if (this.#cancelled.has(id)) return await this.#finish(task, { state: "cancelled" });
     if (isLate) {
       const reason = taskTimeout("queue", queueMs).message;
@@ -224,7 +232,8 @@ export class TaskWorker implements AsyncDisposable {
       const reason = `its worker crashed or stalled in each of ${delivery.attempt - 1} attempts`;
       return await this.#fail(task, reason, delivery.attempt - 1, taskFailed(id, reason));
     }
-    // As behind a handler that let nothing else run for longer than the session lives.
+    // The claim may have been lost, for example if another handler blocked the event loop for longer than the session's
+    // TTL.
     if (!delivery.held) return;
     // drain() began during the reads above. It would neither count nor abort a handler that starts now.
     if (this.#parts.consumer.closing) return await delivery.unused();
@@ -241,12 +250,12 @@ export class TaskWorker implements AsyncDisposable {
       await this.#settle(task, attempt, outcome);
     } finally {
       attempt[Symbol.dispose]();
-      // Tried again already, perhaps.
+      // A retry of the same task may already have replaced the entry.
       if (this.#running.get(id) === attempt) this.#running.delete(id);
     }
   }
 
-  /** What the handler does, or what ends it first: one that does not listen to its signal is not waited for. */
+  /** Runs the handler until it returns or the attempt is aborted. A handler that ignores its signal is not awaited. */
   async #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>): Promise<Outcome> {
     const ended = this.#prefetch.startHandler();
     try {
@@ -258,7 +267,7 @@ export class TaskWorker implements AsyncDisposable {
         return { type: "done", result: attempt.encodeResult(result), returned: result };
       });
     } catch (error) {
-      // A handler that was told to stop says so in its own words.
+      // An aborted handler may throw any error, so the abort reason takes precedence.
       return { type: "failed", thrown: attempt.reason ?? error };
     } finally {
       ended();
@@ -278,7 +287,7 @@ export class TaskWorker implements AsyncDisposable {
         result: outcome.returned,
       });
     }
-    // Of other tasks that it waits for a handler may tell the same: what ended this one is the attempt's own reason.
+    // Check the abort reason, not the thrown error: a handler that awaits other tasks can throw the same error codes.
     const { reason } = attempt;
     if (hasCode(reason, "TASK_CANCELLED")) return await this.#finish(task, { state: "cancelled" });
     if (this.#parts.consumer.closing && hasCode(reason, "TIMEOUT", "ABORTED")) {
@@ -301,14 +310,15 @@ export class TaskWorker implements AsyncDisposable {
     const reason = reasonOf(error);
     await task.retryIn(retryDelayMs(retry, attempt, store.random), reason);
     this.#events.emit("failed", { type, id, attempt, reason, error, willRetry: true });
-    // Who cancelled it just before has told who had it.
+    // A cancellation requested just before the retry was addressed to this worker, so apply it here.
     const { count } = await store.range(rangeRequest(keys.cancellation(id), { countOnly: true }));
     if (count > 0) await new TaskHandle(typeContext, id, true).cancel();
   }
 
   #complete(task: ClaimedTask, result: ByteString, { effects, hasSavedState }: Attempt<unknown>): Promise<void> {
     const { attempt, value } = task.delivery;
-    // An only attempt may follow one that was given up and not counted.
+    // With only one attempt allowed, an earlier attempt may have been requeued without being counted, and left state
+    // behind.
     const isClean = attempt === 1 && task.maxAttempts > 1 && !hasSavedState;
     if (result.length <= MAX_INLINE_BYTES) {
       const record = { state: "done", result: decodeJson(value.id, result), attempts: attempt } as const;
@@ -329,7 +339,7 @@ export class TaskWorker implements AsyncDisposable {
     this.#counts[record.state] += 1;
   }
 
-  /** Whether its time in the queue is not over, by the store's time. */
+  /** Returns true if the task's queue timeout has not expired, by the store's clock. */
   async #isWithinQueueTimeout({ value, signal }: Delivery<Job>): Promise<boolean> {
     const { store, keys } = this.#parts.typeContext;
     const { kvs } = await store.range(rangeRequest(keys.queueTimeout(value.id), { keysOnly: true }), { signal });

@@ -1,15 +1,19 @@
 /**
- * Work that one program asks for and another does: submitted once, worked on until it is done, with a result.
+ * Background tasks. One client submits a task, and workers attempt it until it finishes with a stored outcome.
  *
  *     submit ─▶ (blocked ─▶) waiting ──claim──▶ running ──▶ done | failed | cancelled      kept for `keepMs`
  *                               ▲                  │ checkpoints, progress
  *                               └──(retry, worker dies)
  *
- * A task is a message of a queue (`../queue/queue.ts`) and a record beside it; both are written in one transaction, at the
- * beginning and at the end. Promises: a task whose submit was acknowledged ends once, unless a caller retries it; there is one of an id; its
- * result, its guarded writes and its effects are those of who held it; a checkpoint never goes back.
+ * A task consists of a queue message (`../queue/queue.ts`) and a record. Both change in one transaction when the task
+ * is submitted and when it finishes.
  *
- * Does not promise: that a handler runs once. What it does outside the store must bear being done twice, or check the fence.
+ * Guarantees: an acknowledged task finishes exactly once, unless a caller retries it. There is at most one task per ID.
+ * Its result, guarded writes and effects are committed only by the worker that holds it. A checkpoint is never replaced
+ * by an older one.
+ *
+ * Not guaranteed: that a handler runs only once. Side effects outside the store must be idempotent or check the fencing
+ * token.
  */
 
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
@@ -63,13 +67,16 @@ export type { SubmitOptions, TaskOptions };
  */
 export type TaskHandler<In, Out, State = unknown> = (input: In, context: TaskContext<State>) => Promise<Out> | Out;
 
-/** A message may lie for a while when a write's outcome is found out: results outlive that. */
+/**
+ * Extra retention time for results. Resolving a write's unknown outcome can take a while, and results must outlive that
+ * delay.
+ */
 const RETENTION_MARGIN_MS = 60_000;
 const DAY_MS = 86_400_000;
-/** Submissions that `submitAll` has in flight. */
+/** Maximum number of submissions that `submitAll` has in flight. */
 const SUBMIT_BATCH = 1_024;
 
-/** `checkSubmission` has checked the input. */
+/** Encodes without validation, because `checkSubmission` has already checked the input. */
 const JOB: Codec<Job> = { ...json<Job>(), encode: (job) => JSON.stringify(job) };
 
 const sharedOrderedIds = new SharedState<OrderedIds>();
@@ -86,7 +93,7 @@ export class TaskType<In, Out, Parsed = In> {
   readonly #options: Partial<ValidatedTaskOptions>;
   readonly #queueTimeouts: QueueTimeouts;
 
-  /** @internal `q.tasks` makes them. @throws QuorateError `INVALID_ARGUMENT` */
+  /** @internal Use `q.tasks.type()`. @throws QuorateError `INVALID_ARGUMENT` */
   constructor({ sessions, writers, completionWatcherFor }: TaskServices, name: string, options: TaskOptions) {
     options = checkOptions("task type", options, TASK);
     const { keepMs = DAY_MS, attempts = 5, maxLength = Number.POSITIVE_INFINITY } = options;
@@ -120,8 +127,8 @@ export class TaskType<In, Out, Parsed = In> {
   }
 
   /**
-   * @internal `submit`, with writes in the same transaction, and conditions: where they do not hold it counts as a
-   * duplicate.
+   * @internal Like `submit`, with extra writes and comparisons in the same transaction. If a comparison fails, the task
+   * is reported as a duplicate.
    */
   async submitWith(input: In, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out>> {
     options = checkSubmission("tasks.submit", input, options);
@@ -293,7 +300,7 @@ export interface TaskCounts {
   readonly running: number;
 }
 
-/** What all types of a program have in common. */
+/** Dependencies shared by all task types of a client. */
 export interface TaskServices {
   readonly sessions: SessionSource;
   readonly writers: SessionSource;
@@ -336,7 +343,7 @@ function sendOptions({ priority, delayMs, affinity, signal, timeoutMs }: SubmitO
 export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskType<In, Out, Parsed> {
   readonly #handler: TaskHandler<Parsed, Out, State>;
 
-  /** @internal `q.tasks.define()` makes them. */
+  /** @internal Use `q.tasks.define()`. */
   constructor(services: TaskServices, name: string, handler: TaskHandler<Parsed, Out, State>, options: TaskOptions) {
     super(services, name, options);
     this.#handler = handler;
@@ -362,7 +369,7 @@ export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskT
 export class Tasks {
   readonly #services: TaskServices;
 
-  /** @internal `q.tasks` is one. */
+  /** @internal Use `q.tasks`. */
   constructor(sessions: SessionSource, writers: SessionSource) {
     const { store } = sessions;
     const completionWatcherFor = (type: string): CompletionWatcher =>

@@ -6,15 +6,16 @@ import type { CompletionWatcher } from "./completion-watcher.ts";
 import type { SubmitOptions } from "./options.ts";
 import type { Job, TaskKeys } from "./record.ts";
 
-/** Where a type's tasks are, and for how long what came of them is kept. */
+/** The keys and services of one task type. */
 export interface TaskTypeContext {
   readonly type: string;
   readonly store: Store;
   readonly layout: Layout;
   readonly keys: TaskKeys;
+  /** The leases that retain the outcomes of finished tasks for `keepMs`. */
   readonly resultLeases: TtlLeases;
-  /** Of any type's tasks; one for all who wait in this program. */
+  /** Returns the completion watcher of any task type. All of a client's waiters for that type share it. */
   readonly completionWatcherFor: (type: string) => CompletionWatcher;
-  /** Writes a task's message and open record. Returns false if a comparison of `beside` failed. */
+  /** Writes a task's message and open record. Returns false if a comparison in `extraOps` failed. */
   readonly enqueue: (job: Job, options: SubmitOptions, extraOps: ExtraOps) => Promise<boolean>;
 }

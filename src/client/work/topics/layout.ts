@@ -1,11 +1,11 @@
-/** Where a topic keeps what; `docs/internals/work.md` says why. All below `topic/<name>//`. */
+/** The key layout of a topic, under `topic/<name>//`. `docs/internals/work.md` explains the design. */
 
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { hex, STAMP_LENGTH } from "../../kv/ordered-ids.ts";
 import { prefixEnd } from "../../kv/requests.ts";
 import { murmur3 } from "../../placement/murmur3.ts";
 
-/** Greater than "." and less than every digit of a later place: behind one place, before the next. */
+/** Sorts after "." and before every digit. Appended to an offset, it gives a key between that message and the next. */
 const AFTER_OFFSET = "/";
 
 export class TopicLayout {
@@ -17,22 +17,22 @@ export class TopicLayout {
     this.partitions = partitions;
   }
 
-  /** A message: its name says where it is in its partition, and how large it is. */
+  /** A message's key, which contains its offset and its size. */
   message(partition: number, offset: ByteString, bytes: number): ByteString {
     return `${this.log(partition)}${offset}.${bytes.toString(16)}`;
   }
   log(partition: number): ByteString {
     return `${this.prefix}l/${hex(partition, 2)}/`;
   }
-  /** What comes after a place in a partition. */
+  /** The range of a partition's messages after an offset. */
   after(partition: number, offset: ByteString): { readonly key: ByteString; readonly rangeEnd: ByteString } {
     return { key: `${this.log(partition)}${offset}${AFTER_OFFSET}`, rangeEnd: prefixEnd(this.log(partition)) };
   }
-  /** What is at a place or before. */
+  /** The range of a partition's messages up to and including an offset. */
   upTo(partition: number, offset: ByteString): { readonly key: ByteString; readonly rangeEnd: ByteString } {
     return { key: this.log(partition), rangeEnd: `${this.log(partition)}${offset}${AFTER_OFFSET}` };
   }
-  /** Says which chunks belong to a message. */
+  /** Maps the offset of a large message to the message ID under which its chunks are stored. */
   large(partition: number, offset: ByteString): ByteString {
     return `${this.allLarge(partition)}${offset}`;
   }
@@ -45,18 +45,21 @@ export class TopicLayout {
   chunks(messageId: ByteString): ByteString {
     return `${this.prefix}b/${messageId}/`;
   }
-  /** The last place that retention took when nothing was behind it: a place does not come back, whatever clocks say. */
+  /**
+   * The last offset that retention deleted when it emptied the partition. Publishers continue after it, so offsets
+   * never decrease even if their clocks are skewed.
+   */
   floor(partition: number): ByteString {
     return `${this.prefix}z/${hex(partition, 2)}`;
   }
-  /** Put whenever something came into a partition: what members watch. */
+  /** The wake-up key that consumers watch. It is written whenever a message is added to the partition. */
   wake(partition: number): ByteString {
     return `${this.wakes}${hex(partition, 2)}`;
   }
   get wakes(): ByteString {
     return `${this.prefix}w/`;
   }
-  /** What publishers leave. */
+  /** Prefix of the outcome markers of publishers' writes. */
   get writers(): ByteString {
     return `${this.prefix}o/`;
   }
@@ -67,14 +70,14 @@ export class TopicLayout {
   group(encodedName: ByteString): GroupLayout {
     return new GroupLayout(this, encodedName);
   }
-  /** Of all groups: everything up to this place is done. */
+  /** Prefix of all groups' positions (committed offsets) in a partition. */
   positions(partition: number): ByteString {
     return `${this.prefix}p/${hex(partition, 2)}/`;
   }
   groupOfPosition(partition: number, key: ByteString): ByteString {
     return key.slice(this.positions(partition).length);
   }
-  /** What all who use it must agree on. */
+  /** Holds the partition count, on which all clients of the topic must agree. */
   get partitionCount(): ByteString {
     return `${this.prefix}t`;
   }
@@ -87,7 +90,7 @@ export class TopicLayout {
 /** Keys of one group, below `topic/<name>//g/<group>/`. */
 export class GroupLayout {
   readonly prefix: ByteString;
-  /** The group's name, as a part of keys. */
+  /** The group's name, encoded for use in keys. */
   readonly encodedName: ByteString;
   readonly #topic: TopicLayout;
 
@@ -97,36 +100,39 @@ export class GroupLayout {
     this.prefix = `${topic.groups}${encodedName}/`;
   }
 
-  /** Everything up to this place is done. */
+  /** The group's position (committed offset). All messages up to and including it are done. */
   position(partition: number): ByteString {
     return `${this.#topic.positions(partition)}${this.encodedName}`;
   }
-  /** Up to which place messages were begun: those that a dead member may have died of. */
+  /**
+   * The highest offset that may have been delivered. Unfinished messages up to it may have crashed the previous
+   * consumer.
+   */
   clearStarted(partition: number): ByteString {
     return `${this.prefix}e/${hex(partition, 2)}`;
   }
-  /** Who has a partition, on its lease. */
+  /** The claim of the consumer that owns the partition, attached to its lease. */
   claim(partition: number): ByteString {
     return `${this.claims}${hex(partition, 2)}`;
   }
   get claims(): ByteString {
     return `${this.prefix}c/`;
   }
-  /** Done, though something before is not. */
+  /** Marks a message that was acknowledged out of order, while an earlier one is unfinished. */
   done(partition: number, offset: ByteString): ByteString {
     return `${this.allDone(partition)}${offset}`;
   }
   allDone(partition: number): ByteString {
     return `${this.prefix}f/${hex(partition, 2)}/`;
   }
-  /** How often a message was begun: of those that failed, or whose member died. */
+  /** A message's attempt count. It is stored only after a failed attempt or a consumer crash. */
   attempts(partition: number, offset: ByteString): ByteString {
     return `${this.allAttempts(partition)}${offset}`;
   }
   allAttempts(partition: number): ByteString {
     return `${this.prefix}a/${hex(partition, 2)}/`;
   }
-  /** What retention took before it was done. */
+  /** Records the messages that retention deleted before the group processed them. */
   lost(partition: number): ByteString {
     return `${this.allLost}${hex(partition, 2)}`;
   }
@@ -139,7 +145,7 @@ export class GroupLayout {
   get allDead(): ByteString {
     return `${this.prefix}x/`;
   }
-  /** Dead letters that are to be tried again. */
+  /** A dead letter that is queued for replay. */
   replay(partition: number, offset: ByteString): ByteString {
     return `${this.allReplays(partition)}${offset}`;
   }
@@ -149,7 +155,7 @@ export class GroupLayout {
   offsetOfReplay(partition: number, key: ByteString): ByteString {
     return key.slice(this.allReplays(partition).length);
   }
-  /** Who is a member, on its lease. */
+  /** A consumer's membership key, attached to its lease. */
   member(id: ByteString): ByteString {
     return `${this.members}${id}`;
   }
@@ -161,13 +167,13 @@ export class GroupLayout {
   }
 }
 
-/** The place that a message's key says. */
+/** Returns the offset in a message's key. */
 export function offsetOfMessage(layout: TopicLayout, partition: number, key: ByteString): ByteString {
   const from = layout.log(partition).length;
   return key.slice(from, from + STAMP_LENGTH);
 }
 
-/** The bytes that a message's key says. */
+/** Returns the size in a message's key, in bytes. */
 export function bytesOfMessage(layout: TopicLayout, partition: number, key: ByteString): number {
   return Number.parseInt(key.slice(layout.log(partition).length + STAMP_LENGTH + 1), 16) || 0;
 }

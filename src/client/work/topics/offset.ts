@@ -1,6 +1,7 @@
 /**
- * Places in a topic. Within a partition a place is a stamp (`client/kv/ordered-ids.ts`): it grows with each message and begins with
- * the time, so that a moment is a place, too. An offset says the partition as well: `03-0d1c8a9f6e2800`.
+ * Offsets in a topic. Within a partition, an offset is a time-ordered stamp (`client/kv/ordered-ids.ts`). It increases
+ * with each message and begins with the time, so a time can be converted to an offset. The offsets of the public API
+ * also include the partition: `03-0d1c8a9f6e2800`.
  */
 
 import { badValue, invalidArgument } from "../../../shared/arguments/check.ts";
@@ -8,7 +9,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { hex, STAMP_LENGTH, stampOfTime, timeOfStamp } from "../../kv/ordered-ids.ts";
 
-/** Before all messages. */
+/** An offset that precedes all messages. */
 export const BEGINNING: ByteString = hex(0, STAMP_LENGTH);
 
 /** A consumer group's start or seek position. `time` (`Date` or Unix ms) selects the first message at or after it. */
@@ -36,7 +37,7 @@ export function parseOffset(offset: string, partitions: number): ParsedOffset {
   return { partition, partitionOffset };
 }
 
-/** The last place before a moment. @throws QuorateError `INVALID_ARGUMENT` */
+/** Returns the last offset before a time. @throws QuorateError `INVALID_ARGUMENT` */
 export function offsetBeforeTime(time: Date | number): ByteString {
   const ms = typeof time === "number" ? time : time.getTime();
   if (!(ms >= 0 && ms < 2 ** 41))
@@ -45,12 +46,12 @@ export function offsetBeforeTime(time: Date | number): ByteString {
   return stamp === BEGINNING ? BEGINNING : previousOffset(stamp);
 }
 
-/** The place before a place. */
+/** Returns the offset minus one, or `BEGINNING` if there is no smaller offset. */
 export function previousOffset(offset: ByteString): ByteString {
   return hex(Math.max(0, Number.parseInt(offset, 16) - 1), STAMP_LENGTH);
 }
 
-/** When the message at a place was published, by its publisher's clock; ms of Unix time. */
+/** Returns the publish time of the message at an offset, in Unix milliseconds by its publisher's clock. */
 export function timeOfOffset(offset: ByteString): number {
   return timeOfStamp(offset);
 }

@@ -1,10 +1,12 @@
 /**
- * A partition in the hands of a member: reads what is behind the group's position, hands it out, and moves the position.
+ * Consumes one claimed partition: reads the messages after the group's position, delivers them and advances the
+ * position.
  *
- *     claimed ─▶ position, marks, attempts ─▶ read a page ─▶ note it as begun ─▶ hand out ─▶ settled ─▶ position … ─▶ released
+ *     claim ─▶ load position, markers, attempts ─▶ read page ─▶ record as started ─▶ deliver ─▶ settle ─▶ commit … ─▶ release
  *
- * Every write compares the claim: one that lost it moves nothing. Settled messages of a turn are written together; the
- * position passes a message only when all before are done, and those done behind it are marked.
+ * Every write checks the claim, so a consumer that has lost it changes nothing. Messages that are settled during the
+ * same event are committed together. The position passes a message only when all earlier ones are done. A message that
+ * is done out of order gets a marker instead.
  */
 
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
@@ -22,9 +24,9 @@ export interface PartitionParts {
   readonly group: GroupLayout;
   readonly partition: number;
   readonly claim: Claim;
-  /** Something may be handed out now. */
+  /** Called when messages may have become deliverable. */
   readonly onChange: () => void;
-  /** It is over: released, or lost. */
+  /** Called when the claim has been released or lost. */
   readonly onEnd: (run: PartitionRun) => void;
 }
 
@@ -35,9 +37,9 @@ interface PendingAck {
 }
 
 const PAGE = 64;
-/** Not done, of what was read. */
+/** Limit on the messages that have been read but are not done. */
 const WINDOW = 256;
-/** Done behind one that is not: what is beyond waits for that one. */
+/** Reading pauses when this many messages have been acknowledged out of order, until the position advances. */
 const MAX_OUT_OF_ORDER = 10_000;
 const MAX_MARKERS_PER_TXN = 40;
 
@@ -46,7 +48,7 @@ export class PartitionRun {
   readonly claim: Claim;
   readonly #parts: PartitionParts;
   #window: Window | null = null;
-  /** Up to where it is noted in the store that messages were begun. */
+  /** The highest offset that is recorded in the store as started. */
   #startedUpTo = BEGINNING;
   #hasMarkers = false;
   #hasAttempts = false;
@@ -55,9 +57,9 @@ export class PartitionRun {
   #isCommitting = false;
   #isReleasing = false;
   #pendingAcks: PendingAck[] = [];
-  /** How often messages had been begun when it was claimed. */
+  /** The stored attempt counts, by offset, when the partition was claimed. */
   #attemptCounts: ReadonlyMap<ByteString, number> = new Map();
-  /** What was done behind the position then. */
+  /** The offsets that had an out-of-order marker when the partition was claimed. */
   #markers: ReadonlySet<ByteString> = new Set();
 
   constructor(parts: PartitionParts) {
@@ -66,7 +68,7 @@ export class PartitionRun {
     this.claim = parts.claim;
     parts.claim.onEnd((reason) => {
       for (const { reject } of this.#pendingAcks.splice(0)) reject(reason);
-      // Not before whoever made it knows it.
+      // Deferred, so that the consumer has registered this run before it is notified.
       parts.store.clock.afterEvent(() => parts.onEnd(this));
     });
     this.#runInBackground(this.#load());
@@ -76,13 +78,13 @@ export class PartitionRun {
     return this.#isReleasing;
   }
 
-  /** Something came into the partition. */
+  /** Signals that the partition may have new messages. */
   wake(): void {
     this.#isDirty = true;
     this.#fill();
   }
 
-  /** Up to `max` messages to be begun now. */
+  /** Returns up to `max` messages to deliver now, and marks them as in flight. */
   next(max: number): readonly Entry[] {
     if (this.#window === null || this.#isReleasing || !this.claim.held) return [];
     const entries = this.#window.next(max, this.#parts.store.clock.now());
@@ -90,18 +92,21 @@ export class PartitionRun {
     return entries;
   }
 
-  /** When a message that is to be tried again is due, on the store's clock; null: none waits. */
+  /** Returns when the next retry is due, by `store.clock.now()`, or null if no retry is waiting. */
   nextDue(): number | null {
     return this.#window?.nextDue() ?? null;
   }
 
-  /** It was handed out, and nobody says what becomes of it: it is handed out again, after a while. */
+  /**
+   * Makes an in-flight message that was not settled deliverable again after `delayMs`. Writes nothing about the
+   * message.
+   */
   requeue(entry: Entry, delayMs = 0): void {
     this.#window?.settle(entry, "waiting", delayMs === 0 ? 0 : this.#parts.store.clock.now() + delayMs);
     this.#finishRelease();
   }
 
-  /** Done. Resolves when that is in the store. @throws QuorateError `FENCED` */
+  /** Acknowledges a message. Resolves when the acknowledgement is committed. @throws QuorateError `FENCED` */
   ack(entry: Entry): Promise<void> {
     if (!this.claim.held) return Promise.reject(this.claim.reason);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -112,7 +117,7 @@ export class PartitionRun {
     return promise;
   }
 
-  /** Done, with what is written in the same transaction. @throws QuorateError `FENCED` */
+  /** Acknowledges a message and commits `extraOps` in the same transaction. @throws QuorateError `FENCED` */
   async ackWith(entry: Entry, extraOps: readonly RequestOp[]): Promise<void> {
     const { group, partition } = this.#parts;
     const ackOps = entry.isReplay
@@ -126,7 +131,7 @@ export class PartitionRun {
     this.#parts.onChange();
   }
 
-  /** A dead letter. @throws QuorateError `FENCED` */
+  /** Dead-letters a message. @throws QuorateError `FENCED` */
   async deadLetter(entry: Entry, reason: string, extraOps: readonly RequestOp[]): Promise<void> {
     const { group, partition, store } = this.#parts;
     const { envelope, payload } = entry.record;
@@ -135,7 +140,7 @@ export class PartitionRun {
     await this.ackWith(entry, [putOp(group.dead(partition, entry.offset), value), ...extraOps]);
   }
 
-  /** To be begun again after a while. @throws QuorateError `FENCED` */
+  /** Stores the attempt count and schedules redelivery after `delayMs`. @throws QuorateError `FENCED` */
   async retry(entry: Entry, delayMs: number): Promise<void> {
     await this.recordAttempts(entry, entry.attempts);
     const { clock } = this.#parts.store;
@@ -144,7 +149,7 @@ export class PartitionRun {
     this.#parts.onChange();
   }
 
-  /** Notes how often it was begun. @throws QuorateError `FENCED` */
+  /** Stores a message's attempt count. @throws QuorateError `FENCED` */
   async recordAttempts(entry: Entry, attempts: number): Promise<void> {
     const { group, partition } = this.#parts;
     this.#hasAttempts = true;
@@ -156,13 +161,13 @@ export class PartitionRun {
     await this.#write(operations);
   }
 
-  /** Hands out no more, and lets others have it when what is out has been settled. */
+  /** Stops delivering, and releases the claim once all in-flight messages are settled. */
   release(): void {
     this.#isReleasing = true;
     this.#finishRelease();
   }
 
-  /** `release`; resolves when others can have it, at once if somebody must settle something first. */
+  /** Calls `release` and waits until the claim has ended. Returns immediately if messages are still in flight. */
   async releaseAndWait(): Promise<void> {
     this.release();
     if (!this.claim.held || (this.#window?.inFlight ?? 0) > 0) return;
@@ -189,7 +194,7 @@ export class PartitionRun {
     this.#hasMarkers = markers.size > 0;
     this.#hasAttempts = counts.size > 0;
     const window = new Window(from);
-    // What a member before may have begun comes first, with what is known of it.
+    // First load the messages that the previous owner may have started. They are suspected of having crashed it.
     while (this.claim.held && window.readUpTo < this.#startedUpTo) {
       const { key } = layout.after(partition, window.readUpTo);
       const { rangeEnd } = layout.upTo(partition, this.#startedUpTo);
@@ -225,7 +230,7 @@ export class PartitionRun {
       record: decodeRecord(key, value),
       isReplay,
       isSuspect,
-      // Begun at least once, if it was not noted how often.
+      // A suspect message without a stored count is assumed to have had one attempt.
       attempts: known.counts.get(offset) ?? (isSuspect && !isReplay ? 1 : 0),
       state: isDone ? "done" : "waiting",
       isMarked: isDone,
@@ -233,7 +238,7 @@ export class PartitionRun {
     };
   }
 
-  /** Reads on, if there is room in the window and something to be read. */
+  /** Reads the next page if the window has capacity and there may be unread messages. */
   #fill(): void {
     const window = this.#window;
     if (window === null || this.#isFilling || !this.#isDirty || this.#isReleasing || !this.claim.held) return;
@@ -263,12 +268,12 @@ export class PartitionRun {
       this.#startedUpTo = last;
     }
     window.add(entries);
-    // The position may pass those that were done before.
+    // The position may be able to advance past messages that a previous owner acknowledged.
     if (entries.some(({ isMarked }) => isMarked)) this.#commit();
     this.#parts.onChange();
   }
 
-  /** Dead letters that are to be tried again. */
+  /** Adds the dead letters that are queued for replay to the window. */
   async #readReplays(): Promise<void> {
     const { group, partition } = this.#parts;
     const { key, rangeEnd } = prefixRange(group.allReplays(partition));
@@ -283,11 +288,11 @@ export class PartitionRun {
     this.#parts.onChange();
   }
 
-  /** Writes what was settled, one transaction at a time. */
+  /** Commits the acknowledgements, one transaction at a time. */
   #commit(): void {
     if (this.#isCommitting) return;
     this.#isCommitting = true;
-    // What is settled in one turn goes together.
+    // Deferred, so that messages settled during the same event share a transaction.
     this.#parts.store.clock.afterEvent(() => {
       this.#runInBackground(
         this.#commitAll().finally(() => {
@@ -343,7 +348,7 @@ export class PartitionRun {
     if (!this.#isReleasing || this.#isCommitting || !this.claim.held) return;
     if (this.#window !== null && (this.#window.inFlight > 0 || this.#pendingAcks.length > 0)) return;
     const { group, partition } = this.#parts;
-    // Nothing is begun: whoever comes next suspects nothing.
+    // No message is in flight, so delete the started offset. The next owner then treats no message as a suspect.
     const clearStarted = this.#window === null ? [] : [deleteOp(group.clearStarted(partition))];
     this.#runInBackground(this.#write([this.claim.releaseOp, ...clearStarted]).then(() => this.claim.end()));
   }
@@ -352,7 +357,10 @@ export class PartitionRun {
     await this.claim.write({ request: { compare: [], success, failure: [] } });
   }
 
-  /** What fails ends the claim, and is told to all who hold something of it: whoever has the partition next reads anew. */
+  /**
+   * Drops the claim if `work` fails, which notifies the holders of its messages. The next owner reloads the partition's
+   * state.
+   */
   #runInBackground(work: Promise<void>): void {
     work.catch(() => this.claim.drop([]));
   }

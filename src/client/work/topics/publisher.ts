@@ -1,11 +1,14 @@
 /**
- * Puts messages at the ends of partitions. What a program publishes in one turn goes together, a step a partition:
+ * Appends messages to partitions. The messages that a client publishes during one event are batched into one write per
+ * partition:
  *
- *     if nothing is at the place of the first, or after ─▶ put all, at places that grow        else with later places
- *     (and the floor, where retention has taken all, is as this side knows it)
+ *     if   the partition has no key at or after the batch's first offset,
+ *          and its floor (set when retention empties it) is unchanged
+ *     then put all messages at increasing offsets
+ *     else retry with higher offsets
  *
- * So places grow in the order in which publishes took effect, whatever the clocks of publishers say. A program has one
- * step of a partition under way: what it publishes first is there first.
+ * Offsets therefore increase in commit order, regardless of the publishers' clocks. A client has at most one write in
+ * flight per partition, which preserves the order of its messages.
  */
 
 import { MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
@@ -63,11 +66,11 @@ interface Outgoing {
 interface PartitionState {
   readonly waiting: Outgoing[];
   isInFlight: boolean;
-  /** Modification revision of the partition's floor, as far as this side knows; 0: there is none. */
+  /** Last known modification revision of the partition's floor key, or 0 if the key does not exist. */
   floorRevision: number;
 }
 
-/** Messages of one step; with what belongs to a large one they stay below the combiner's `MOST_OPS`. */
+/** Maximum number of messages per write. Keeps a write within the operation limit of `TxnBatcher`. */
 const MAX_BATCH_MESSAGES = 48;
 const MAX_BATCH_BYTES = 700_000;
 
@@ -78,7 +81,7 @@ export class Publisher {
   readonly #partitionStates: readonly PartitionState[];
   #batcher: TxnBatcher | null = null;
   #isFlushScheduled = false;
-  /** Where messages without a key go in this turn: together, so that they are one step. */
+  /** The partition for messages without a key. It changes only at each flush, so that such messages share one write. */
   #partition: number;
 
   constructor(layout: TopicLayout, sessions: SessionSource) {
@@ -115,7 +118,7 @@ export class Publisher {
     try {
       return await promise;
     } catch (error) {
-      // Of a message that may be there its chunks must be, too.
+      // If the outcome is unknown, the message may have been stored, so its chunks must be kept.
       if (!hasCode(error, "OUTCOME_UNKNOWN")) void chunks.discard();
       throw error;
     }
@@ -198,7 +201,10 @@ export class Publisher {
     return [put, putOp(this.#layout.large(partition, offset), messageId), ...chunks.detach];
   }
 
-  /** Others were there with a later place: the next one is later. False: it was not that. */
+  /**
+   * After a failed comparison, advances the offset generator past the partition's last offset and its floor. Returns
+   * true if the write should be retried, or false if it failed for another reason (its chunks were lost).
+   */
   async #resolveConflict(
     batcher: TxnBatcher,
     result: WriteResult,
@@ -216,7 +222,7 @@ export class Publisher {
       if (floor !== undefined) this.#orderedIds.seen(floor.value);
       state.floorRevision = floor?.modRevision ?? 0;
     }
-    // An answer that was lost: it may be gone again.
+    // If the response was lost, the conflicting message may have been deleted before the read above, so retry as well.
     return last !== undefined || hasFloorChanged || result.responses === null;
   }
 
@@ -228,7 +234,10 @@ export class Publisher {
   }
 }
 
-/** The first that go together: one with chunks goes alone, and all are of one session. */
+/**
+ * Removes and returns the next batch. All its messages belong to one session, and a chunked message is a batch of its
+ * own.
+ */
 function takeBatch(state: PartitionState): readonly Outgoing[] {
   const batch: Outgoing[] = [];
   let bytes = 0;

@@ -1,7 +1,9 @@
 /**
- * A message of a topic as it is stored: a line of JSON about it, then its payload.
+ * The stored format of a topic message: one line of JSON metadata, followed by the payload.
  *
- *     {"k":"customer 7"}\n<payload>        with `c` and `t`: the payload is in so many chunks of that name instead
+ *     {"k":"customer 7"}\n<payload>
+ *
+ * If the metadata has `c` and `t`, the payload is stored separately in `c` chunks under the message ID `t`.
  */
 import type { QuorateError } from "../../../errors.ts";
 import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
@@ -9,22 +11,22 @@ import type { ByteString } from "../../../shared/wire/kv.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { malformed } from "../../kv/errors.ts";
 
-/** What is known of a message beside its payload. */
+/** A message's metadata. `k` is its partition key, and `h` its headers. */
 export interface TopicEnvelope {
   readonly k?: string;
   readonly h?: Readonly<Record<string, string>>;
-  /** Chunks, and their name. */
+  /** The number of chunks. `t` is the message ID under which they are stored. */
   readonly c?: number;
   readonly t?: string;
-  /** Of a dead letter: why, when, how often it was begun. */
+  /** Set on a dead letter: the reason, the time in Unix milliseconds, and the number of attempts. */
   readonly dead?: { readonly reason: string; readonly at: number; readonly attempts: number };
 }
 
 export interface TopicRecord {
   readonly envelope: TopicEnvelope;
-  /** Empty if it is in chunks. */
+  /** Empty if the payload is stored in chunks. */
   readonly payload: ByteString;
-  /** Why it is none. */
+  /** The decoding error if the stored value is malformed, or else null. */
   readonly decodeError: QuorateError | null;
 }
 
@@ -32,7 +34,9 @@ export function encodeRecord(envelope: TopicEnvelope, payload: ByteString): Byte
   return `${byteStringOfText(JSON.stringify(envelope))}\n${payload}`;
 }
 
-/** What others wrote there is a payload without an envelope, and has a fault. */
+/**
+ * Decodes a stored message. A malformed value is returned as the payload, with an empty envelope and `decodeError` set.
+ */
 export function decodeRecord(key: ByteString, value: ByteString): TopicRecord {
   try {
     return { ...parseRecord(key, value), decodeError: null };

@@ -1,10 +1,13 @@
-/** What retention took of a partition before a group had done it: counted until a member has told it. */
+/**
+ * The messages of a partition that retention deleted before a group processed them. The count accumulates until a
+ * consumer reports it.
+ */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { BEGINNING } from "./offset.ts";
 
 export interface RetentionLoss {
   readonly count: number;
-  /** The last place that is gone. */
+  /** The offset of the last deleted message. */
   readonly upTo: ByteString;
 }
 

@@ -1,10 +1,13 @@
 /**
- * Takes away what a topic need not keep: what is older than a time, and of the oldest what is more than a size.
+ * Applies a topic's retention policy: deletes the messages that are too old, and the oldest messages beyond the size
+ * limit.
  *
- *     names of a partition (they say time and size) ─▶ cut ─▶ positions of groups ─▶ if these are as they were: delete up to
- *     the cut; where a group was not there yet: the cut stays below it, or it is noted what was lost
+ *     read keys (they contain time and size) ─▶ compute cutoff ─▶ read group positions ─▶ delete up to the cutoff
  *
- * No leader: the transaction compares what it was decided on, so that two who do it at once do no harm.
+ * If a group has not reached the cutoff, either the deletion stops at its position or its loss is recorded
+ * (`retainUndone`).
+ *
+ * No leader is needed. The transaction checks the state on which it is based, so concurrent trims are safe.
  */
 
 import type { ByteString, Compare, KeyValue, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
@@ -29,9 +32,9 @@ export interface Retention {
   readonly retainUndone?: boolean;
 }
 
-/** Names in one answer, and messages deleted in one transaction. */
+/** Maximum number of keys per read, and of messages deleted per transaction. */
 const PAGE = 1_000;
-/** Large messages in one transaction. */
+/** Maximum number of chunked messages deleted per transaction. */
 const MAX_LARGE_PER_TXN = 20;
 
 interface Block {
@@ -43,9 +46,14 @@ export class Trimmer {
   readonly #store: Store;
   readonly #layout: TopicLayout;
   readonly #retention: Retention;
-  /** Sizes of what was looked at, of each partition: what is old does not change. */
+  /**
+   * For each partition, the sizes of the ranges already scanned. Messages are immutable, so they are scanned only once.
+   */
   readonly #blocks: readonly Block[][];
-  /** Before it all is too much, and stays so, also while a group has not done it; of each partition. */
+  /**
+   * For each partition, the offset below which messages exceed `retainBytes`. It is remembered because a lagging group
+   * can delay the deletion.
+   */
   readonly #sizeCutoffs: (ByteString | null)[];
 
   constructor(store: Store, layout: TopicLayout, retention: Retention) {
@@ -60,7 +68,7 @@ export class Trimmer {
     return this.#retention.retainMs !== undefined || this.#retention.retainBytes !== undefined;
   }
 
-  /** Returns how many messages it took away. */
+  /** Returns the number of deleted messages. */
   async trim(ctx: OperationContext): Promise<number> {
     let deleted = 0;
     for (let partition = 0; partition < this.#layout.partitions; partition++) {
@@ -68,7 +76,7 @@ export class Trimmer {
         (cutoff) => cutoff !== null,
       );
       if (cutoffs.length === 0) continue;
-      // Whichever of the two wants more.
+      // Use the cutoff that deletes more.
       const cutoff = cutoffs.reduce((a, b) => (a > b ? a : b));
       for (;;) {
         const count = await this.#trimPage(partition, cutoff, ctx);
@@ -79,13 +87,13 @@ export class Trimmer {
     return deleted;
   }
 
-  /** Before this place all is too old. */
+  /** Returns the offset below which messages are older than `retainMs`, or null if that is not set. */
   #cutoffByTime(): ByteString | null {
     const { retainMs } = this.#retention;
     return retainMs === undefined ? null : stampOfTime(this.#store.clock.wallClock() - retainMs);
   }
 
-  /** Before this place all is too much. */
+  /** Returns the offset below which messages exceed `retainBytes`, or null if there is none. */
   async #cutoffBySize(partition: number, ctx: OperationContext): Promise<ByteString | null> {
     const { retainBytes } = this.#retention;
     if (retainBytes === undefined) return null;
@@ -112,7 +120,7 @@ export class Trimmer {
     return this.#sizeCutoffs[partition] ?? null;
   }
 
-  /** Takes a page of what is before the cut. Returns how many. */
+  /** Deletes up to one page of messages below the cutoff. Returns the number of deleted messages. */
   async #trimPage(partition: number, cutoff: ByteString, ctx: OperationContext): Promise<number> {
     const layout = this.#layout;
     const [log, large] = [layout.log(partition), layout.allLarge(partition)];
@@ -124,7 +132,8 @@ export class Trimmer {
     ]);
     const positions = rangeAt(found, 1).kvs;
     const largeMessages = rangeAt(found, 2).kvs;
-    // No more than fits into a transaction, and, unless it is wanted, nothing that a group has not done.
+    // Delete only what fits in one transaction. Unless `retainUndone` is false, also stop at the slowest group's
+    // position.
     const ends = [
       ...(largeMessages.length === MAX_LARGE_PER_TXN
         ? [largeMessages.at(-1)?.key.slice(large.length) ?? BEGINNING]
@@ -146,7 +155,7 @@ export class Trimmer {
       this.#store.txn(
         {
           compare: [
-            // One that has come since may not have done it.
+            // A group that was created since the read may not have processed these messages.
             comparison(groups, { createRevision: revision + 1 }, "<", prefixEnd(groups)),
             ...comparePositionsAfter(groups, positions, lagging, previousOffset(last)),
             ...losses.map(({ condition }) => condition),
@@ -166,14 +175,16 @@ export class Trimmer {
     return succeeded ? offsets.length : 0;
   }
 
-  /** Where nothing is left, who publishes next goes on from here. */
+  /**
+   * Returns an operation that sets the floor if the partition is now empty, so that publishers continue after `last`.
+   */
   #setFloorOp(partition: number, last: ByteString): RequestOp {
     const { key, rangeEnd } = this.#layout.after(partition, last);
     const success = [putOp(this.#layout.floor(partition), last)];
     return { type: "txn", request: { compare: [isAbsent(key, rangeEnd)], success, failure: [] } };
   }
 
-  /** What is lost to the groups that are not there yet, beside what they had lost before. */
+  /** Returns the guarded writes that add the deleted messages to each lagging group's loss count. */
   async #losses(
     partition: number,
     lagging: readonly KeyValue[],
@@ -213,7 +224,10 @@ export class Trimmer {
   }
 }
 
-/** The positions of groups that are not behind are beyond a place: one condition, where none is, for any number of groups. */
+/**
+ * Returns comparisons that hold while the groups that are not lagging are still past `offset`. If no group lags, a
+ * single range comparison covers all groups.
+ */
 function comparePositionsAfter(
   groups: ByteString,
   positions: readonly KeyValue[],

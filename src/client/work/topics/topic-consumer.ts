@@ -1,11 +1,13 @@
 /**
- * A member of a group: takes its share of the partitions, and what is in them, in the order of their keys.
+ * A member of a consumer group. It claims its share of the partitions and delivers their messages, in order for each
+ * key.
  *
- *     members of the group ─▶ whose partition is it? ─▶ claim, run (`partition-run.ts`) ─▶ ready ─▶ receive / for await
- *     it is another's now  ─▶ release: what is out is settled first
+ *     group membership ─▶ assign partitions ─▶ claim and consume (`partition-run.ts`) ─▶ buffer ─▶ receive / for await
+ *     partition reassigned ─▶ wait until in-flight messages are settled ─▶ release
  *
- * Whose a partition is follows from who is a member (rendezvous hashing): a hint, the claims decide. When the session is
- * lost, everything held is over, and it goes on with the next session.
+ * Partitions are assigned by rendezvous hashing over the members. The assignment is only a hint, and the claims
+ * determine ownership. If the session is lost, the consumer loses all its partitions and messages, and rejoins with the
+ * next session.
  */
 
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
@@ -61,17 +63,17 @@ export interface TopicConsumerParts<T> {
   readonly sessions: SessionSource;
   readonly layout: TopicLayout;
   readonly group: GroupLayout;
-  /** For people. */
+  /** Describes the group in error messages. */
   readonly description: string;
   readonly decode: (payload: ByteString) => T;
   readonly attempts: number;
-  /** Sees to it that the group exists. */
+  /** Creates the group if it does not exist. */
   readonly ensureGroup: (ctx: OperationContext) => Promise<void>;
-  /** Now and then. */
+  /** Applies the topic's retention policy if a trim is due. */
   readonly trimIfDue: () => void;
 }
 
-/** A message that could not be handed out is left for so long. */
+/** Delay before a message is tried again after its delivery failed. */
 const REDELIVERY_DELAY_MS = 1_000;
 
 /** A member of a consumer group. It holds each message until it is settled by `ack`, `retry` or `reject`. */
@@ -81,24 +83,27 @@ export class TopicConsumer<T> implements AsyncDisposable {
   readonly #onLost: ((loss: TopicLoss) => void) | null;
   readonly #runs = new Map<number, PartitionRun>();
   readonly #buffer: ReceiveBuffer<TopicMessage<T>>;
-  /** Handed out, and not settled. */
+  /** Messages that the application has received but not settled. */
   readonly #received = new Set<TopicMessage<T>>();
-  /** The member's loop, when it waits. */
+  /** Wakes the main loop. Null unless the loop is waiting. */
   #resume: (() => void) | null = null;
-  /** Of each partition: how much was told of which record. It may be seen for a while after it was deleted. */
+  /**
+   * The count already reported for each partition's loss record. A record can remain visible for a while after its
+   * deletion.
+   */
   readonly #reportedLosses = new Map<ByteString, { readonly createRevision: number; readonly count: number }>();
   #held = 0;
   #rotation = 0;
   #running: Promise<void> | null = null;
   #claims: ReadonlyMap<ByteString, KeyValue> = new Map();
-  /** Of which revision they are. */
+  /** The revision that `#claims` reflects. */
   #claimsRevision = 0;
   #members: readonly string[] = [];
   #lost: readonly KeyValue[] = [];
   #isStale = true;
   #wakeups = 0;
 
-  /** @internal Groups make them. @throws QuorateError `INVALID_ARGUMENT` */
+  /** @internal Use `TopicGroup.consumer()`. @throws QuorateError `INVALID_ARGUMENT` */
   constructor(parts: TopicConsumerParts<T>, options: TopicConsumerOptions = {}) {
     const { prefetch = 64, pollMs = 1_000, onLost } = checkOptions("group.consumer", options, TOPIC_CONSUMER);
     this.#parts = parts;
@@ -149,7 +154,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     return this.#parts.sessions.store.clock;
   }
 
-  /** One session after the other. */
+  /** Consumes until the consumer is closed or fails, rejoining the group with a new session whenever one is lost. */
   async #run(): Promise<void> {
     const { sessions, layout, group, ensureGroup } = this.#parts;
     const backoff = new Backoff(sessions.store.random);
@@ -162,7 +167,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
         this.#claimsRevision = revision;
         this.#isStale = true;
       }),
-      // Members, and what was lost: neighbours.
+      // The membership keys and loss records are adjacent, so one watch covers both.
       this.#follow({ key: group.members, rangeEnd: prefixEnd(group.allLost) }, ({ kvs }) => {
         const members = [...kvs.keys()].filter((key) => key.startsWith(group.members));
         this.#members = members.map((key) => key.slice(group.members.length)).sort();
@@ -216,12 +221,13 @@ export class TopicConsumer<T> implements AsyncDisposable {
     }
   }
 
-  /** Claims what is its own and nobody has, and releases what is another's. */
+  /** Claims the unclaimed partitions that are assigned to this consumer, and releases those assigned to others. */
   async #rebalance(batcher: TxnBatcher, self: ByteString): Promise<void> {
     const { layout, group } = this.#parts;
     for (const [partition, run] of this.#runs) {
       const fence = this.#claims.get(group.claim(partition))?.createRevision ?? 0;
-      // Taken away, as by a seek. One that is not there yet may not have been told yet.
+      // The claim was revoked, for example by a seek. The revision check excludes a new claim that the watch has not
+      // reported yet.
       if (fence !== run.claim.fence && this.#claimsRevision >= run.claim.fence) run.claim.markLost();
     }
     if (!this.#members.includes(self)) return;
@@ -264,13 +270,13 @@ export class TopicConsumer<T> implements AsyncDisposable {
     this.#runs.set(partition, run);
   }
 
-  /** What nobody has begun goes back first. */
+  /** Releases a partition, after returning its prefetched messages that the application has not received. */
   #release(run: PartitionRun): void {
     for (const prefetched of this.#buffer.remove((message) => message.belongsTo(run))) prefetched.unused();
     run.release();
   }
 
-  /** Each partition in turn. */
+  /** Delivers messages up to the prefetch limit, visiting the partitions round-robin. */
   #dispatch(): void {
     const runs = [...this.#runs.values()];
     this.#rotation += 1;
@@ -303,7 +309,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
         await run.deadLetter(entry, `delivered ${before} times and never acknowledged`, []);
         return settled();
       }
-      // It may kill this member, too.
+      // Store the attempt count first, because the message may crash this consumer too.
       if (entry.isSuspect) await run.recordAttempts(entry, entry.attempts);
       let value: T;
       try {
@@ -332,7 +338,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     return await readChunks((request) => run.claim.read(request), this.#parts.layout.chunks(messageId), count);
   }
 
-  /** What was lost is told before the record of it is deleted: at least once. */
+  /** Reports a retention loss and then deletes its record, so that each loss is reported at least once. */
   async #reportLoss(kv: KeyValue): Promise<void> {
     const partition = Number.parseInt(kv.key.slice(this.#parts.group.allLost.length), 16);
     const run = this.#runs.get(partition);
@@ -368,7 +374,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     }
   }
 
-  /** Until something changed, is due, or it is time to look. */
+  /** Waits until the loop is woken, a retry is due or the poll interval has passed. */
   async #idle(ctx: OperationContext): Promise<void> {
     const now = this.#clock.now();
     const { random } = this.#parts.sessions.store;
@@ -389,7 +395,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     }
   }
 
-  /** Until the loop has something to do. */
+  /** Waits until `#wake` is called. */
   async #waitForWakeup(ctx: OperationContext): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#resume = resolve;
@@ -400,14 +406,14 @@ export class TopicConsumer<T> implements AsyncDisposable {
     }
   }
 
-  /** The loop must look. */
+  /** Makes the main loop run another iteration. */
   #wake(): void {
     this.#wakeups += 1;
     this.#resume?.();
   }
 }
 
-/** Neither time nor another session helps. */
+/** Returns true if neither a retry nor a new session can fix the error. */
 function isFatal(error: unknown): boolean {
   return hasCode(error, "CLOSED", "PERMISSION_DENIED", "INVALID_ARGUMENT", "MISMATCH");
 }

@@ -1,4 +1,6 @@
-/** Messages that a group gave up, with the reason; to be looked at, tried again by the group, or forgotten. */
+/**
+ * A consumer group's dead-letter queue. Dead letters keep their failure reason, and can be listed, replayed or deleted.
+ */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
@@ -35,7 +37,7 @@ export class TopicDeadLetters<T> {
   readonly #group: GroupLayout;
   readonly #decode: (payload: ByteString) => T;
 
-  /** @internal Groups make them. */
+  /** @internal Use `TopicGroup.deadLetters`. */
   constructor({
     sessions,
     layout,

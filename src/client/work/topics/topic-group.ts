@@ -1,6 +1,6 @@
 /**
- * A group of a topic: sees every message; its members share them. Where it is in the topic is in the store, not in any of
- * its members.
+ * A consumer group. It receives every message of the topic and divides the messages among its members. Its position is
+ * kept in the store, not by any member.
  */
 
 import { checkOptions, invalidArgument, nested, pick, type Rule, type Spec } from "../../../shared/arguments/check.ts";
@@ -61,10 +61,10 @@ export interface TopicGroupParts<T> {
   readonly layout: TopicLayout;
   readonly group: GroupLayout;
   readonly destination: Destination;
-  /** For people. */
+  /** Describes the group in error messages. */
   readonly description: string;
   readonly decode: (payload: ByteString) => T;
-  /** Sees to it that the topic is as this program takes it to be. */
+  /** Checks that the topic's stored partition count matches this client's, and stores it if the topic is new. */
   readonly ensurePartitionCount: (ctx: OperationContext) => Promise<void>;
   readonly trimIfDue: () => void;
 }
@@ -79,7 +79,7 @@ export class TopicGroup<T> {
   /** The cluster generation in which the group is known to exist. */
   #createdIn = -1;
 
-  /** @internal `topic.group()` makes them. @throws QuorateError `INVALID_ARGUMENT` */
+  /** @internal Use `topic.group()`. @throws QuorateError `INVALID_ARGUMENT` */
   constructor(name: string, parts: TopicGroupParts<T>, options: TopicGroupOptions = {}) {
     const { from = "earliest", attempts = 5 } = checkOptions("topic.group", options, GROUP);
     this.name = name;
@@ -163,7 +163,7 @@ export class TopicGroup<T> {
       deleteOp(group.clearStarted(partition)),
       ...[group.allDone(partition), group.allAttempts(partition)].map((prefix) => deleteOp(prefix, prefixEnd(prefix))),
     ]);
-    // Written once more, it says the same: an unknown outcome does no harm, and is told.
+    // These writes are idempotent. An unknown outcome is reported to the caller, which can safely repeat the seek.
     for (let at = 0; at < success.length; at += MAX_OPS) {
       const part = success.slice(at, at + MAX_OPS);
       await ctx.raceWrite(this.#parts.description, () =>
@@ -211,7 +211,8 @@ export class TopicGroup<T> {
     const missing = known.flatMap((offset, partition) => (offset === null ? [partition] : []));
     if (missing.length > 0) {
       const offsets = new Map(await this.#resolveOffsets(this.#from, ctx));
-      // Each for itself: whoever is first decides where the group begins.
+      // Each partition has its own conditional put, so the first client to write a position decides where the group
+      // starts.
       const success = missing.map((partition): RequestOp => {
         const key = group.position(partition);
         const compare: readonly Compare[] = [comparison(key, { createRevision: 0 })];
@@ -232,7 +233,7 @@ export class TopicGroup<T> {
     return Array.from({ length: layout.partitions }, (_, at) => rangeAt(responses, at).kvs[0]?.value ?? null);
   }
 
-  /** The last place before what is wanted, of each partition that it says something of. */
+  /** Returns, for each partition that `from` affects, the offset just before the first message to deliver. */
   async #resolveOffsets(
     from: TopicFrom,
     ctx: OperationContext,
@@ -274,7 +275,10 @@ function countOp({ key, rangeEnd }: KeyRange): RequestOp {
   return getOp(key, { rangeEnd, countOnly: true });
 }
 
-/** Operations of a transaction; partitions are not torn apart. */
+/**
+ * Maximum number of operations per seek transaction. It is a multiple of the five per partition, so each partition
+ * moves atomically.
+ */
 const MAX_OPS = 100;
 
 /** @throws QuorateError `INVALID_ARGUMENT` */

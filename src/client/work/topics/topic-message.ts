@@ -1,12 +1,12 @@
 /**
- * A message of a topic in the hands of a member of a group.
+ * A topic message that is held by a member of a consumer group.
  *
- *     delivered ──ack──────▶ done for the group, and what is written with it
- *        ├───────retry─────▶ again here, now or later; those of its key wait for it
- *        ├───────reject────▶ a dead letter of the group
- *        └─(session over, partition another's)──▶ somebody else's; ack is FENCED
+ *     delivered ──ack──────▶ done for the group, atomically with any extra writes
+ *        ├───────retry─────▶ redelivered to this consumer, now or later; messages with the same key wait
+ *        ├───────reject────▶ dead-lettered for the group
+ *        └─(session or partition lost)──▶ redelivered to the next owner; ack throws FENCED
  *
- * An end that the store refuses changes nothing, as with a message of a queue: it is still held.
+ * As with a queue message, a settlement that the store rejects changes nothing, and the message remains held.
  */
 
 import type { QuorateError } from "../../../errors.ts";
@@ -31,11 +31,11 @@ export class TopicMessage<T = unknown> {
   readonly #onSettled: () => void;
   #unsubscribe: () => void = () => undefined;
   #controller: AbortController | null = null;
-  /** Why it is held no longer; made when somebody asks. */
+  /** Lazily creates the error that explains why the message is no longer held. Null until then. */
   #endReason: (() => QuorateError) | null = null;
   #settling = false;
 
-  /** @internal Consumers make them. @param settled called once, when it is held no longer */
+  /** @internal Created by `TopicConsumer`. @param onSettled called once, when the message is no longer held */
   constructor(run: PartitionRun, entry: Entry, value: T, onSettled: () => void) {
     this.#run = run;
     this.#entry = entry;
@@ -87,7 +87,10 @@ export class TopicMessage<T = unknown> {
     await this.#run.write(requests);
   }
 
-  /** Acknowledges the message for this group. @param beside committed atomically with the ack: once, if still held */
+  /**
+   * Acknowledges the message for this group.
+   * @param operations committed atomically with the acknowledgement, at most once and only if the message is still held
+   */
   async ack(operations: readonly MessageOperation[] = []): Promise<void> {
     const requests = toRequests(operations, "message.ack", "operations");
     await this.#settle(() =>
@@ -101,7 +104,7 @@ export class TopicMessage<T = unknown> {
     await this.#settle(() => this.#run.retry(this.#entry, delayMs));
   }
 
-  /** Dead-letters the message for this group without retrying. @param beside additional operations, as in `ack` */
+  /** Dead-letters the message for this group without retrying. @param operations additional operations, as in `ack` */
   async reject(reason: string, operations: readonly MessageOperation[] = []): Promise<void> {
     const requests = toRequests(operations, "message.reject", "operations");
     // Callers often pass what they caught, and JSON would store an Error as {}.
@@ -109,12 +112,12 @@ export class TopicMessage<T = unknown> {
     await this.#settle(() => this.#run.deadLetter(this.#entry, reason, requests));
   }
 
-  /** @internal For the consumer: whether it is of this partition. */
+  /** @internal Returns true if `run` delivered this message. */
   belongsTo(run: PartitionRun): boolean {
     return this.#run === run;
   }
 
-  /** @internal For the consumer: nobody has begun to use it. */
+  /** @internal Requeues a message that the application never received, without counting the attempt. */
   unused(): void {
     if (this.#settling || !this.held) return;
     this.#entry.attempts -= 1;

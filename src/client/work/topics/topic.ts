@@ -1,20 +1,22 @@
 /**
- * A durable topic: what is published is seen by every group, by one member of each.
+ * A durable topic. Each published message is delivered to one member of every consumer group.
  *
- *     publish ──▶ partition of its key ──▶ group "billing": member a │ member b      a position each, in the store
+ *     publish ──▶ partition of its key ──▶ group "billing": member a │ member b      each group stores its position
  *                                     └──▶ group "search":  member c
  *
- * Partitions, and not one log, because the order of everything would make all publishers meet at one place, and let one
- * member of a group work at a time. Messages with a key are in one partition; `partitions: 1` is one ordered log.
+ * A topic is partitioned because a total order would make all publishers contend for the end of one log, and would let
+ * only one member of a group work at a time. Messages with the same key go to the same partition. `partitions: 1` gives
+ * a single ordered log.
  *
- * Promises: a message whose publish was acknowledged is seen by every group that is there, until retention takes it; those
- * of a key one at a time, in the order in which their publishes were acknowledged; an acknowledgement is by who has the
- * partition; what retention takes before a group had done it is told to that group.
+ * Guarantees: an acknowledged publish is delivered to every existing group, unless retention deletes the message first.
+ * Messages with the same key are delivered one at a time, in the order in which their publishes were acknowledged. Only
+ * the owner of a partition can acknowledge its messages. A group is notified if retention deletes messages that it has
+ * not processed.
  *
- * Does not promise: that a handler runs once; an order among messages of different keys; that time in a topic is better
- * than its publishers' clocks, beyond that it never goes back within a partition.
+ * Not guaranteed: that a handler runs only once; any order between messages with different keys; that publish times are
+ * more accurate than the publishers' clocks, although they never decrease within a partition.
  *
- * How it fails: `FENCED`, `MESSAGES_LOST`, `MISMATCH`, `OUTCOME_UNKNOWN` (`../errors.ts`).
+ * Errors: `FENCED`, `MESSAGES_LOST`, `MISMATCH`, `OUTCOME_UNKNOWN` (see `../errors.ts`).
  */
 
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
@@ -80,9 +82,10 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
   readonly #partitionCount: PartitionCount;
 
   /**
-   * @internal `q.topic()` makes them.
-   * @param sessions of members: short, so that others get soon what a dead one had
-   * @param writers of publishers: long, so that outcomes become known
+   * @internal Use `q.topic()`.
+   * @param sessions sessions for consumers, with a short TTL so that a crashed consumer's partitions are reassigned
+   * quickly
+   * @param writers sessions for publishers, with a long TTL so that unknown outcomes can be resolved
    * @throws QuorateError `INVALID_ARGUMENT`
    */
   constructor(
@@ -204,7 +207,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     return await this.#retentionState.trimmer.trim(ctx);
   }
 
-  /** Retention, now and then; what fails is tried again then. */
+  /** Starts a background trim at most once per `trimMs`. Errors are ignored, because the next trim repeats the work. */
   #trimIfDue(): void {
     const { clock } = this.#writers.store;
     if (!this.#retentionState.trimmer.isNeeded || clock.now() - this.#retentionState.startedAt < this.#trimMs) return;

@@ -1,12 +1,15 @@
 /**
- * What a member has of a partition, behind the group's position:
+ * The messages of a partition that a consumer has read beyond the group's position:
  *
- *     position ─▶ done  out  done  waiting  waiting …  ─▶ what was not read yet
- *                       └ the position cannot pass it; those done behind it are marked, so that nobody gets them again, and
- *                         forgotten here
+ *     position ─▶ done  in flight  done  waiting  waiting …  ─▶ not read yet
+ *                       └ the position cannot pass this message
  *
- * Decides which may be handed out: of each key the first alone; those that a former member may have died of one by one, so
- * that only the one it is counted for is counted.
+ * A message that is done out of order gets a marker in the store, which prevents redelivery, and is then dropped from
+ * the window.
+ *
+ * The window decides which messages can be delivered. For each key, only the first unfinished message is eligible.
+ * Messages that may have crashed a previous consumer are delivered one at a time, so that another crash is counted only
+ * against the message that caused it.
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { previousOffset } from "./offset.ts";
@@ -15,33 +18,37 @@ import type { TopicRecord } from "./record.ts";
 export interface Entry {
   readonly offset: ByteString;
   readonly record: TopicRecord;
-  /** A dead letter that is to be tried again: the position does not depend on it. */
+  /** True for a replayed dead letter, which does not affect the position. */
   readonly isReplay: boolean;
-  /** Begun before by one that may have died of it. */
+  /** True if the message may have crashed a previous consumer. */
   readonly isSuspect: boolean;
-  /** How often it was begun. */
+  /** The number of attempts started so far. */
   attempts: number;
+  /** `out` means in flight: delivered but not settled. */
   state: "waiting" | "out" | "done";
-  /** That it is done is in the store. */
+  /** True if the store records that the message is done. */
   isMarked: boolean;
-  /** Not before; ms of the store's clock. */
+  /** The earliest time for redelivery, by `store.clock.now()`, or 0 for no delay. */
   notBefore: number;
 }
 
-/** What is to be written. */
+/** Progress that has yet to be committed to the store. */
 export interface Progress {
-  /** The position, if it moves. */
+  /** The new position, or null if it has not advanced. */
   readonly position: ByteString | null;
-  /** Done behind it, or again, and not marked. */
+  /**
+   * Messages that are done but not yet recorded, and that the position does not cover: those after it, and replayed
+   * dead letters.
+   */
   readonly unmarked: readonly Entry[];
 }
 
 export class Window {
   #position: ByteString;
   #readUpTo: ByteString;
-  /** All that were read, but for those done: these only until that is written. */
+  /** The messages that have been read. A message that is done stays here only until that is committed. */
   #entries: Entry[] = [];
-  /** Places of those that are marked behind the position. */
+  /** The offsets after the position that have an out-of-order marker. */
   #marked: ByteString[] = [];
   #inFlight = 0;
   #suspectsInFlight = 0;
@@ -55,27 +62,27 @@ export class Window {
     return this.#position;
   }
 
-  /** The last place that was read. */
+  /** The last offset that was read. */
   get readUpTo(): ByteString {
     return this.#readUpTo;
   }
 
-  /** Those that are not done. */
+  /** The number of messages that have been read but not committed as done. */
   get size(): number {
     return this.#entries.length;
   }
 
-  /** Those that are marked behind the position. */
+  /** The number of out-of-order markers after the position. */
   get markerCount(): number {
     return this.#marked.length;
   }
 
-  /** Handed out, and not settled. */
+  /** The number of messages that have been delivered but not settled. */
   get inFlight(): number {
     return this.#inFlight;
   }
 
-  /** In the order of the partition; dead letters that are tried again come first. */
+  /** Adds entries, which must be in offset order. Replayed dead letters go to the front of the window. */
   add(entries: readonly Entry[]): void {
     const replays = entries.filter(({ isReplay }) => isReplay);
     const others = entries.filter(({ isReplay }) => !isReplay);
@@ -84,12 +91,12 @@ export class Window {
     this.#prune();
   }
 
-  /** Whether a dead letter is being tried again. */
+  /** Returns true if the window contains the replayed dead letter with this offset. */
   hasReplay(offset: ByteString): boolean {
     return this.#entries.some((entry) => entry.isReplay && entry.offset === offset);
   }
 
-  /** Up to `max` that may be begun now; they are out from now on. */
+  /** Returns up to `max` messages that can be delivered now, and marks them as in flight. */
   next(max: number, now: number): readonly Entry[] {
     const chosen: Entry[] = [];
     const blocked = new Set<string>();
@@ -109,13 +116,13 @@ export class Window {
     return chosen;
   }
 
-  /** When the next one that is to be tried again is due; null: none waits. */
+  /** Returns when the next retry is due, or null if no retry is waiting. */
   nextDue(): number | null {
     const times = this.#entries.filter(({ state, notBefore }) => state === "waiting" && notBefore > 0);
     return times.length === 0 ? null : Math.min(...times.map(({ notBefore }) => notBefore));
   }
 
-  /** It is no longer out: done, or to be begun again. */
+  /** Moves an in-flight message to `done`, or back to `waiting` for redelivery. */
   settle(entry: Entry, state: "done" | "waiting", notBefore = 0): void {
     if (entry.state !== "out") return;
     entry.state = state;
@@ -124,7 +131,7 @@ export class Window {
     if (entry.isSuspect) this.#suspectsInFlight -= 1;
   }
 
-  /** How far it got. */
+  /** Returns the progress to commit, with at most `maxMarkers` unmarked messages. */
   progress(maxMarkers: number): Progress {
     const first = this.#entries.find(({ isReplay, state }) => !isReplay && state !== "done");
     const position = first === undefined ? this.#readUpTo : previousOffset(first.offset);
@@ -134,14 +141,14 @@ export class Window {
     return { position: position > this.#position ? position : null, unmarked: unmarked.slice(0, maxMarkers) };
   }
 
-  /** That was written. */
+  /** Records that the result of `progress` has been committed. */
   onCommitted({ position, unmarked }: Progress): void {
     for (const entry of unmarked) entry.isMarked = true;
     if (position !== null) this.#position = position;
     this.#prune();
   }
 
-  /** Those of which the store knows that they are done. */
+  /** Removes the entries that the store records as done. */
   #prune(): void {
     const isAfterPosition = (offset: ByteString): boolean => offset > this.#position;
     const committed = this.#entries.filter(

@@ -22,7 +22,10 @@ export const META = {
 const MAX_METADATA_ENTRIES = 64 - Object.keys(META).length;
 const MAX_VALUE_BYTES = 512;
 
-/** Consul's IDs ignore case and are shared by all services of a node. Ours are case-sensitive and per service. */
+/**
+ * Returns the instance's Consul service ID. Consul's IDs ignore case and are shared by all services of a node, whereas
+ * Quorate's are case-sensitive and per service.
+ */
 export function serviceIdOf({ service, id }: LocalInstance): string {
   const escaped = (text: string): string =>
     text.replace(/[^a-z0-9._-]/gu, (character) => Buffer.from(character).toString("hex").replace(/../g, "~$&"));
@@ -98,7 +101,7 @@ export function definitionOf(local: LocalInstance, owner: string, ttlMs: number)
     },
     Checks: [
       { CheckID: checks.alive, Name: "Quorate heartbeat", TTL: `${ttlMs}ms`, DeregisterCriticalServiceAfter: "1m" },
-      // Set on each change, so it must not expire.
+      // This check is updated only when the state changes, so it must never expire.
       { CheckID: checks.state, Name: "Quorate state", TTL: "876000h" },
     ],
   };

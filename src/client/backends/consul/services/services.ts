@@ -29,7 +29,7 @@ const CLOSE_TIMEOUT_MS = 5_000;
 export interface ServicesSettings {
   /** How long an instance stays listed after its last heartbeat. */
   readonly ttlMs: number;
-  /** For calls without a timeout of their own. */
+  /** The default timeout for calls. */
   readonly timeoutMs: number;
 }
 

@@ -42,7 +42,7 @@ export class NameNodes {
     const leftMs = (): number =>
       started + (this.#hasResponded ? requestTimeoutMs : connectTimeoutMs) - performance.now();
     for (let round = 0; ; round++) {
-      // Short at first, to pass over a silent NameNode; longer later, so that a slow one can finish.
+      // The timeout starts short, to skip an unresponsive NameNode, and grows so that a slow one can finish.
       const timeoutMs = Math.min(connectTimeoutMs * 2 ** round, this.#hasResponded ? requestTimeoutMs : Infinity);
       const failures: QuorateError[] = [];
       for (const origin of this.#origins) {

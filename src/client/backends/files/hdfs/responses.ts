@@ -1,4 +1,4 @@
-/** Translates WebHDFS responses. The HTTP status says little: most Java exceptions arrive as 403. */
+/** Translates WebHDFS responses. The HTTP status is not informative, because most Java exceptions arrive as 403. */
 import type { QuorateError } from "../../../../errors.ts";
 import type { HttpResponse } from "../../../../shared/node/http-client.ts";
 import { authFailed, permissionDenied, unavailable } from "../../../drivers/errors.ts";
@@ -22,7 +22,7 @@ export interface WebHdfsBody {
   readonly RemoteException?: { readonly exception: string; readonly message: string | null };
 }
 
-/** Empty unless the body is JSON. */
+/** Parses the response body. Returns an empty object if it is not JSON. */
 export function bodyOf(response: HttpResponse): WebHdfsBody {
   try {
     return Object(JSON.parse(response.body)) as WebHdfsBody;

@@ -142,7 +142,10 @@ class HdfsStorage implements FileStorage {
     throw storageError("FAILED_PRECONDITION", message);
   }
 
-  /** A DataNode that rejects a long upload resets the connection, which discards its reason. A short upload gets it. */
+  /**
+   * Tries a one-byte upload to find out why an upload failed. A DataNode that rejects a long upload resets the
+   * connection and its error is lost, but a short upload receives the error.
+   */
   async #checkWritable(path: string, ctx: OperationContext): Promise<void> {
     await (await this.#connect("PUT", path, CREATE, ctx)).upload([new Uint8Array(1)]);
     await this.#nameNodes.call(path, { op: "DELETE" }, ctx);

@@ -44,11 +44,14 @@ export class Bucket {
     return await this.#send(command, input, ctx, timeoutMs);
   }
 
-  /** Applies the connect timeout, and finds wrong settings before an upload, whose rejection may arrive as a reset. */
+  /**
+   * Checks the bucket within the connect timeout. This detects wrong settings before an upload, whose rejection may
+   * arrive only as a connection reset.
+   */
   async #probe(ctx: OperationContext): Promise<void> {
     try {
       const page = await this.#send("ListObjectsV2", { MaxKeys: 1 }, ctx, this.connectTimeoutMs);
-      // The SDK takes any 200 response to an upload for a success.
+      // The SDK treats any 200 response to an upload as a success, so check that the server really speaks S3.
       if ((page as ObjectPage).Name === undefined) {
         throw storageError("FAILED_PRECONDITION", `${this.name} is not an S3 bucket: check the endpoint and its port`);
       }
@@ -84,7 +87,7 @@ function clientConfig({ endpoint, region, credentials, forcePathStyle, tls }: S3
   return {
     ...(endpoint && { endpoint: String(endpoint), region: process.env["AWS_REGION"] || "us-east-1" }),
     ...(region && { region }),
-    // The SDK modifies the object.
+    // Copy the credentials, because the SDK modifies the object.
     ...(credentials && { credentials: typeof credentials === "function" ? credentials : { ...credentials } }),
     forcePathStyle: forcePathStyle ?? endpoint !== undefined,
     // Several S3-compatible servers reject the SDK's default CRC headers.
@@ -96,7 +99,10 @@ function clientConfig({ endpoint, region, credentials, forcePathStyle, tls }: S3
   };
 }
 
-/** Signing a part hashes it again on both sides. The SDK does not sign streamed bodies either. */
+/**
+ * Disables payload signing for parts, which would hash each part again on the client and the server. The SDK does not
+ * sign streamed bodies either.
+ */
 function withUnsignedParts(client: S3Client): S3Client {
   client.middlewareStack.add(
     (next) => (args) => {
@@ -128,7 +134,7 @@ function translate(description: string, error: SdkError): QuorateError {
     case "InvalidToken":
     case "InvalidTokenId":
     case "ExpiredToken":
-      // No cause: the response can echo the session token.
+      // Omit the cause, because the response can echo the session token.
       return authFailed(`${message} (${error.name}); check the credentials`);
     case "AccessDenied":
       return permissionDenied(`${message}; allow this action in the user's or bucket's policy`, error);

@@ -96,7 +96,7 @@ class S3Storage implements FileStorage {
     return this.#prefix + checkObjectName(name);
   }
 
-  /** Nothing for a key that this storage cannot have written. */
+  /** Returns the listing entry for a key, or an empty array if this storage cannot have written the key. */
   #entry(key: string, size: number, modified: Date | undefined): StoredObject[] {
     const name = key.slice(this.#prefix.length);
     return isObjectName(name) ? [{ name, size, modifiedAt: modified?.getTime() ?? Date.now() }] : [];

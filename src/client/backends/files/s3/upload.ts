@@ -36,7 +36,7 @@ export async function upload(
       ctx.throwIfDone();
       bytes += chunk.length;
       if (Math.max(bytes, size ?? 0) <= PART_BYTES) {
-        // The chunk is only borrowed.
+        // Copy the chunk, because the source may reuse its buffer.
         head.push(Buffer.from(chunk));
         continue;
       }
@@ -92,7 +92,7 @@ class MultipartUpload {
     await this.#bucket.send("CompleteMultipartUpload", input, this.#ctx, timeoutMs);
   }
 
-  /** Ignores the caller's signal. If it fails, garbage collection aborts the upload later. */
+  /** Aborts the multipart upload, ignoring the caller's signal. If this fails, garbage collection aborts it later. */
   async abort(): Promise<void> {
     using ctx = contextOf({});
     await this.#bucket

@@ -1,6 +1,6 @@
 /**
- * What the Redis drivers need from a server, a Sentinel group or a Cluster, whichever client library reaches it.
- * `open.ts` creates a connection.
+ * The connection interface that the Redis drivers use. It hides the topology (single server, Sentinel or Cluster) and
+ * the client library. `open.ts` creates a connection.
  */
 import { createHash } from "node:crypto";
 

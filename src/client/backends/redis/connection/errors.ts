@@ -2,14 +2,20 @@
 import { GrpcStatus, isError, QuorateError } from "../../../../errors.ts";
 import { unavailable } from "../../../drivers/errors.ts";
 
-/** Redis 6 wraps an error that a script raised. ioredis wraps the last error of a series of attempts. */
+/**
+ * Matches the prefixes that wrap an error reply. Redis 6 wraps an error that a script raised, and ioredis wraps the
+ * last error of a series of attempts.
+ */
 const WRAPPER =
   /^(?:ERR Error running script \(.*?\): (?:@user_script: ?\d+: )+-?(?=[A-Z]{3})|(?:Too many Cluster redirections|All sentinels are unreachable).*?: (?:\w*Error: )?)/;
 /** The start of an error reply. The libraries' own messages are not in upper case. */
 const REPLY = /^[A-Z]{3,} /;
 const TRANSIENT =
   /^(?:LOADING|BUSY|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|READONLY|MOVED|ASK|NOSCRIPT) |^ERR max number of clients/;
-/** A script touched an absent key of a migrating slot. Redis keeps the writes that the script had made. */
+/**
+ * Matches the error for a script that accessed a missing key in a migrating slot. Redis keeps the writes that the
+ * script had already made.
+ */
 const INTERRUPTED = /^ERR .*(?:non local key|during rehashing)/;
 const AUTHENTICATION = /^(?:NOAUTH|WRONGPASS) |^ERR (?:AUTH|invalid password|Client sent AUTH)/;
 const PERMISSION = /^NOPERM |^ERR .*(?:ACL failure|The user executing the script)/;
@@ -21,7 +27,7 @@ const WRONG_TOPOLOGY: readonly (readonly [RegExp, string])[] = [
   [/^ERR .*cluster support disabled/, "it is not a Cluster node, so remove +cluster from the URL"],
 ];
 
-/** Why a link ends if its server stops responding. */
+/** The cause with which a link is closed when its server stops responding. */
 export class ServerSilentError extends Error {}
 
 /** The text of the error reply behind `error`, or null if Redis did not reply. */
@@ -35,7 +41,7 @@ export function replyOf(error: unknown): string | null {
 
 /** The error for an error reply of `server`. */
 export function errorFromReply(server: string, reply: string): QuorateError {
-  // Not the library's error: ioredis attaches the arguments of AUTH to it.
+  // The library's error is not used as the cause, because ioredis attaches the arguments of AUTH to it.
   const cause = new Error(reply);
   const error = (code: string, status: GrpcStatus, remedy?: string): QuorateError =>
     new QuorateError(code, status, `${server} replied "${reply}"${remedy === undefined ? "" : `; ${remedy}`}`, {

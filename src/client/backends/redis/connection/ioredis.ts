@@ -5,7 +5,7 @@ import type { Transport } from "./link.ts";
 export interface IoredisClient {
   readonly isCluster: boolean;
   readonly options: { readonly keyPrefix?: string; readonly db?: number; readonly redisOptions?: object };
-  /** Has the database of the last `SELECT`. */
+  /** Connection state, which includes the database chosen by the last `SELECT`. */
   readonly condition?: { readonly select?: number } | null;
   readonly stream?: { unref(): void };
   duplicate(...args: unknown[]): IoredisClient;
@@ -19,7 +19,10 @@ export interface IoredisClient {
 
 const COMMON = { lazyConnect: true, keyPrefix: "", enableAutoPipelining: false, enableOfflineQueue: true };
 
-/** By default ioredis sends a command again when its response is lost. */
+/**
+ * Options for a non-cluster client. They disable retries, because by default ioredis resends a command whose response
+ * is lost.
+ */
 const NODE = {
   ...COMMON,
   autoResendUnfulfilledCommands: false,
@@ -33,7 +36,7 @@ const NODE = {
 
 const SENTINEL = { role: "master", failoverDetector: true, sentinelRetryStrategy: null };
 
-/** A failover delay of 0 turns the resending off. */
+/** Options for a cluster client. A failover delay of 0 disables the resending of commands. */
 const CLUSTER = {
   ...COMMON,
   clusterRetryStrategy: null,

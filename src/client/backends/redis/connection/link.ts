@@ -15,7 +15,7 @@ export interface TransportEvents {
 /** A library's client, configured never to send a command twice. */
 export interface Transport {
   connect(events: TransportEvents): Promise<void>;
-  /** A cluster client routes by `key`. */
+  /** Sends a command. A cluster client routes it by `key`. */
   send(command: string[], key?: string): Promise<unknown>;
   subscribe(channel: string): Promise<unknown>;
   unsubscribe(channel: string): Promise<unknown>;
@@ -27,7 +27,7 @@ export interface Transport {
  * and detects a half-open connection with one timer instead of one per command.
  */
 export class Link {
-  /** For messages: `Redis at host:port`. */
+  /** Names the server in error messages, such as `Redis at host:port`. */
   readonly server: string;
   /** Digests of the scripts whose source was sent on this link. */
   readonly scripts: Set<string> = new Set();
@@ -65,7 +65,7 @@ export class Link {
     return this.#request(() => this.#transport.send(command, key));
   }
 
-  /** Sends a command without effects. A lost response is reported as a failure to connect. */
+  /** Sends a command that has no side effects. A lost response is reported as a failure to connect. */
   async read(...command: string[]): Promise<Reply> {
     try {
       return await this.send(command);
@@ -89,7 +89,8 @@ export class Link {
     for (const reject of this.#pending) reject(error);
     this.#pending.clear();
     clearInterval(this.#watchdog);
-    // At once: after reporting an error, a node-redis 4 cluster would open a socket that can no longer be closed.
+    // Destroy the transport immediately. After reporting an error, a node-redis 4 cluster would otherwise open a socket
+    // that cannot be closed.
     this.#transport.destroy();
     this.#onEnd?.();
   }

@@ -22,7 +22,7 @@ export interface NodeRedisClient {
 
 type Kind = "server" | "cluster" | "sentinel";
 
-/** Plain replies, and no timer for each command. */
+/** Options that disable legacy mode, client-side caching and per-command timers. */
 const PLAIN = { commandOptions: { timeout: undefined }, clientSideCache: undefined, legacyMode: false };
 
 /** A transport to one server. `create` is `createClient`, or a client's `duplicate`. */
@@ -64,7 +64,10 @@ export async function nodeRedisDuplicates(client: NodeRedisClient): Promise<() =
   return () => nodeRedisTransport((overrides) => client.duplicate(overrides), options);
 }
 
-/** `duplicate` ignores a `SELECT`, which would put the locks in another database than the application's keys. */
+/**
+ * Returns the options that select the client's current database. `duplicate` ignores an earlier `SELECT`, which would
+ * put the locks in a different database from the application's keys.
+ */
 async function selectedDatabase(client: NodeRedisClient): Promise<object> {
   if (!client.isReady) return {};
   const info = await Promise.resolve(client.sendCommand(["CLIENT", "INFO"])).catch(() => "");

@@ -18,9 +18,9 @@ export type RedisTarget = string | URL | RedisClientLike;
 export interface RedisOptions extends BackendOptions {
   /** Certificates for a `rediss` URL. */
   readonly tls?: TlsOptions;
-  /** The ACL user. Default: the URL's, or `default`. */
+  /** The ACL user. Default: the username in the URL, or `default`. */
   readonly username?: string;
-  /** Default: the URL's. */
+  /** The password. Default: the password in the URL. */
   readonly password?: string;
   /** Whether to warn if the server's persistence or eviction settings can lose a lock. Default: true. */
   readonly checkSettings?: boolean;

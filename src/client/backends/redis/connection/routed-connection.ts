@@ -42,7 +42,7 @@ export class RoutedConnection implements RedisConnection {
           if (!asking) topology.moved(Number(slot), address);
           continue;
         }
-        // The server is a replica now. A new connection resolves the host name again.
+        // The server has become a replica. A new connection resolves the host name again.
         if (/^(?:READONLY|MASTERDOWN) /.test(reply)) link.close(error);
         if (!link.isOpen || reply.startsWith("CLUSTERDOWN ")) topology.refresh();
         throw error;

@@ -2,7 +2,10 @@ import { describe } from "../../../../shared/arguments/describe.ts";
 import { misconfigured } from "./errors.ts";
 import { firstResponse, inBackground, type LinkPool, rotated, type Topology } from "./topology.ts";
 
-/** A replaced primary accepts writes until Sentinel demotes it, so waiting for an error is not enough. */
+/**
+ * The interval for polling Sentinel. A replaced primary accepts writes until Sentinel demotes it, so waiting for an
+ * error is not enough.
+ */
 const POLL_MS = 500;
 
 export interface SentinelGroup {
@@ -12,7 +15,9 @@ export interface SentinelGroup {
   readonly name: string;
 }
 
-/** Follows the primary that one sentinel reports. It changes to the next sentinel if either of them fails. */
+/**
+ * Follows the primary that one sentinel reports. Switches to the next sentinel if the sentinel or the primary fails.
+ */
 export async function discoverPrimary(pool: LinkPool, sentinels: SentinelGroup): Promise<Topology> {
   let primary = "";
   let source = "";

@@ -1,4 +1,7 @@
-/** Reads a server's role and settings. Hosted services and ACLs may deny `CONFIG` or `INFO`; what they hide is not checked. */
+/**
+ * Reads a server's role and settings. Hosted services and ACLs may deny `CONFIG` or `INFO`, and settings that cannot be
+ * read are not checked.
+ */
 import { QuorateError } from "../../../../errors.ts";
 import type { Reply } from "./connection.ts";
 import type { Link } from "./link.ts";
@@ -43,7 +46,7 @@ export async function unsafeSettings(link: Link, info: ServerInfo): Promise<stri
   return found;
 }
 
-/** Null if the command is denied or disabled. */
+/** Sends a read command. Returns null if the command is denied or disabled. */
 async function readIfAllowed(link: Link, ...command: string[]): Promise<Reply> {
   try {
     return await link.read(...command);

@@ -19,7 +19,7 @@ import { type Credentials, parseRedisUrl, type RedisUrl } from "./url.ts";
 export type NewPool = (dial: (address: string) => Link) => LinkPool;
 
 export interface Source {
-  /** For messages. It contains no secret. */
+  /** Names the target in error messages. It contains no secrets. */
   readonly name: string;
   readonly keyPrefix: string;
   discover(newPool: NewPool): Promise<Topology>;
@@ -49,7 +49,7 @@ export async function urlSource(text: unknown, options: RedisOptions): Promise<S
 
 function socketOptions(address: string, encryption: Encryption | null): object {
   const { host, port } = splitAddress(address);
-  // The link has the timeout.
+  // `Link` enforces the timeout, so the socket needs none.
   const socket = { host, port, connectTimeout: 0 };
   if (encryption === null) return socket;
   return {

@@ -56,7 +56,7 @@ export class Subscriptions {
 
     const heartbeat = setInterval(() => {
       if (address !== this.#topology.addressOf()) link.close();
-      // An error reply is a sign of life too, and silence closes the link.
+      // Any reply, even an error, shows that the connection is alive. The link closes itself if no reply arrives.
       else if (this.#entries.size > 0) link.send(["PING"]).catch(() => {});
     }, HEARTBEAT_MS).unref();
     void link.ended.then(() => {

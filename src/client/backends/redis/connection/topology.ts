@@ -1,6 +1,6 @@
 /**
- * Finding the server for a key. For URLs, Quorate routes by itself (`cluster.ts`, `sentinel.ts`): the libraries' routers
- * do not report whether a failed command was sent.
+ * Finds the server for a key. For URLs, Quorate does its own routing (`cluster.ts`, `sentinel.ts`), because the
+ * libraries' routers do not report whether a failed command was sent.
  */
 import { closed, isTransient } from "./errors.ts";
 import type { Link } from "./link.ts";
@@ -47,7 +47,7 @@ export class LinkPool {
   }
 }
 
-/** One server, or an application's client that does its own routing. */
+/** Returns the topology for a single server, or for an application's client that does its own routing. */
 export function singleAddress(pool: LinkPool, address: string): Topology {
   return { pool, addressOf: () => address, refresh: () => {}, close: () => pool.close() };
 }

@@ -11,10 +11,10 @@ export interface RedisUrl {
   readonly redacted: string;
   readonly addresses: readonly string[];
   readonly encrypted: boolean;
-  /** For the data servers. */
+  /** The credentials for the data servers. */
   readonly credentials: Credentials;
   readonly database: number;
-  /** Whether the URL demands a Cluster. Otherwise the server is asked. */
+  /** Whether the URL requires a Cluster. If false, the mode is detected from the server. */
   readonly cluster: boolean;
   readonly sentinel: { readonly name: string; readonly credentials: Credentials } | null;
 }

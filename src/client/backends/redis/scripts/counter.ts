@@ -5,7 +5,7 @@
 import { type Script, script } from "../connection/connection.ts";
 import { PRELUDE } from "./queue.ts";
 
-/** How long a writer's last update is recorded, at least. */
+/** The minimum time for which a writer's last update is recorded. */
 export const RECORD_MS = 1_200_000;
 
 const DEDUPLICATE = `${PRELUDE}

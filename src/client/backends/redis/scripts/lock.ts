@@ -2,11 +2,11 @@
 import { type Script, script } from "../connection/connection.ts";
 import { QUEUE, RETENTION_MS } from "./queue.ts";
 
-/** Native holders announce no release, so the first waiter polls at this interval. */
+/** Native Redis lock clients do not publish their releases, so the first waiter polls at this interval. */
 const NATIVE_POLL_MS = 50;
 /** A queue is busy for this long after a waiter joins. */
 const BUSY_MS = 50;
-/** Limits the waiters that are missing from the AOF to three. */
+/** The size limit of the `unsaved` field. It allows at most three waiters to be missing from the AOF. */
 const UNSAVED_BYTES = 500;
 
 const HOLDER = `
@@ -56,7 +56,10 @@ if holderId and holderId ~= id and not entries[1] and lastMs > 0 and #unsaved < 
 end
 `;
 
-/** For one token from the clock, if the hash needs no new expiry. Skips the functions, which Lua defines on each run. */
+/**
+ * Fast paths for a request for one token, if the token can come from the clock and the hash needs no new expiry. They
+ * run before the helper functions, which Lua would define again on each run.
+ */
 const FAST_PATHS = `
 do
   local call, state, id = redis.call, KEYS[1], ARGV[1]
@@ -96,12 +99,12 @@ if first == id and string.sub(holder, 1, 8) ~= 'quorate:' then reply[2] = math.m
 return reply
 `);
 
-/** Key: lock. Arguments: ID, TTL. Returns 1 if the caller holds. With one key, it also runs during a slot migration. */
+/** Key: lock. Arguments: ID, TTL. Returns 1 if the caller holds the lock. With one key, it also runs during a slot migration. */
 export const RENEW_LOCK: Script = script(`${HOLDER}
 return holds() and redis.call('PEXPIRE', key, ARGV[2]) or 0
 `);
 
-/** Keys: queue, lock. Argument: ID. Releases the lock or leaves the queue. Returns 1 if the caller held. */
+/** Keys: queue, lock. Argument: ID. Releases the lock or leaves the queue. Returns 1 if the caller held the lock. */
 export const RELEASE_LOCK: Script = script(`${HOLDER}
 if holds() and (redis.call('HGET', KEYS[1], 'next:') or '') == '' then return redis.call('DEL', key) end
 ${HAND_OVER}

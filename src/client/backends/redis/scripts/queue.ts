@@ -7,7 +7,7 @@
  * blocks the others no longer than a crashed holder.
  *
  * The arguments of an acquire script begin with the caller's ID, the TTL, `wait` or `try`, and a label. The script
- * is idempotent and also extends the deadline. It returns the fencing token if the caller holds,
+ * is idempotent and also extends the deadline. It returns the fencing token if the caller is a holder,
  * `{token, ms until the next check}` if it waits, and nil if it declined to wait.
  */
 

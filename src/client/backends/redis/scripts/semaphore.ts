@@ -95,7 +95,7 @@ grant(id, fence, deadline, permits, label)
 return fence
 `);
 
-/** Arguments: ID, TTL. Returns 1 if the caller holds. */
+/** Arguments: ID, TTL. Returns 1 if the caller holds permits. */
 export const RENEW_PERMITS: Script = script(`${PERMITS}
 local holder = findHolder(id)
 if not holder then return 0 end
@@ -103,7 +103,7 @@ extend(holder, now + ARGV[2])
 return 1
 `);
 
-/** Argument: ID. Releases the permits or leaves the queue. Returns 1 if the caller held. */
+/** Argument: ID. Releases the permits or leaves the queue. Returns 1 if the caller held permits. */
 export const RELEASE_PERMITS: Script = script(`${PERMITS}
 local holder = findHolder(id)
 if holder then revoke(id, holder) else leaveQueue() end
@@ -111,7 +111,7 @@ admitWaiters()
 return holder and 1 or 0
 `);
 
-/** Arguments: ID, value, and a version that keeps a delayed request from undoing a later one. Returns 1 if the caller leads. */
+/** Arguments: ID, value, and a version that keeps a delayed request from undoing a later one. Returns 1 if the caller is the leader. */
 export const PROCLAIM: Script = script(`${PERMITS}
 if not findHolder(id) then return 0 end
 if tonumber(ARGV[3]) > (tonumber(call('HGET', state, 'version')) or 0) then

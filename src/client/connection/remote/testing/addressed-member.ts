@@ -10,7 +10,7 @@ export class AddressedMember extends ScriptedMember {
   clusterId = 1n;
   /** The cluster's revision. */
   revision = 10;
-  /** How far the headers of responses that are not linearizable are behind `revision`. */
+  /** The number of revisions by which the headers of non-linearizable responses lag behind `revision`. */
   lag = 0;
   leader = 1n;
   term = 1;

@@ -1,6 +1,6 @@
 /**
- * A member that does what a test says, on the far side of a `Channel`: answers by script, connections that break, streams
- * that a test speaks on. Messages take a millisecond each way and are not encoded.
+ * A fake member behind a `Channel`. A test scripts its responses, breaks its connections and sends messages on its
+ * streams. Messages take 1 ms in each direction and are not encoded.
  */
 import type { Clock } from "../../../../environment.ts";
 import { GrpcStatus, type QuorateError } from "../../../../errors.ts";
@@ -23,14 +23,14 @@ export interface ReceivedCall {
   readonly timeoutMs: number;
 }
 
-/** Answers a call: a response, or throws; a promise may never settle. */
+/** Handles a call by returning a response or throwing. It may return a promise that never settles. */
 export type Script = (request: never, call: ReceivedCall) => unknown;
 
 export function failure(code: string, status: GrpcStatus, mayHaveArrived: boolean): CallFailure {
   return new CallFailure(code, status, `scripted ${code}`, { mayHaveArrived });
 }
 
-/** What a member answers with etcd's text. */
+/** Returns the failure that a client sees when a member responds with `error`. */
 export function errorResponse(error: QuorateError): CallFailure {
   return CallFailure.answered(error.status, error.message);
 }
@@ -40,17 +40,20 @@ export class ScriptedMember implements Dialler {
   readonly #clock: Clock;
   readonly #scripts = new Map<string, Script>();
   readonly #channels = new Set<ScriptedChannel>();
-  /** Every call that arrived. */
+  /** Every call that the member received. */
   readonly calls: ReceivedCall[] = [];
   /** Every stream that was opened, in order. */
   readonly streams: ScriptedStream[] = [];
-  /** Attempts to connect. */
+  /** The number of connection attempts. */
   dials = 0;
-  /** Why connections are refused; null: they are not; "hangs": there is no answer at all. */
+  /** The error message with which connections are refused, or null to accept them. "hangs" makes attempts time out. */
   refusal: string | null = null;
-  /** It takes requests and answers nothing; a stream that is used meanwhile stays deaf and dumb for good. */
+  /**
+   * While true, requests are dropped without a response. A stream that loses a message in this way drops all later
+   * messages in both directions.
+   */
   frozen = false;
-  /** Called with every stream, before the first message on it. */
+  /** Called for each new stream, before its first message. */
   onStream: (stream: ScriptedStream) => void = () => undefined;
 
   constructor(endpoint: string, clock: Clock) {
@@ -58,18 +61,18 @@ export class ScriptedMember implements Dialler {
     this.#clock = clock;
   }
 
-  /** How calls of a method are answered from now on. */
+  /** Sets the handler for subsequent calls of `method`. */
   on(method: { readonly path: string }, script: Script): this {
     this.#scripts.set(method.path, script);
     return this;
   }
 
-  /** All connections break; requests under way may have arrived. */
+  /** Breaks all connections. Calls in flight fail with `mayHaveArrived` set. */
   breakAll(message = "broken"): void {
     for (const channel of this.#channels) channel.lose(new Error(message));
   }
 
-  /** Calls of one method that arrived. */
+  /** Returns the received calls of one method. */
   callsOf(method: { readonly path: string }): ReceivedCall[] {
     return this.calls.filter(({ path }) => path === method.path);
   }
@@ -91,7 +94,7 @@ export class ScriptedMember implements Dialler {
     return channel;
   }
 
-  /** Connections that stand. */
+  /** The number of open connections. */
   get connections(): number {
     return this.#channels.size;
   }
@@ -199,11 +202,11 @@ function unexpected(error: unknown): CallFailure {
 export class ScriptedStream {
   readonly path: string;
   readonly metadata: Readonly<Record<string, string>>;
-  /** What arrived. */
+  /** The requests received so far. */
   readonly requests: unknown[] = [];
-  /** Called with each request, after it is among `requests`. */
+  /** Called with each request, after it has been added to `requests`. */
   onRequest: (request: never) => void = () => undefined;
-  /** The store has cancelled it. */
+  /** True if the client has canceled the stream. */
   canceled = false;
   readonly outbound: OutboundStream<unknown>;
   readonly #events: StreamEvents<unknown>;
@@ -245,20 +248,23 @@ export class ScriptedStream {
     return this.#isClosed;
   }
 
-  /** Sends a message, which takes its time. */
+  /** Sends a response, which arrives after `LATENCY_MS`. */
   send(response: unknown): void {
     this.#clock.after(LATENCY_MS, () => {
       if (this.#canDeliver()) this.#events.reply(response);
     });
   }
 
-  /** Nothing is lost from the middle: once one message is, all later ones are. */
+  /**
+   * Returns true if a message can be delivered. Once one message is lost, all later ones are too, so the stream has no
+   * gaps.
+   */
   #canDeliver(): boolean {
     if (this.#member.frozen) this.#isDead = true;
     return !this.#isClosed && !this.#isDead;
   }
 
-  /** Ends it at once. */
+  /** Ends the stream immediately. */
   end(error: CallFailure | null): void {
     if (this.isClosed) return;
     this.#isClosed = true;

@@ -1,4 +1,4 @@
-/** A remote store before scripted members, in virtual time. */
+/** A fixture that connects a remote store to scripted members, in virtual time. */
 
 import type { Clock } from "../../../../environment.ts";
 import { SeededRandom } from "../../../../server/consensus/random.ts";
@@ -13,7 +13,7 @@ import type { RemoteStoreOptions } from "../options.ts";
 import { RemoteStore } from "../remote-store.ts";
 import { ScriptedMember } from "./scripted-member.ts";
 
-/** A promise that a test waits for must settle within this virtual time, ms. */
+/** A promise that a test waits for must settle within this much virtual time. */
 const MAX_RUN_MS = 600_000;
 
 export class StoreFixture {
@@ -35,12 +35,12 @@ export class StoreFixture {
     return new RemoteStore({ ...options, diallers: members, clock: this.clock, random });
   }
 
-  /** Lets time pass. */
+  /** Advances virtual time by `ms`. */
   async advance(ms: number): Promise<void> {
     await this.timeline.run(ms);
   }
 
-  /** Lets time pass until the promise settles. */
+  /** Advances virtual time until `promise` settles, and returns its result. */
   async runUntil<T>(promise: Promise<T>): Promise<T> {
     let settled = false;
     const onSettled = (): void => {
@@ -65,7 +65,7 @@ export function watchRequest(key: string, overrides: Partial<WatchRequest> = {})
   return { key, rangeEnd: "", startRevision: 0, prevKv: false, without: [], progress: false, ...overrides };
 }
 
-/** The reply to a range, a put, as they come from the codec. */
+/** Returns a decoded range response, which contains key "a" if `value` is given. */
 export function rangeResponse(revision: number, value?: string): unknown {
   const kv = { key: "a", createRevision: 1, modRevision: 1, version: 1, value, lease: 0n };
   const kvs = value === undefined ? [] : [kv];

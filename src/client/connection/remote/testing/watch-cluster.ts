@@ -1,6 +1,6 @@
 /**
- * Members that share one history, each as far in it as a test lets it be, and serve watches from it as a real member
- * does: with its own copy of the keyspace, in fragments, in order, and telling of progress only what is true.
+ * Fake members that share one log, which a test lets each of them apply at its own pace. Each serves watches from its
+ * own keyspace as a real member does: in order, with fragmented responses and accurate progress notifications.
  */
 import type { SeededRandom } from "../../../../server/consensus/random.ts";
 import { type Command, encodeCommand } from "../../../../server/state-machine/command.ts";
@@ -27,13 +27,13 @@ type StreamRequest =
   | { readonly case: "cancelRequest"; readonly value: { readonly watchId: bigint } }
   | { readonly case: "progressRequest" };
 
-/** etcd's numbers for what a watch leaves out. */
+/** The values of etcd's watch filter enum. */
 const NO_PUT = 0;
 const NO_DELETE = 1;
 
 export class WatchCluster {
   readonly log: Command[] = [];
-  /** All of it, nothing compacted. */
+  /** The reference keyspace: it has every command applied and is never compacted. */
   readonly reference: Keyspace = new Keyspace();
   readonly members: readonly WatchingMember[];
 
@@ -50,7 +50,7 @@ export class WatchCluster {
     if (command.type !== "compact") this.reference.apply(encodeCommand(command));
   }
 
-  /** What a watch of all keys from `startRevision` on must give. */
+  /** Returns the batches that a watch of all keys must deliver from `startRevision`. */
   expected(startRevision: number, without: readonly WatchEvent["type"][]): WatchBatch[] {
     const batches = new Map<number, WatchEvent[]>();
     const hub = new WatchHub(this.reference);
@@ -93,7 +93,7 @@ class WatchingMember {
     scripted.onStream = (stream) => this.#serve(stream);
   }
 
-  /** Applies at most so many more commands. */
+  /** Applies up to `commands` more commands from the log. */
   catchUp(commands: number): void {
     const upTo = Math.min(this.#cluster.log.length, this.#applied + commands);
     while (this.#applied < upTo) {
@@ -168,7 +168,7 @@ class WatchingMember {
     while (this.#hub.catchUp(100));
   }
 
-  /** In one message, or cut anywhere. */
+  /** Sends the events in one response, or splits them into fragments at random points. */
   #sendEvents(
     id: number,
     events: readonly WatchEvent[],

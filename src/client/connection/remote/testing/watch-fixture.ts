@@ -1,4 +1,4 @@
-/** Scripted members that put watches in place, and what tests say to and hear from their streams. */
+/** Scripted members that accept watches, and helpers to build watch responses and inspect requests. */
 import assert from "node:assert/strict";
 import { GrpcStatus } from "../../../../errors.ts";
 import type { WatchEvent, WatchResponse } from "../../../../shared/wire/kv.ts";
@@ -13,7 +13,7 @@ export interface Creation {
   readonly startRevision: bigint;
 }
 
-/** The requests of one kind that a stream has heard. */
+/** Returns the requests of one type that the stream has received. */
 export function receivedRequests<T = Creation>(stream: ScriptedStream, type: string): T[] {
   return (stream.requests as { requestUnion: { case: string; value: T } }[])
     .filter(({ requestUnion }) => requestUnion.case === type)
@@ -30,7 +30,7 @@ export function put(key: string, modRevision: number): WatchEvent {
   return { type: "put", kv, prevKv: null };
 }
 
-/** Takes what comes, until the end. */
+/** Consumes a watch in the background and records its batches. `done` settles when the watch ends. */
 export function consume(watch: Watch): { readonly batches: string[]; readonly done: Promise<void> } {
   const batches: string[] = [];
   const run = async (): Promise<void> => {
@@ -48,14 +48,14 @@ function formatBatch({ revision, events }: WatchBatch): string {
 export interface WatchFixture {
   readonly world: StoreFixture;
   readonly members: readonly ScriptedMember[];
-  /** Where the members are. */
+  /** The revision that the members report. Tests can change it. */
   readonly cluster: { revision: number };
-  /** All that were opened, in order, at whichever member. */
+  /** The streams that were opened on any member, in order. */
   readonly streams: readonly ScriptedStream[];
   stream(this: void, index: number): ScriptedStream;
 }
 
-/** Members that put watches in place at `revision`, if they are not told otherwise. */
+/** Creates two members that accept every watch at `cluster.revision`, which starts at 10. */
 export function watchFixture(seed = 1, version = "3.5.21"): WatchFixture {
   const world = new StoreFixture(seed);
   const cluster = { revision: 10 };

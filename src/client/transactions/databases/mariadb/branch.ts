@@ -1,9 +1,9 @@
 /**
- * One share of a transaction on MariaDB or MySQL: an XA transaction of one session.
+ * A branch on MariaDB or MySQL, which is an XA transaction in one session.
  *
  *     XA START ─▶ statements ─▶ XA END ─▶ XA PREPARE ─▶ the session waits for the outcome (`held-sessions.ts`)
  *                     │            └─ nothing changed: XA ROLLBACK
- *                     └─ time is over: the session is killed, so that it holds no locks
+ *                     └─ timeout: the session is killed to release its locks
  */
 
 import { isError, QuorateError } from "../../../../errors.ts";
@@ -48,24 +48,24 @@ export interface MariadbHandle {
   ): Promise<MariadbResult<Row>>;
 }
 
-/** What a branch asks of the participant that it is of. */
+/** The operations that a branch needs from its participant. */
 export interface MariadbBranchHost {
   readonly name: string;
   beginCall(description: string, call: CallOptions): OperationContext;
-  /** Keeps the session for the outcome. */
+  /** Holds the prepared branch's session until the outcome arrives. */
   hold(transaction: TransactionName, session: MariadbSession): void;
-  /** Whether a session waits for the outcome of a transaction of this name. */
+  /** Returns true if a session is held for this transaction. */
   holds(transaction: TransactionName): boolean;
   /** Kills the session that owns the branch, if there is one. Never rejects. */
   kill(xid: Xid): Promise<void>;
-  /** Whether a session that was lost had prepared the branch. */
+  /** Determines whether a lost session had prepared the branch. */
   statusAfterLoss(xid: Xid, ctx: OperationContext): Promise<"prepared" | "unknown">;
 }
 
 const READS = /^[\s(]*(?:select|with|show)\b/i;
 /** Characters that mysql2 escapes with a backslash when it puts a value into a statement. */
 const ESCAPED: readonly string[] = ["\0", "\b", "\t", "\n", "\r", "\x1a", '"', "'", "\\"];
-/** Rows that the session has changed so far, functions and triggers included. */
+/** Counts the rows that the session has changed so far, including changes by functions and triggers. */
 const CHANGES = "SHOW SESSION STATUS WHERE Variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')";
 
 export class MariadbBranch implements Branch<MariadbHandle> {
@@ -78,14 +78,17 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   readonly #deadline: number;
   readonly #queue = new SerialQueue();
   #hasEnded = false;
-  /** Done when the server's session is told to end. */
+  /** Set when the session is destroyed. Resolves after the attempt to kill it on the server. */
   #killing: Promise<void> | null = null;
-  /** What the server refused last, which may be why it refuses to prepare. */
+  /** The server's last statement error, which may explain why it refuses to prepare. */
   #lastError: unknown = null;
   #statementCount = 0;
   /** The SET TRANSACTION statements that the branch was started with. */
   #characteristics: readonly string[] = [];
-  /** Null: something other than reads was done. */
+  /**
+   * The session's row change counters before the first statement. Null if they were not read, or the branch has run a
+   * statement other than a read.
+   */
   #changesBefore: string | null = null;
 
   constructor(host: MariadbBranchHost, xid: Xid, session: MariadbSession, guard: RollbackGuard, remainingMs: number) {
@@ -109,14 +112,15 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     this.#characteristics = characteristics;
     for (const statement of characteristics) await this.#session.query(statement);
     await this.#session.query(`XA START ${xidText(this.#xid)}`);
-    // Inside the transaction, where a proxy cannot switch to another server connection.
+    // Take the lock inside the transaction, where a proxy cannot switch to another server connection.
     await this.#session.acquireOwnerLock(ownerLock(this.#xid));
   }
 
   async prepare(call: CallOptions): Promise<PreparedVote> {
     return await this.#end("prepare", call, async (ctx) => {
       if (!(await this.#hasChanged(ctx))) {
-        // XA END fails if the branch lost a deadlock. Nothing commits before the decision, not even a reader.
+        // XA END fails if the branch was a deadlock victim. Even a read-only branch must not commit before the
+        // decision.
         await this.#xa(`XA END ${xidText(this.#xid)}`, ctx);
         await this.#rollBackAndRelease(ctx);
         return "readOnly";
@@ -193,7 +197,10 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     }
   }
 
-  /** Refuses what the server would accept but must not run. The server itself refuses COMMIT and DDL in an XA transaction. */
+  /**
+   * Parses the SQL, and rejects XA statements and values that cannot be escaped safely. The server itself rejects
+   * COMMIT and DDL in an XA transaction.
+   */
   #parse(description: string, sql: string, strings: readonly string[]): readonly Statement[] {
     const backslashEscapes = !this.#session.variables.get("sql_mode")?.includes("NO_BACKSLASH_ESCAPES");
     if (!backslashEscapes && strings.some((value) => ESCAPED.some((char) => value.includes(char)))) {
@@ -226,7 +233,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     }
   }
 
-  /** The last thing that is done with the session, once its statements are through. */
+  /** Runs the branch's final operation (prepare or commit) after its queued statements have finished. */
   async #end<T>(operation: string, call: CallOptions, action: (ctx: OperationContext) => Promise<T>): Promise<T> {
     const description = this.#describe(operation);
     if (this.#hasEnded) throw branchEnded(description);
@@ -239,7 +246,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
         return action(ctx);
       });
     } catch (error) {
-      // Whatever the session is at, it goes with its connection.
+      // The session's state is unknown, so close the connection and kill the session.
       if (ctx.reason !== null || this.#session.isLost) void this.#killSession();
       throw error;
     } finally {
@@ -272,7 +279,11 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     this.#session.release();
   }
 
-  /** `lost` only of what can't be undone by the loss. @throws QuorateError that it is refused, and all is undone */
+  /**
+   * Runs an XA statement. Returns `lost` if it may or may not have taken effect, which never applies to XA END.
+   * @throws QuorateError if the server rejected the statement, in which case the branch is rolled back, or if the call
+   * timed out
+   */
   async #xa(statement: string, ctx: OperationContext): Promise<"done" | "lost"> {
     try {
       await ctx.race(this.#session.query(statement));
@@ -290,7 +301,10 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     }
   }
 
-  /** After a deadlock the server has rolled the branch back, and says only that its state is wrong: the deadlock says more. */
+  /**
+   * After a deadlock the server has rolled the branch back and reports only "wrong state". In that case this returns
+   * the earlier, more useful error.
+   */
   #translateXaError(description: string, error: unknown): unknown {
     const cause = errorNumber(error) === ErrorNumber.wrongState ? (this.#lastError ?? error) : error;
     if (isConflict(errorNumber(error) ?? 0)) return conflict(description, error);
@@ -301,7 +315,8 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   async #rollBackAndRelease(ctx: OperationContext): Promise<boolean> {
     const text = xidText(this.#xid);
     try {
-      // Fails if the branch has ended, or the server has rolled it back and so forgotten what it could not undo.
+      // XA END fails if the branch has already ended or the server has rolled it back. The server then gives no warning
+      // about changes that it could not undo.
       const wasActive = await ctx.race(
         this.#session.query(`XA END ${text}`).then(
           () => true,
@@ -318,7 +333,10 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     }
   }
 
-  /** For a session of which nobody knows what it is at: the server shall not go on with it. Never rejects. */
+  /**
+   * Closes the connection and kills the server session, whose state is unknown, so that it stops working on the branch.
+   * Never rejects.
+   */
   #killSession(): Promise<void> {
     this.#hasEnded = true;
     this.#session.destroy();

@@ -3,10 +3,10 @@ import { nodeClock } from "../../../../shared/node/clock.ts";
 import type { MariadbSession } from "./session.ts";
 import type { TableName } from "./statements.ts";
 
-/** One database. The names in the sets are in lower case. */
+/** The cached schema of one database. The names in the sets are in lower case. */
 export interface Schema {
   readonly loadedAt: number;
-  /** By table or view: the storage engine if it cannot take part in XA transactions, else null. */
+  /** Maps each table or view to its storage engine if that engine does not support XA, and otherwise to null. */
   readonly unsafeEngines: Map<string, string | null>;
   /** Stored procedures and functions. Empty if all tables are transactional. */
   readonly routines: ReadonlySet<string>;

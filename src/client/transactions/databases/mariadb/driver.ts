@@ -1,6 +1,6 @@
 /**
- * As much of the package `mysql2` as is used, so that a program's own pool fits and none who has no `mysql2` needs its
- * types; and what the server's errors mean.
+ * The subset of the `mysql2` API that is used here, and the classification of server errors. The types are declared
+ * locally, so that an application's own pool is accepted and users without `mysql2` do not need its types.
  */
 
 import { isError } from "../../../../errors.ts";
@@ -39,7 +39,10 @@ export interface MariadbResult<Row = Record<string, unknown>> {
 /** The rows or the status, and the column definitions. */
 export type DriverResult = readonly [unknown, unknown];
 
-/** The result can also be read as the driver's pair, which is what libraries built on `mysql2` do. */
+/**
+ * Converts the driver's result. It can still be destructured as `[rows, fields]`, as libraries built on `mysql2`
+ * expect.
+ */
 export function resultOf(pair: DriverResult): MariadbResult {
   const [first, fields] = pair;
   const { affectedRows, insertId } = first as MariadbResult;
@@ -53,7 +56,7 @@ export function resultOf(pair: DriverResult): MariadbResult {
   });
 }
 
-/** Error numbers of the server that matter here. */
+/** The server error numbers that are handled here. */
 export const ErrorNumber = {
   lockWaitTimeout: 1205,
   deadlock: 1213,
@@ -61,7 +64,7 @@ export const ErrorNumber = {
   databaseDenied: 1044,
   tableDenied: 1142,
   columnDenied: 1143,
-  /** Of `XA RECOVER`, says MySQL: the privilege for it is missing. */
+  /** MySQL returns this for `XA RECOVER` if the user lacks the required privilege. */
   managerFailed: 1401,
   /** A warning: changes to non-transactional tables remain. */
   incompleteRollback: 1196,
@@ -71,29 +74,35 @@ export const ErrorNumber = {
   unknownThread: 1094,
 } as const;
 
-/** Of what the server says; null: it is no answer of the server. */
+/** Returns the server's error number, or null if the error did not come from the server. */
 export function errorNumber(error: unknown): number | null {
   if (!isError(error) || !("errno" in error) || !("sqlState" in error)) return null;
   return typeof error.errno === "number" && typeof error.sqlState === "string" ? error.errno : null;
 }
 
-/** The server ends the session: shutdown (1053), network errors (1152 to 1161), KILL (1927, 3169), inactivity (4031). */
+/**
+ * Errors after which the server closes the session: shutdown (1053), network errors (1152 to 1161), KILL (1927, 3169)
+ * and inactivity (4031).
+ */
 const FATAL_ERRORS: ReadonlySet<number> = new Set([
   1053, 1152, 1153, 1154, 1156, 1158, 1159, 1160, 1161, 1927, 3169, 4031,
 ]);
 
-/** `max_statement_time` of MariaDB, `max_execution_time` of MySQL. */
+/** Returns true if a statement exceeded MariaDB's `max_statement_time` or MySQL's `max_execution_time`. */
 export function isStatementTimeout(number: number): boolean {
   return number === 1969 || number === 3024;
 }
 
-/** Whether there is no session any more. */
+/** Returns true if the error means that the session is lost. */
 export function isConnectionLoss(error: unknown): boolean {
   const number = errorNumber(error);
   return number === null || FATAL_ERRORS.has(number);
 }
 
-/** A deadlock (1614: found when preparing), a lock that did not come in time (1613; 3572: MySQL's NOWAIT), a row that changed meanwhile. */
+/**
+ * Returns true for a deadlock (1614 if detected at prepare), a lock wait timeout (also 1613, and 3572 for MySQL's
+ * NOWAIT), or a concurrently changed row (1020).
+ */
 export function isConflict(number: number): boolean {
   return (
     number === ErrorNumber.deadlock ||

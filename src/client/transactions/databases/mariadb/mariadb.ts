@@ -1,12 +1,14 @@
 /**
- * MariaDB and MySQL as participants: branches are XA transactions, prepared by their session and ended by name.
+ * The MariaDB and MySQL participant. Branches are XA transactions, which their own session prepares and any session can
+ * finish by name.
  *
- * What the server promises, and all else is built on: from MariaDB 10.5.2 and MySQL 8.0.29 on a prepared branch survives
- * crashes of both sides, keeps its locks, and any session can end it, of MariaDB once the session that prepared it is gone.
- * As long as that lives, others are told "unknown XID" as if there were nothing, and only `XA RECOVER` shows that there is:
- * hence whoever ends a branch asks for that, and kills a session that keeps it (of a process that is frozen or cut off).
+ * It relies on these server guarantees, which hold from MariaDB 10.5.2 and MySQL 8.0.29: a prepared branch survives
+ * crashes of both sides, keeps its locks, and can be finished from any session. On MariaDB, other sessions can finish
+ * it only after the preparing session has ended. Until then they get "unknown XID", and only `XA RECOVER` shows that
+ * the branch exists. Commit and abort therefore check `XA RECOVER`, and kill a session that still holds the branch,
+ * such as one of a frozen or partitioned process.
  *
- * Must not know: who else takes part, who decides.
+ * This file must not depend on the other participants or on the coordinator.
  */
 
 import * as is from "../../../../shared/arguments/rules.ts";
@@ -95,11 +97,14 @@ const POOL_OPTIONS: PoolOptionNames<MariadbOptions> = {
   },
 };
 
-/** Unless a call says otherwise, milliseconds. */
+/** Default timeout of a call, in ms. */
 const DEFAULT_TIMEOUT_MS = 10_000;
-/** Between two looks whether a branch has gone. */
+/** Interval between checks of whether a branch or its session has ended, in ms. */
 const POLL_INTERVAL_MS = 20;
-/** A branch that stays where nobody can end it so long is kept by a session that lives; others take a moment to end it. */
+/**
+ * If a branch cannot be finished for this long, in ms, a live session is assumed to hold it and may be killed. A
+ * session that is finishing the branch needs less time.
+ */
 const KILL_AFTER_MS = 500;
 const KILL_TIMEOUT_MS = 2_000;
 
@@ -151,7 +156,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
   readonly #source: MariadbPool | MariadbOptions;
   readonly #catalog = new Catalog();
   readonly #inFlight = new InFlightCalls(nodeClock);
-  // It must end: only then another session can end the branch.
+  // Destroy a released session, because no other session can finish its branch while it is connected.
   readonly #held = new HeldSessions<MariadbSession>(nodeClock, (session) => session.destroy());
   #ownPool: Promise<ClosablePool> | null = null;
   #threePhaseFormat: number | undefined;
@@ -234,7 +239,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
       });
       await this.#withSession(ctx, (session) => this.#kill(session, xid)).finally(() => ctx.release());
     } catch {
-      // Then it ends by its own limits: those of a wait for a lock, or for the next statement.
+      // The session then ends through its own lock wait or idle timeout.
     }
   }
 
@@ -253,7 +258,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
         if (!isAlive) return "unknown";
         await ctx.race(this.kill(xid));
       } catch (error) {
-        // The server may be starting again.
+        // The server may be restarting.
         if (ctx.reason !== null) throw error;
       }
     }
@@ -310,7 +315,10 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
     }
   }
 
-  /** By the session that prepared it. False: it was lost meanwhile. */
+  /**
+   * Finishes the branch on the session that prepared it. Returns false if that session is lost or does not know the
+   * branch.
+   */
   async #finishOnOwnSession(
     session: MariadbSession,
     transaction: TransactionName,
@@ -334,7 +342,10 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
     }
   }
 
-  /** From any session. False: not now. @param killing whoever keeps it is ended */
+  /**
+   * Finishes the branch from any session. Returns false if another session still holds it.
+   * @param mayKill whether to kill that session if it is idle
+   */
   async #finishByName(
     transaction: TransactionName,
     command: "COMMIT" | "ROLLBACK",
@@ -355,7 +366,10 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
     });
   }
 
-  /** False: the server does not know it, or another session keeps it. */
+  /**
+   * Runs XA COMMIT or XA ROLLBACK. Returns false if the server does not know the XID, or another session holds the
+   * branch.
+   */
   async #end(
     session: MariadbSession,
     xid: Xid,
@@ -370,7 +384,8 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
         case ErrorNumber.unknownXid:
           return false;
         case ErrorNumber.rolledBack:
-          // Says MariaDB of a branch that changed no row, once its session is gone: there is nothing to commit.
+          // MariaDB returns this for a branch that changed no rows, once its session has ended. There is nothing to
+          // commit.
           return true;
         case null:
           throw error;
@@ -390,14 +405,17 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
     await session.query(afterKill);
   }
 
-  /** All of this participant. */
+  /** Lists this participant's prepared branches. */
   async #listPrepared(session: MariadbSession): Promise<readonly Xid[]> {
     const rows = await session.rows("XA RECOVER");
     const xids = rows.map((row) => xidOf(row as unknown as RecoverRow));
     return xids.filter((xid) => xid !== null).filter(({ participant }) => participant === this.name);
   }
 
-  /** Asks a record connection, because the application may have run USE on the others. */
+  /**
+   * Returns the XA format ID of a three-phase branch, or undefined for a two-phase one. Queries a record connection,
+   * because the application may have run USE on the others.
+   */
   async #formatId(transaction: TransactionName, ctx: OperationContext): Promise<number | undefined> {
     if (!isThreePhase(transaction)) return undefined;
     if (this.#threePhaseFormat === undefined) {

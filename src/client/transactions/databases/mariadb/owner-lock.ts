@@ -1,8 +1,7 @@
 /**
- * Identifies the session that owns a branch.
- *
- * A connection ID does not: IDs start again after a restart or failover, and a proxy announces IDs of its own. So the owner
- * holds a user-level lock named after the branch, and the server looks up the lock's holder in the KILL statement itself.
+ * A connection ID is not sufficient, because IDs are reused after a restart or failover, and a proxy reports its own
+ * IDs. The owner therefore holds a user-level lock named after the branch, and the server looks up the lock's holder in
+ * the KILL statement itself.
  */
 
 import { createHash } from "node:crypto";

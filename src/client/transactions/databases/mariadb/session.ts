@@ -14,7 +14,7 @@ import {
 import type { OwnerLock } from "./owner-lock.ts";
 import { checkDurability, SHOW_VARIABLES, setTimeouts, type Variables } from "./variables.ts";
 
-/** What was found on a connection when it was used first. */
+/** Caches each connection's server variables, which are read on its first use. */
 const variablesByConnection = new WeakMap<object, Variables>();
 
 /** Query options of mysql2 that override a pool's row format. */
@@ -24,7 +24,7 @@ const PLAIN_ROWS = {
   typeCast: (field: { string(encoding: string): string | null }) => field.string("utf8"),
 };
 
-/** A connection that is ours until it is given back: clean, or not at all. */
+/** A connection borrowed from the pool. It is either returned in a clean state or destroyed. */
 export class MariadbSession {
   readonly #connection: MariadbConnection;
   #isLost = false;
@@ -37,7 +37,10 @@ export class MariadbSession {
     this.#connection = connection;
   }
 
-  /** @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, PERMISSION_DENIED, DATABASE_SETTINGS, or why the call is over */
+  /**
+   * Borrows a connection. @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, PERMISSION_DENIED, DATABASE_SETTINGS, or
+   * the call's timeout or cancellation
+   */
   static async open(pool: MariadbPool, ctx: OperationContext): Promise<MariadbSession> {
     const opening = pool.getConnection();
     let session: MariadbSession | null = null;
@@ -49,7 +52,7 @@ export class MariadbSession {
     } catch (error) {
       session?.destroy();
       if (session === null && ctx.reason !== null) {
-        // It may still come.
+        // The pool may still deliver the connection, which must then be released.
         opening.then(
           (connection) => connection.release(),
           () => undefined,
@@ -68,7 +71,7 @@ export class MariadbSession {
     return this.#connection.threadId;
   }
 
-  /** Whether it breaks, or has ended: then what was not prepared is undone. */
+  /** True if the connection has failed or was destroyed. The server then rolls back any unprepared work. */
   get isLost(): boolean {
     return this.#isLost;
   }
@@ -82,7 +85,7 @@ export class MariadbSession {
     return resultOf(await this.#send(sql, values));
   }
 
-  /** For Quorate's own queries: strings by column name, whatever the pool's row format. */
+  /** Runs one of Quorate's own queries. Returns rows as strings by column name, regardless of the pool's row format. */
   async rows(sql: string): Promise<readonly Readonly<Record<string, string | null>>[]> {
     // A wrapper that implements only `MariadbConnection` takes no query options.
     const { config } = keyOf(this.#connection) as {
@@ -118,8 +121,8 @@ export class MariadbSession {
   }
 
   /**
-   * Limits that the server keeps, even if this process is frozen or killed while the server is at it: how long a statement
-   * runs or waits for a lock, and how long it waits for the next statement. Undone before the connection is given back.
+   * Sets server-side timeouts for statements, lock waits and idle time in a transaction. The server enforces them even
+   * if this process is frozen or killed. They are reset before the connection returns to the pool.
    */
   async applyTimeouts(timeoutMs: number): Promise<void> {
     if (!Number.isFinite(timeoutMs)) return;
@@ -128,7 +131,7 @@ export class MariadbSession {
     await this.query(setTimeouts(this.variables, seconds));
   }
 
-  /** Marks the session as a branch's owner until it is given back. */
+  /** Marks the session as a branch's owner until the session is released. */
   async acquireOwnerLock(lock: OwnerLock): Promise<void> {
     if (this.#ownerLock !== null) return;
     this.#ownerLock = lock;
@@ -149,7 +152,7 @@ export class MariadbSession {
     await this.query("SET autocommit = 1");
   }
 
-  /** Back into the pool, if it is still good. Only when no transaction is open on it. */
+  /** Returns the connection to the pool, or destroys it if it is not reusable. No transaction may be open on it. */
   release(): void {
     if (this.#isLost) return this.destroy();
     if (!this.#isBorrowed) return;
@@ -162,7 +165,10 @@ export class MariadbSession {
     );
   }
 
-  /** Ends the connection. What is prepared stays so, and any session can end it from then on; all else is undone. */
+  /**
+   * Closes the connection. A prepared branch stays prepared and can then be finished from any session. Unprepared work
+   * is rolled back.
+   */
   destroy(): void {
     this.#isLost = true;
     if (!this.#isBorrowed) return;
@@ -170,7 +176,7 @@ export class MariadbSession {
     this.#connection.destroy();
   }
 
-  /** False: another session is about to kill this one. */
+  /** Restores the connection's original state. Returns false if another session is about to kill this one. */
   async #restore(): Promise<boolean> {
     if (this.#ownerLock !== null && (await this.rows(this.#ownerLock.release))[0]?.["reusable"] !== "1") return false;
     await this.restoreTimeouts();
@@ -187,7 +193,8 @@ export class MariadbSession {
       await this.rows("XA RECOVER");
     } catch (error) {
       if (errorNumber(error) !== ErrorNumber.managerFailed) throw error;
-      // Said before anything is prepared, since nobody could finish that when this process dies.
+      // Fail before anything is prepared, because without this privilege no process could recover the branch after a
+      // crash.
       throw permissionDenied(
         description,
         "grant XA_RECOVER_ADMIN, which MySQL requires to list prepared transactions",

@@ -1,15 +1,15 @@
-/** What can be told about a MariaDB or MySQL statement from its text. */
+/** Classifies MariaDB and MySQL statements by their text. */
 import { headOf, type Statement } from "../sql-tokens.ts";
 
 export interface TableName {
-  /** Null: the connection's default database. */
+  /** Null means the connection's default database. */
   readonly database: string | null;
   readonly table: string;
 }
 
 const MODIFIERS: ReadonlySet<string> = new Set(["low_priority", "high_priority", "delayed", "quick", "ignore", "into"]);
 
-/** Whether it writes nothing, except through stored functions. */
+/** Returns true if the statement cannot write, except through stored functions. */
 export function isRead(statement: Statement): boolean {
   return /^(?:\( )*(?:select|show) /.test(headOf(statement));
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { MAX_NAME_LENGTH, type Xid, xidOf, xidText } from "./xid.ts";
 
-/** What `XA RECOVER` shows of a branch that was named so. */
+/** Builds the row that `XA RECOVER` returns for a formatted XID. */
 function recoverRowOf(text: string) {
   const [, gtrid = "", bqual = "", format = ""] = /^'(.*)','(.*)',(\d+)$/.exec(text) ?? [];
   assert.ok(Buffer.byteLength(gtrid) <= 64 && Buffer.byteLength(bqual) <= 64, `${text} is too long for XA`);
@@ -16,7 +16,7 @@ describe("names of XA branches", () => {
     { transaction: "1", participant: "a/b_c.d-e", thread: 0 },
   ];
   for (const xid of xids) {
-    test(`${xid.transaction} at ${xid.participant} is found again, as text and as bytes`, () => {
+    test(`the XID of ${xid.transaction} at ${xid.participant} is parsed back from text and from bytes`, () => {
       const row = recoverRowOf(xidText(xid));
       assert.deepEqual(xidOf(row), xid);
       assert.deepEqual(xidOf({ ...row, data: Buffer.from(row.data) }), xid);
@@ -24,7 +24,7 @@ describe("names of XA branches", () => {
     });
   }
 
-  test("those of others are not", () => {
+  test("XIDs of other transaction managers are ignored", () => {
     const row = recoverRowOf(xidText({ transaction: "t-1", participant: "stock", thread: 7 }));
     assert.equal(xidOf({ ...row, formatID: 1 }), null);
     assert.equal(xidOf({ ...row, data: "t-1stock" }), null);

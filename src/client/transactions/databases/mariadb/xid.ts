@@ -1,13 +1,14 @@
 /**
- * What XA knows a branch by:
+ * The XID that identifies a branch in XA:
  *
- *     format id    Quorate's: branches of others are left alone
- *     gtrid        the transaction                                       at most 64 bytes
- *     bqual        <participant>#<the server's number of the session>    at most 64 bytes
+ *     format ID    Quorate's own, so that other managers' branches are ignored
+ *     gtrid        the transaction name              at most 64 bytes
+ *     bqual        <participant>#<connection ID>     at most 64 bytes
  *
- * A server knows a branch once, and several of its databases may take part in one transaction: hence the participant. A
- * prepared branch of a living session can be ended by that session alone (MariaDB). The session's number tells
- * operators which one that is. Quorate finds the session by its lock (`owner-lock.ts`), never by the number.
+ * An XID must be unique per server, and several databases of one server may join the same transaction, so it includes
+ * the participant. On MariaDB, only the preparing session can finish a branch while that session is connected. The
+ * connection ID shows operators which session that is. Quorate finds the session by its lock (`owner-lock.ts`), never
+ * by this ID.
  *
  * The format ID of a three-phase branch is a checksum of the database that holds its record. XA RECOVER is server-wide, and
  * recovery in another database would otherwise find the branch without a record and abort it.
@@ -17,7 +18,7 @@ import type { TransactionName } from "../../participant.ts";
 
 /** "QRMT", as a number. */
 const FORMAT_ID = 0x51524d54;
-/** Of numbers of sessions: 32 bits. */
+/** The maximum number of digits in a 32-bit connection ID. */
 const MAX_THREAD_ID_DIGITS = 10;
 
 export const MAX_NAME_LENGTH: number = 64 - "#".length - MAX_THREAD_ID_DIGITS;
@@ -33,7 +34,7 @@ export interface Xid {
   readonly formatId?: number | undefined;
 }
 
-/** As it stands in statements. Names are checked before, nothing in them needs quotes of its own. */
+/** Formats an XID for an XA statement. The names have been validated, so they need no escaping. */
 export function xidText({ transaction, participant, thread, formatId = FORMAT_ID }: Xid): string {
   return `'${transaction}','${participant}#${thread}',${formatId}`;
 }
@@ -42,11 +43,11 @@ export function xidText({ transaction, participant, thread, formatId = FORMAT_ID
 export interface RecoverRow {
   readonly formatID: number | string;
   readonly gtrid_length: number | string;
-  /** gtrid and bqual, bytes or text of one byte a character. */
+  /** The concatenated gtrid and bqual, as bytes or as a string with one character per byte. */
   readonly data: Uint8Array | string;
 }
 
-/** Null: of somebody else. */
+/** Parses a row of `XA RECOVER`. Returns null if the branch belongs to another transaction manager. */
 export function xidOf({ formatID, gtrid_length, data }: RecoverRow): Xid | null {
   const text = typeof data === "string" ? data : new TextDecoder("latin1").decode(data);
   const [participant, thread] = text.slice(Number(gtrid_length)).split("#");

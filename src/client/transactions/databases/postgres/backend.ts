@@ -19,7 +19,10 @@ export interface BackendProcess {
   readonly hasForeignTables: boolean;
 }
 
-/** With `track_activities` off, the server reports no transaction start. A dedicated process is then known by its age. */
+/**
+ * With `track_activities` off, the server reports no transaction start time. A dedicated process is then matched if it
+ * started before the branch.
+ */
 const RUNS_BRANCH = `FROM pg_stat_activity WHERE pid = $1 AND (xact_start = $2::timestamptz
   OR $3::boolean AND state = 'disabled' AND backend_start <= $2::timestamptz)`;
 

@@ -1,9 +1,9 @@
 /**
- * One share of a transaction on PostgreSQL: a transaction block of one session.
+ * A branch on PostgreSQL, which is a transaction block in one session.
  *
  *     BEGIN ─▶ statements ─▶ PREPARE TRANSACTION ─▶ the session waits for the outcome (`held-sessions.ts`)
  *                 │      └─ nothing written: prepared as well, then released at once
- *                 └─ time is over: the server's process is ended, so that it holds no locks
+ *                 └─ timeout: the backend process is terminated to release its locks
  */
 
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
@@ -45,16 +45,19 @@ export interface PostgresHandle {
   ): Promise<PostgresResult<Row>>;
 }
 
-/** What a branch asks of the participant that it is of. */
+/** The operations that a branch needs from its participant. */
 export interface PostgresBranchHost {
   readonly name: string;
   beginCall(description: string, call: CallOptions): OperationContext;
   commit(transaction: TransactionName, call: CallOptions): Promise<void>;
-  /** Keeps the session for the outcome. */
+  /** Holds the prepared branch's session until the outcome arrives. */
   hold(transaction: TransactionName, session: PostgresSession): void;
   /** Terminates the process if it still runs the branch. Never rejects. */
   terminate(backend: BackendProcess): Promise<void>;
-  /** Waits until the process no longer runs the branch, and says whether it has prepared it. */
+  /**
+   * After a lost connection, waits until the process has prepared the branch or stopped running it, and returns the
+   * branch's status.
+   */
   statusAfterLoss(
     backend: BackendProcess,
     transaction: TransactionName,
@@ -73,9 +76,9 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   readonly #deadline: number;
   readonly #queue = new SerialQueue();
   #hasEnded = false;
-  /** Done when the server's process is told to end. */
+  /** Set when the session is destroyed. Resolves after any attempt to terminate the backend process. */
   #terminating: Promise<void> | null = null;
-  /** What PostgreSQL refused first, which is why it refuses the rest. */
+  /** The error that failed the transaction block, after which PostgreSQL rejects all further statements. */
   #firstError: unknown = null;
   #statementCount = 0;
   #hasWritten = false;
@@ -181,7 +184,7 @@ export class PostgresBranch implements Branch<PostgresHandle> {
         this.irreversibleChanges = "dblink_exec may have committed on its own connection";
       const result = await ctx.race(this.#session.query(text, values));
       if (result.command) this.#firstError = null;
-      // What reads may call functions that write, so only this much is certain.
+      // A SELECT can also write by calling a function, so this detects only the obvious writes.
       if (/^(?:INSERT|UPDATE|DELETE|MERGE)$/.test(result.command) && (result.rowCount ?? 0) > 0)
         this.#hasWritten = true;
       return result;
@@ -196,7 +199,7 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     }
   }
 
-  /** The last thing that is done with the session, once its statements are through. */
+  /** Runs the branch's final operation (prepare or commit) after its queued statements have finished. */
   async #end<T>(operation: string, call: CallOptions, action: (ctx: OperationContext) => Promise<T>): Promise<T> {
     const description = this.#describe(operation);
     if (this.#hasEnded) throw branchEnded(description);
@@ -209,7 +212,7 @@ export class PostgresBranch implements Branch<PostgresHandle> {
         return action(ctx);
       });
     } catch (error) {
-      // Whatever the session is at, it goes with its connection, or with the process behind it.
+      // The session's state is unknown, so close the connection and terminate the backend process.
       if (ctx.reason !== null || this.#session.isLost) void this.#terminateSession();
       throw error;
     } finally {
@@ -238,7 +241,11 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     }
   }
 
-  /** @throws QuorateError that it is refused, and the session is clean and given back; or why the call is over */
+  /**
+   * Runs the statement that ends the transaction block. Returns `lost` if its outcome is unknown.
+   * @throws QuorateError if the server rejected it, after rolling back and releasing the session; or the call's timeout
+   * or cancellation
+   */
   async #runFinalStatement(text: string, ctx: OperationContext): Promise<"done" | "lost"> {
     const session = this.#session;
     this.#isEnding = true;
@@ -282,7 +289,10 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     }
   }
 
-  /** For a session of which nobody knows what it is at: the server shall not go on with it. Never rejects. */
+  /**
+   * Closes the connection and terminates the backend, whose state is unknown, so that it stops working on the branch.
+   * Never rejects.
+   */
   #terminateSession(): Promise<void> {
     this.#hasEnded = true;
     this.#session.destroy();
@@ -301,7 +311,10 @@ function connectionLost(): Error {
   return new Error("the connection was lost");
 }
 
-/** What a program can act on without knowing PostgreSQL is said in Quorate's words. */
+/**
+ * Converts conflicts and statement timeouts into `QuorateError`s, which callers can handle without knowing PostgreSQL.
+ * Other errors are returned unchanged.
+ */
 function translateStatementError(description: string, error: unknown): unknown {
   const state = sqlState(error) ?? "";
   if (isConflict(state)) return conflict(description, error);

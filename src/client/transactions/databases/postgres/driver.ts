@@ -1,6 +1,6 @@
 /**
- * As much of the package `pg` as is used, so that a program's own pool fits and none who has no `pg` needs its types; and
- * what its errors mean.
+ * The subset of the `pg` API that is used here, and the classification of its errors. The types are declared locally,
+ * so that an application's own pool is accepted and users without `pg` do not need its types.
  */
 
 import { isError } from "../../../../errors.ts";
@@ -27,18 +27,21 @@ export interface PostgresResult<Row = Record<string, unknown>> {
   readonly command: string;
 }
 
-/** Five characters of what the server says; null: it is no answer of the server. */
+/** Returns the five-character SQLSTATE code, or null if the error did not come from the server. */
 export function sqlState(error: unknown): string | null {
   if (!isError(error) || !("code" in error) || !("severity" in error)) return null;
   return typeof error.code === "string" && /^[0-9A-Z]{5}$/.test(error.code) ? error.code : null;
 }
 
-/** Connection exceptions (class 08, from a proxy or a foreign server) and statement_completion_unknown. */
+/**
+ * Returns true if a statement's outcome is unknown after this error: connection exceptions (class 08, from a proxy or a
+ * foreign server) and statement_completion_unknown.
+ */
 export function isOutcomeUnknown(state: string): boolean {
   return state.startsWith("08") || state === "40003";
 }
 
-/** SQLSTATEs (PostgreSQL, appendix A) that matter here. */
+/** The SQLSTATE codes that are handled here (PostgreSQL manual, appendix A). */
 export const SqlState = {
   duplicateObject: "42710",
   undefinedObject: "42704",
@@ -52,12 +55,12 @@ export const SqlState = {
   protocolViolation: "08P01",
 } as const;
 
-/** Serialization failure, deadlock, and lock timeout. */
+/** Returns true for a serialization failure, a deadlock or a lock timeout. */
 export function isConflict(state: string): boolean {
   return state === "40001" || state === SqlState.deadlock || state === "55P03";
 }
 
-/** Who may not come in (class 28). */
+/** Returns true for an authentication failure (class 28). */
 export function isAuthFailure(state: string): boolean {
   return state.startsWith("28");
 }

@@ -47,7 +47,10 @@ export class PinnedRecords {
     this.#entries.get(transaction)?.settled.resolve();
   }
 
-  /** Takes the held session for the outcome, after the record calls that are using it. Null: there is none. */
+  /**
+   * Takes the held session to apply the outcome, after the record calls that are using it have finished. Returns null
+   * if no session is held.
+   */
   async take(transaction: TransactionName, ctx: OperationContext): Promise<PostgresSession | null> {
     const uses = this.#entries.get(transaction)?.uses;
     if (uses === undefined) return this.#held.take(transaction);
@@ -60,7 +63,10 @@ export class PinnedRecords {
     }
   }
 
-  /** Null: the branch has no session, and `use` was not called. */
+  /**
+   * Runs `use` on the branch's own session once the branch is prepared. Returns null, without calling `use`, if no
+   * session is held.
+   */
   async run<T>(
     transaction: TransactionName,
     ctx: OperationContext,

@@ -19,7 +19,7 @@ interface DriverClient extends Omit<PostgresClient, "query"> {
   query(query: { readonly text: string; readonly queryMode: "extended" }): Promise<unknown>;
 }
 
-/** A pooler makes up the process ID that it announces at login. */
+/** Returns true if no pooler is between the client and the backend. A pooler reports a fake process ID at login. */
 export function isDirect(client: PostgresClient, backendPid: number): boolean {
   return (client as Omit<DriverClient, "query">).processID === backendPid;
 }
@@ -49,7 +49,10 @@ export function warnOfFullPool(participant: string): void {
   );
 }
 
-/** PgBouncer reports all its own errors as protocol violations, so only the text tells them apart. Null: none that is known. */
+/**
+ * Translates a PgBouncer error, or returns null if it is not recognized. PgBouncer reports all its own errors as
+ * protocol violations, so only the message distinguishes them.
+ */
 export function translatePoolerError(description: string, error: unknown): QuorateError | null {
   if (sqlState(error) !== SqlState.protocolViolation) return null;
   const { message } = error as Error;

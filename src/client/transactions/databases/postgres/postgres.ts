@@ -1,10 +1,10 @@
 /**
- * PostgreSQL as a participant: branches are prepared with `PREPARE TRANSACTION`, and ended by name from any session.
+ * The PostgreSQL participant. Branches are prepared with `PREPARE TRANSACTION`, and finished by name from any session.
  *
- * What PostgreSQL promises, and all else is built on: a prepared transaction survives crashes of both sides, keeps its
- * locks, and its end is on disk before it is acknowledged, whatever `synchronous_commit` says.
+ * It relies on these PostgreSQL guarantees: a prepared transaction survives crashes of both sides and keeps its locks,
+ * and its commit or rollback is durable before it is acknowledged, regardless of `synchronous_commit`.
  *
- * Must not know: who else takes part, who decides.
+ * This file must not depend on the other participants or on the coordinator.
  */
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
@@ -100,11 +100,11 @@ const POOL_OPTIONS: PoolOptionNames<PostgresOptions> = {
 /** The first version with `pg_current_xact_id_if_assigned`. */
 const MIN_VERSION = 13;
 const MAX_NAME_LENGTH = 60;
-/** Unless a call says otherwise, milliseconds. */
+/** Default timeout of a call, in ms. */
 const DEFAULT_TIMEOUT_MS = 10_000;
-/** Between two questions whether a process of the server has ended, or whether who ends a transaction is done. */
+/** Interval between checks of whether a backend has ended, or another session has finished a transaction, in ms. */
 const POLL_INTERVAL_MS = 20;
-/** For ending a process of the server whose work nobody wants any more. */
+/** Timeout for terminating the backend of an abandoned branch, in ms. */
 const TERMINATE_TIMEOUT_MS = 2_000;
 
 /**
@@ -227,7 +227,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
         session.query(TERMINATE, identityOf(backend)),
       );
     } catch {
-      // Then it ends by its own limits: those of its statements, or of a pause between two.
+      // The backend then stops through its own statement or idle timeout.
     }
   }
 
@@ -248,7 +248,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
         // A pooler's process may prepare at any moment, and then serve another client.
         if (backend.isDedicated) await ctx.race(this.terminate(backend));
       } catch (error) {
-        // The server may be starting again.
+        // The server may be restarting.
         if (ctx.reason !== null) throw error;
       }
       await ctx.sleep(POLL_INTERVAL_MS, { background: true });
@@ -320,7 +320,10 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
     }
   }
 
-  /** False: not now, it may be the next time. */
+  /**
+   * Runs COMMIT PREPARED or ROLLBACK PREPARED. Returns false if the caller should retry, because the session was lost
+   * or the transaction is busy.
+   */
   async #tryFinish(session: PostgresSession, statement: string, ctx: OperationContext): Promise<boolean> {
     try {
       await ctx.race(session.query(statement));
@@ -336,7 +339,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
         case SqlState.undefinedObject:
           return true;
         case SqlState.notInPrerequisiteState:
-          // Another session is at it.
+          // Another session is finishing the transaction.
           return false;
         case SqlState.insufficientPrivilege:
           throw permissionDenied(
@@ -383,7 +386,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
     }
   }
 
-  /** Ends a call that prepared transactions wait for. */
+  /** Releases the context of a call that prepared transactions depend on, and warns if it timed out behind a pooler. */
   #release(ctx: OperationContext): void {
     if (this.#isBehindPooler && ctx.reason?.code === "TIMEOUT") warnOfFullPool(this.name);
     ctx.release();
@@ -418,7 +421,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
   #makePool(options: PostgresOptions): Promise<OwnPool> {
     this.#ownPool ??= loadPeer<PostgresDriver>("pg", "pass an existing pool").then(({ Pool }) => {
       const pool = new Pool(options);
-      // Connections that nobody uses break with the server, and are replaced.
+      // An idle connection emits an error if the server goes away. The pool replaces it.
       pool.on("error", () => undefined);
       return pool;
     });

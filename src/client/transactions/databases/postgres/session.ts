@@ -4,15 +4,15 @@ import { isAuthFailure, type PostgresClient, type PostgresPool, type PostgresRes
 import { afterRollback, canBatch, isDirect, translatePoolerError } from "./pooler.ts";
 import { PIN } from "./statements.ts";
 
-/** A connection that is ours until it is given back: clean, or not at all. */
+/** A connection borrowed from the pool. It is either returned in a clean state or destroyed. */
 export class PostgresSession {
-  /** Called once, when the connection is given back or destroyed. */
+  /** Called once, when the connection is released or destroyed. */
   onRelease: (() => void) | null = null;
   readonly #client: PostgresClient;
   #isLost = false;
   #isBorrowed = true;
   #isPinned = false;
-  /** A connection that breaks between two statements would otherwise end the program. */
+  /** Without this listener, a connection that fails between statements would crash the process. */
   readonly #onError = (): void => {
     this.#isLost = true;
   };
@@ -22,14 +22,17 @@ export class PostgresSession {
     client.on("error", this.#onError);
   }
 
-  /** @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, DATABASE_SETTINGS, or why the call is over */
+  /**
+   * Borrows a connection. @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, DATABASE_SETTINGS, or the call's timeout
+   * or cancellation
+   */
   static async open(pool: PostgresPool, ctx: OperationContext): Promise<PostgresSession> {
     const opening = pool.connect();
     try {
       return new PostgresSession(await ctx.race(opening));
     } catch (error) {
       if (ctx.reason !== null) {
-        // It may still come.
+        // The pool may still deliver the connection, which must then be released.
         opening.then(
           (client) => client.release(),
           () => undefined,
@@ -41,7 +44,7 @@ export class PostgresSession {
     }
   }
 
-  /** Whether it breaks, or has ended: then what was not prepared is undone, or will be when the server notices. */
+  /** True if the connection has failed or was destroyed. The server rolls back any unprepared work once it notices. */
   get isLost(): boolean {
     return this.#isLost;
   }
@@ -60,7 +63,7 @@ export class PostgresSession {
     this.#isPinned = true;
   }
 
-  /** Of several statements in one text: the last one's result. */
+  /** Runs `text`. If it contains several statements, returns the result of the last one. */
   async query(text: string, values?: readonly unknown[]): Promise<PostgresResult> {
     return (await this.results(text, values)).at(-1) as PostgresResult;
   }
@@ -71,8 +74,8 @@ export class PostgresSession {
       const result = await this.#send(text, values);
       return (Array.isArray(result) ? result : [result]) as PostgresResult[];
     } catch (error) {
-      // Only the severity says whether an error ends the session, and the driver has it in the server's language. An empty
-      // query succeeds on every live session, even in a failed transaction.
+      // Only an error's severity shows whether it ends the session, and the driver reports the severity in the server's
+      // locale. So probe with an empty query, which succeeds on every live session, even in a failed transaction.
       if (sqlState(error) === null) this.#isLost = true;
       else await this.#client.query(";").catch(this.#onError);
       throw error;
@@ -87,12 +90,14 @@ export class PostgresSession {
     return results.slice(1, -PIN.length);
   }
 
-  /** Back into the pool, if it is still good. Only when no transaction is open on it. */
+  /**
+   * Returns the connection to the pool, or destroys it if it is lost or pinned. No other transaction may be open on it.
+   */
   release(): void {
     this.#release(this.#isLost || this.#isPinned);
   }
 
-  /** Ends the connection. What the server is at goes on until it notices. */
+  /** Closes the connection. The server continues any running statement until it notices. */
   destroy(): void {
     this.#isLost = true;
     this.#release(true);
@@ -108,7 +113,7 @@ export class PostgresSession {
     if (!this.#isBorrowed) return;
     this.#isBorrowed = false;
     this.#client.release(destroy);
-    // The pool listens by now.
+    // The pool has attached its own error listener by this point.
     this.#client.removeListener("error", this.#onError);
     this.onRelease?.();
   }

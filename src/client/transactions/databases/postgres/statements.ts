@@ -1,4 +1,4 @@
-/** What is said to PostgreSQL, names within it already checked. */
+/** The SQL that is sent to PostgreSQL. Callers must validate the names that go into it. */
 import type { IsolationLevel } from "../../isolation.ts";
 import type { TransactionName } from "../../participant.ts";
 import { HELD_MS } from "../held-sessions.ts";
@@ -7,14 +7,16 @@ import { headOf, type Statement, statementsOf } from "../sql-tokens.ts";
 const PREFIX = "quorate";
 
 /**
- * What PostgreSQL knows a prepared branch by: unique in a server, of which several databases may take part in one
- * transaction. At most 199 bytes; this has 129 at most.
+ * Returns the global ID of a prepared branch. It must be unique per server, and several databases of one server may
+ * join the same transaction, so it includes the participant. PostgreSQL allows 199 bytes; this uses at most 129.
  */
 export function globalId(transaction: TransactionName, participant: string): string {
   return `${PREFIX}:${transaction}:${participant}`;
 }
 
-/** Null: of somebody else. */
+/**
+ * Returns the transaction name in a global ID, or null if the ID belongs to another participant or transaction manager.
+ */
 export function transactionOf(gid: string, participant: string): TransactionName | null {
   const [prefix, transaction, owner, more] = gid.split(":");
   return prefix === PREFIX && owner === participant && more === undefined ? (transaction ?? null) : null;
@@ -71,7 +73,7 @@ export const ACTIVITY: string = `SELECT CASE
   WHEN pg_is_in_recovery() OR EXISTS (${LOCKED} AND (c.relkind = 'f' OR c.relpersistence = 't')) THEN 'unpreparable read'
   ELSE 'read' END AS activity`;
 
-/** All that is prepared in this database. */
+/** Lists all prepared transactions in the current database. */
 export const PREPARED = "SELECT gid FROM pg_prepared_xacts WHERE database = current_database()";
 
 export const IS_PREPARED = "SELECT 1 FROM pg_prepared_xacts WHERE database = current_database() AND gid = $1";

@@ -1,6 +1,6 @@
 /**
- * Goes through every state that a plan can reach, breadth first, so that what it finds wrong is reached on a shortest
- * way.
+ * Explores every state that is reachable within a plan's bounds. The search is breadth-first, so a violation is
+ * reported with a shortest trace.
  */
 import type { Observed } from "./model.ts";
 import type { Plan } from "./plan.ts";
@@ -11,7 +11,7 @@ import { World } from "./world.ts";
 export interface Violation {
   readonly property: string;
   readonly description: string;
-  /** All that happened, one line a step. */
+  /** The trace that leads to the violation, one line per step. */
   readonly steps: readonly string[];
 }
 
@@ -19,19 +19,21 @@ export interface Exploration {
   readonly plan: Plan;
   readonly states: number;
   readonly transitions: number;
-  /** Null: nothing is wrong. Else nothing behind it was looked at. */
+  /** The first violation, at which the search stopped, or null if there is none. */
   readonly violation: Violation | null;
-  /** What processes were seen to do when time ran out, or power. */
+  /** The observed transitions on timeouts and crashes. */
   readonly observed: readonly Observed[];
 }
 
 export class Explorer {
   readonly world: World;
-  /** With `plan.graph`: three numbers an edge, from, to, kind. */
+  /**
+   * The state graph, recorded only if `plan.graph` is set. Each edge is three numbers: source, target and `StepKind`.
+   */
   readonly edges: Int32List = new Int32List();
   readonly #states: string[] = [];
   readonly #index = new Map<string, number>();
-  /** Of each state, whence it was first reached. */
+  /** For each state, the state from which it was first reached. */
   readonly #parents = new Int32List();
 
   constructor(plan: Plan) {
@@ -49,7 +51,7 @@ export class Explorer {
     return words;
   }
 
-  /** @throws Error for a run of more than `maxStates`: give the plan narrower bounds */
+  /** @throws Error if there are more than `maxStates` states; narrow the plan's bounds */
   run(maxStates = 8_000_000): Exploration {
     const { world } = this;
     const { plan, moves } = world;
@@ -76,7 +78,7 @@ export class Explorer {
     return { plan, states: this.size, transitions, violation, observed: [...moves.observed.values()] };
   }
 
-  /** How a state is reached, one line a step. */
+  /** Returns the trace that leads to a state, one line per step. */
   traceTo(state: number): string[] {
     const lines: string[] = [];
     for (let at = state; this.#parents.at(at) >= 0; at = this.#parents.at(at)) {

@@ -1,4 +1,4 @@
-/** Texts that tests pin: what a run came to, for people to read. `QUORATE_GOLDEN=write` writes them anew. */
+/** Golden files: the expected output of tests, in readable form. `QUORATE_GOLDEN=write` regenerates them. */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 

@@ -1,23 +1,27 @@
-/** What a process has done, over all its lives: the part of a run that properties are about. Sets of epochs are bits. */
+/**
+ * The actions of a process across all its restarts, on which the properties are checked. Sets of epochs are bitmasks.
+ */
 import { assert } from "../../../../errors.ts";
 import type { Epoch, Outcome } from "../machine.ts";
 import type { ModelVote } from "./model.ts";
 
 export interface History {
-  /** Outcomes that were told, or carried out. */
+  /** Epochs for which the process reported or applied a commit. `aborted` is the same for aborts. */
   readonly committed: number;
   readonly aborted: number;
-  /** The resource promised, and has not said otherwise since. */
+  /** Epochs in which the resource's latest vote was yes. */
   readonly yes: number;
-  /** The resource once said that it has changed nothing: then nothing can go wrong here. */
+  /**
+   * Epochs in which the resource voted read-only at least once. It changed nothing, so either outcome is safe for it.
+   */
   readonly readOnly: number;
-  /** Of which epochs the resource was asked, or told: it has its work only the first time. */
+  /** Epochs in which the resource has voted or received an outcome. If asked again, it can only vote no. */
   readonly asked: number;
-  /** Something was said about these. */
+  /** Epochs for which the process has sent a message. */
   readonly begun: number;
-  /** How many transactions it was asked to begin. */
+  /** The number of "begin" events that the process has received. */
   readonly begins: number;
-  /** During which epochs it was down. */
+  /** Epochs during which the process was down. */
   readonly down: number;
 }
 
@@ -32,13 +36,13 @@ export const emptyHistory: History = {
   down: 0,
 };
 
-/** Epochs of simulated runs are few. */
+/** Returns an epoch's bit in a bitmask. Simulated runs use fewer than 31 epochs. */
 export function bitOf(epoch: Epoch): number {
   assert(epoch >= 0 && epoch < 31, `epoch ${epoch} does not fit in the bitmask: run fewer transactions`);
   return 1 << epoch;
 }
 
-/** The highest epoch in a set; 0: it is empty. */
+/** Returns the highest epoch in a set, or 0 if the set is empty. */
 export function latestOf(bits: number): Epoch {
   return bits === 0 ? 0 : 31 - Math.clz32(bits);
 }
@@ -49,7 +53,9 @@ export function countOf(bits: number): number {
   return count;
 }
 
-/** Work that is aborted is gone: the resource can no more promise anything about it. */
+/**
+ * Records an outcome. Also adds the epoch to `asked`, because the resource cannot vote yes on work that was aborted.
+ */
 export function withOutcome(history: History, epoch: Epoch, outcome: Outcome): History {
   const bit = bitOf(epoch);
   return { ...history, asked: history.asked | bit, [outcome]: history[outcome] | bit };

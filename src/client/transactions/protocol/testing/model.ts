@@ -1,6 +1,4 @@
-/**
- * The two-phase coordinator and participant behind one type, as the exhaustive and random checks see them.
- */
+/** A common type for the two-phase coordinator and participant, used by the exhaustive and randomized checks. */
 import type { Epoch, Machine, ProcessId, Timers } from "../machine.ts";
 
 export interface ModelMessage {
@@ -29,12 +27,12 @@ export type ModelMachine = Machine<ModelState, ModelEvent, ModelMessage, ModelRe
 
 export type RoleName = "coordinator" | "participant";
 
-/** Of the protocol's tables (transitions.ts): what a process is seen to do when time runs out, or power. */
+/** An observed transition on a timeout or crash, in the format of the table in transitions.ts. */
 export interface Observed {
   readonly role: RoleName;
   readonly phase: string;
   readonly on: "limit" | "resend" | "crash";
-  /** After a crash: what the log says. */
+  /** For a crash, a summary of the durable log. Otherwise empty. */
   readonly log: string;
   readonly to: string;
 }
@@ -50,7 +48,7 @@ export function roleOf(id: ProcessId): RoleName {
   return id === coordinatorId ? "coordinator" : "participant";
 }
 
-/** What a timer stands for in a run, milliseconds. */
+/** The timer durations of a run, in milliseconds. */
 export interface ModelTimes {
   readonly resourceTimeoutMs: number;
   readonly voteTimeoutMs: number;
@@ -58,17 +56,17 @@ export interface ModelTimes {
 }
 
 export interface Model {
-  /** What resources may answer. */
+  /** The votes that resources may cast. */
   readonly votes: readonly ModelVote[];
   readonly machineOf: (id: ProcessId, times: ModelTimes) => ModelMachine;
-  /** In the words of the tables. */
+  /** Returns the name of the state's phase, as used in the transition table. */
   readonly phaseOf: (state: ModelState) => string;
-  /** What the log says, in the words of the tables. */
+  /** Summarizes a durable log, as in the transition table. */
   readonly logOf: (role: RoleName, durable: unknown) => string;
-  /** Whose answer ends the waiting, when the limit does not. */
+  /** Returns the processes whose responses this process is waiting for. */
   readonly waitsFor: (id: ProcessId, state: ModelState) => readonly ProcessId[];
-  /** A participant has promised, and does not know how it ends. */
+  /** Returns true if a participant has voted yes and does not know the outcome. */
   readonly inDoubt: (state: ModelState) => boolean;
-  /** Whether what the log says bears this message; said too early otherwise. */
+  /** Returns true if the durable log justifies sending the message. False means that it was sent too early. */
   readonly canSend: (role: RoleName, durable: unknown, message: ModelMessage) => boolean;
 }

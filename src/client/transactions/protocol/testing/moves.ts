@@ -1,6 +1,6 @@
 /**
- * What one process can do, and what comes of it. A process's step depends on nothing but the process, so each is computed
- * once and looked up after that: the reason why millions of states of whole runs take seconds.
+ * The steps that a single process can take, and their results. A step depends only on that process, so each result is
+ * computed once and memoized. This is what allows millions of global states to be explored in seconds.
  */
 import type { ProcessId } from "../machine.ts";
 import { bitOf } from "./history.ts";
@@ -28,7 +28,7 @@ import {
 } from "./process.ts";
 import { clock, type Envelopes, Interned, normalizeTimers, type Processes } from "./tables.ts";
 
-/** What a process does of itself. `resend`, `limit`: a timer ends. */
+/** An action that is not triggered by a message. `resend` and `limit` are timer expirations. */
 export type LocalAction =
   | { readonly type: "begin" }
   | { readonly type: "answer"; readonly vote: ModelVote }
@@ -37,40 +37,43 @@ export type LocalAction =
   | { readonly type: "limit" };
 
 export interface Result {
-  /** Number of the process as it is then. */
+  /** The interned ID of the process state after the step. */
   readonly process: number;
-  /** How far the step is before its first write is durable, where power may fail; null: there is no such moment. */
+  /**
+   * The intermediate result before the step's first forced write is durable, where a crash may occur. Null if there is
+   * none.
+   */
   readonly beforeSync: { readonly process: number; readonly sent: readonly number[] } | null;
-  /** Numbers of what it says. */
+  /** The interned IDs of the messages sent. */
   readonly sent: readonly number[];
   readonly fault: Reaction["fault"];
 }
 
-/** What the explorer asks about a process again and again. */
+/** Cached properties of a process state that the explorer needs frequently. */
 export interface Facts {
   readonly isUp: boolean;
   readonly localActions: readonly LocalAction[];
   readonly waitsFor: readonly ProcessId[];
-  /** Epoch under way here; 0: none. */
+  /** The epoch of the transaction in progress, or 0 if there is none. */
   readonly epoch: number;
   readonly inDoubt: boolean;
-  /** Nothing is under way, and no write either. */
+  /** True if no transaction or write is in progress. */
   readonly isIdle: boolean;
 }
 
-/** What a process does, as a number. */
+/** Numeric codes of the actions, used as memoization keys. */
 const Code = { start: 0, begin: 1, sync: 2, resend: 3, limit: 4, yes: 5, no: 6, readOnly: 7, crash: 8, message: 64 };
 
 export class Moves {
   readonly ids: readonly ProcessId[];
   readonly processes: Processes = new Interned<Process>();
   readonly envelopes: Envelopes = new Interned<Envelope>();
-  /** What was seen when time ran out, or power. */
+  /** The observed transitions on timeouts and crashes. */
   readonly observed: Map<string, Observed> = new Map();
   readonly #hosts: readonly Host[];
   readonly #model: Model;
   readonly #plan: Plan;
-  /** By process and place, then by what it does. */
+  /** Memoized results, indexed by process state and process index, then by action code. */
   readonly #results: Result[][] = [];
   readonly #facts: Facts[] = [];
   readonly #endpoints: (readonly [number, number])[] = [];
@@ -84,7 +87,7 @@ export class Moves {
     this.#hosts = this.ids.map((id) => ({ id, model, machine: model.machineOf(id, times) }));
   }
 
-  /** All processes, down, with empty logs. */
+  /** Returns the initial state of every process: down, with an empty log. */
   initialProcesses(): number[] {
     return this.#hosts.map((host) => this.processes.numberOf(newProcess(host)));
   }
@@ -107,7 +110,7 @@ export class Moves {
     return this.#memoize(at, process, code, () => this.#act(at, process, action));
   }
 
-  /** @param during the epoch that goes on without it */
+  /** @param during the epoch that is in progress when the process crashes */
   crash(at: number, process: number, during: number): number {
     return this.#memoize(at, process, Code.crash + during, () => {
       const before = this.processes.at(process);
@@ -116,7 +119,10 @@ export class Moves {
     }).process;
   }
 
-  /** What was said to a process that is down is lost: who waits for its answer counts it as dead in that epoch. */
+  /**
+   * Drops a message to a process that is down. The process is marked as down in that epoch, so that the sender can time
+   * out.
+   */
   dropMessage(at: number, process: number, envelope: number): number {
     const { isUp } = this.facts(at, process);
     const { epoch } = this.envelopes.at(envelope).message;
@@ -125,7 +131,7 @@ export class Moves {
     return this.processes.numberOf(crashProcess(before, epoch));
   }
 
-  /** Which process said it. */
+  /** Returns the index of the process that sent the message. */
   senderOf(envelope: number): number {
     return (this.#endpoints[envelope] ??= this.#endpointsOf(envelope))[0];
   }
@@ -140,7 +146,7 @@ export class Moves {
   }
 
   facts(at: number, process: number): Facts {
-    // A coordinator and a participant never look the same: their disks differ. Participants that do are told apart.
+    // Two participants can have the same interned state, so the cache key includes the process index.
     const slot = process * this.ids.length + at;
     const known = this.#facts[slot];
     if (known !== undefined) return known;
@@ -163,7 +169,9 @@ export class Moves {
     return result;
   }
 
-  /** All that is forced is durable at once, unless the power fails before. */
+  /**
+   * Makes all forced writes durable within the step. Keeps the state before the sync, so that a crash can occur there.
+   */
   #syncForcedWrites(at: number, first: Reaction): Result {
     const host = this.#host(at);
     let reaction = first;
@@ -247,7 +255,7 @@ export class Moves {
     };
   }
 
-  /** The power may fail behind any of the writes that are under way. */
+  /** Records the recovery transition for each prefix of the pending writes, because a crash may preserve any prefix. */
   #observeCrash(host: Host, process: Process): void {
     let { disk } = process;
     for (let durable = 0; durable <= process.pending.length; durable++) {
@@ -265,20 +273,20 @@ export class Moves {
     this.observed.set(Object.values(seen).join("|"), seen);
   }
 
-  /** `prepared`, `down (committed)`: of who is down, what its log says. */
+  /** Returns the phase, such as `prepared`. For a process that is down, summarizes its log: `down (committed)`. */
   describeProcess(id: ProcessId, process: number): string {
     const { state, disk } = this.processes.at(process);
     const { phaseOf, logOf } = this.#model;
     return state === null ? `down (${logOf(roleOf(id), disk)})` : phaseOf(state);
   }
 
-  /** `p1 takes prepare(epoch 1) from c` */
+  /** Describes a message delivery, such as `p1 receives prepare(epoch 1) from c`. */
   describeDelivery(envelope: number): string {
     const { from, to, message } = this.envelopes.at(envelope);
     return `${to} receives ${describe(message)} from ${from}`;
   }
 
-  /** `is prepared, writes prepared(epoch 1), says vote(epoch 1, vote yes) to c` */
+  /** Describes the result of a step, such as `is prepared; sends vote(epoch 1, vote yes) to c`. */
   describeResult({ process, sent }: Result): string {
     const { state, pending } = this.processes.at(process);
     const messages = sent.map((number) => {

@@ -1,11 +1,13 @@
-/** What an exhaustive run goes through: everything that can happen within these bounds, in every order. */
+/** The bounds of an exhaustive run, which explores every possible event within them in every order. */
 import type { Model, ModelVote } from "./model.ts";
 
 /**
- * - `lossy`: nothing that was said is ever sure to arrive, and nothing is ever sure not to arrive once more. Each message
- *   may be taken at any time, in any order, never, or again. Timers may end at any time.
- * - `reliable`: each message arrives once, in any order, unless its sender or receiver crashes. Timers end for those
- *   only who wait for a process that was down.
+ * The network model.
+ *
+ * - `lossy`: each message may be delivered at any time, in any order, repeatedly or never. Timers may expire at any
+ *   time.
+ * - `reliable`: each message is delivered once, in any order, unless its sender or receiver crashes. A process times
+ *   out only if the processes that it waits for have been down.
  */
 export type Network = "lossy" | "reliable";
 
@@ -13,18 +15,18 @@ export interface Plan {
   readonly name: string;
   readonly model: Model;
   readonly participants: number;
-  /** Transactions that are begun, one after the other. */
+  /** The number of transactions, which run one after another. */
   readonly transactions: number;
   readonly network: Network;
   /**
-   * `slow`: a forced write takes time, in which anything may happen. `prompt`: nothing but a crash happens before it is
-   * durable. Writes that are not forced take time in both.
+   * With `slow`, any event may occur while a forced write is in flight. With `prompt`, only a crash may occur before it
+   * is durable. Unforced writes are slow in both modes.
    */
   readonly disks: "slow" | "prompt";
-  /** Crashes altogether; null: any number. */
+  /** The maximum total number of crashes, or null for no limit. */
   readonly crashes: number | null;
-  /** What resources may answer. */
+  /** The votes that resources may cast. */
   readonly votes: readonly ModelVote[];
-  /** Keep the graph of states, for the questions of `progress.ts`. */
+  /** Whether to record the state graph, which the liveness checks in `progress.ts` need. */
   readonly graph: boolean;
 }

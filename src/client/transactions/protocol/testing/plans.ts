@@ -1,4 +1,4 @@
-/** The exhaustive runs, small ones first. */
+/** The plans of the exhaustive runs, smallest first. */
 import type { Plan } from "./plan.ts";
 import { twoPhaseModel } from "./two-phase-model.ts";
 
@@ -9,7 +9,7 @@ const reliable = { network: "reliable" } as const;
 const slow = { disks: "slow" } as const;
 const prompt = { disks: "prompt" } as const;
 
-/** 2PC may be used on any network. */
+/** Plans for the unit tests. Most use a lossy network, because 2PC must be safe on any network. */
 export const twoPhasePlans: readonly Plan[] = [
   { ...twoPhase, ...lossy, ...slow, name: "2PC, one participant, slow disks", participants: 1, crashes: null },
   {
@@ -58,7 +58,11 @@ export const twoPhasePlans: readonly Plan[] = [
   },
 ];
 
-/** Minutes and gigabytes: `QUORATE_EXHAUSTIVE=all node --test src/client/transactions/protocol/exhaustive.test.ts`. */
+/**
+ * Plans that need minutes and gigabytes of memory. To run them:
+ *
+ *     QUORATE_EXHAUSTIVE=all node --test src/client/transactions/protocol/exhaustive.test.ts
+ */
 export const longPlans: readonly Plan[] = [
   {
     ...twoPhase,

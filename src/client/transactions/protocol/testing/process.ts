@@ -1,6 +1,7 @@
 /**
- * A process around a machine, as plain data: the machine's state, its disk, the writes that are under way with what waits
- * behind each, and its history. Both simulators run these; only they say when anything happens.
+ * A simulated process that hosts a state machine. It is plain data: the machine's state, its disk, the pending writes
+ * with the effects that wait for each, and its history. The exhaustive and randomized simulators both use it, and
+ * control all scheduling.
  */
 import type { Effect, ProcessId } from "../machine.ts";
 import { bitOf, emptyHistory, type History, withOutcome, withVote } from "./history.ts";
@@ -19,12 +20,12 @@ type ModelEffect = Effect<ModelMessage, ModelRecord>;
 export interface PendingWrite {
   readonly record: ModelRecord;
   readonly forced: boolean;
-  /** Carried out once this record, and those before it, are durable. */
+  /** Effects to perform once this record and all earlier ones are durable. */
   readonly deferred: readonly ModelEffect[];
 }
 
 export interface Process {
-  /** Null: it is down. */
+  /** Null while the process is down. */
   readonly state: ModelState | null;
   readonly disk: unknown;
   readonly pending: readonly PendingWrite[];
@@ -37,22 +38,22 @@ export interface Envelope {
   readonly message: ModelMessage;
 }
 
-/** What came of a step, besides the process itself. */
+/** The result of a step: the new process state, the messages sent and any violation. */
 export interface Reaction {
   readonly process: Process;
   readonly sent: readonly Envelope[];
-  /** A property that the step alone violates: its name, and what happened. */
+  /** The name and description of a property that this step violates, or null. */
   readonly fault: readonly [property: string, what: string] | null;
 }
 
-/** One process of a run: what stays the same in all its steps. */
+/** The parts of a process that stay constant during a run. */
 export interface Host {
   readonly id: ProcessId;
   readonly model: Model;
   readonly machine: ModelMachine;
 }
 
-/** Before its first start. */
+/** Returns a process that has never been started. */
 export function newProcess({ machine }: Host): Process {
   return { state: null, disk: machine.blank, pending: [], history: emptyHistory };
 }
@@ -62,7 +63,7 @@ export function startProcess(host: Host, process: Process, now: number): Reactio
   return performEffects(host, { ...process, state }, effects);
 }
 
-/** @throws Error if it is down */
+/** Passes an event to the machine and performs its effects. @throws Error if the process is down */
 export function applyEvent(host: Host, process: Process, event: ModelEvent, now: number): Reaction {
   if (process.state === null) throw new Error(`${host.id} is down`);
   const { state, effects } = host.machine.step(process.state, event, now);
@@ -77,7 +78,7 @@ function recordEvent(history: History, event: ModelEvent): History {
   return event.type === "answered" ? withVote(history, event.epoch, event.vote) : history;
 }
 
-/** The oldest write is durable. */
+/** Makes the oldest pending write durable, and performs the effects that waited for it. */
 export function syncOldestWrite(host: Host, process: Process): Reaction {
   const [oldest, ...pending] = process.pending;
   if (oldest === undefined) throw new Error(`${host.id} has nothing to sync`);
@@ -85,7 +86,7 @@ export function syncOldestWrite(host: Host, process: Process): Reaction {
   return performEffects(host, { ...process, disk, pending }, oldest.deferred);
 }
 
-/** What is not durable is gone. @param during the epoch under way, which goes on without this process */
+/** Crashes the process, discarding everything that is not durable. @param during the epoch in progress at the crash */
 export function crashProcess(process: Process, during: number): Process {
   const { disk, history } = process;
   return { state: null, disk, pending: [], history: { ...history, down: history.down | bitOf(during) } };
@@ -104,7 +105,7 @@ function performEffects(host: Host, before: Process, effects: readonly ModelEffe
     const barrier = pending.findLastIndex(({ forced }) => forced);
     const barrierWrite = pending[barrier];
     if (barrierWrite !== undefined) {
-      // What waits already need not wait twice.
+      // Do not queue an effect that is already waiting for this write.
       if (barrierWrite.deferred.some((waiting) => isSame(waiting, effect))) continue;
       process = {
         ...process,
@@ -131,7 +132,7 @@ function isSame(a: ModelEffect, b: ModelEffect): boolean {
   return JSON.stringify(a) === JSON.stringify(b);
 }
 
-/** `vote(epoch 1, vote yes)` */
+/** Formats a message, such as `vote(epoch 1, vote yes)`. */
 export function describe(message: ModelMessage): string {
   const parts = Object.entries(message).filter(([key]) => key !== "type");
   return `${message.type}(${parts.map(([key, value]) => `${key} ${String(value)}`).join(", ")})`;

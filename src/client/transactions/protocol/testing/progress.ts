@@ -1,25 +1,28 @@
-/** Questions about what can still happen, asked of the graph of all states: who is blocked, and what never ends. */
+/** Liveness checks on the state graph, which find blocked states and states that cannot terminate. */
 import type { Explorer } from "./explorer.ts";
 import type { Facts } from "./moves.ts";
 import { StepKind } from "./world.ts";
 
 /**
- * States in which a participant that is up is in doubt, and stays so whatever is said and however long it waits, unless
- * somebody comes back.
+ * Returns the states in which a running participant is in doubt and stays in doubt, regardless of messages and
+ * timeouts, until a crashed process restarts.
  */
 export function blockedStates(explorer: Explorer): number[] {
   const isUnblocked = (all: readonly Facts[]): boolean => all.every(({ isUp, inDoubt }) => !isUp || !inDoubt);
   return cannotReach(explorer, (state) => isUnblocked(factsOf(explorer, state)), [StepKind.progress]);
 }
 
-/** States that come to no end even if all that are down come back, and nothing fails any more. */
+/** Returns the states that cannot terminate even if all crashed processes restart and no more faults occur. */
 export function nonTerminatingStates(explorer: Explorer): number[] {
   const hasEnded = (state: number): boolean =>
     explorer.world.isFinal(explorer.wordsOf(state)) || factsOf(explorer, state).every(({ isIdle }) => isIdle);
   return cannotReach(explorer, hasEnded, [StepKind.progress, StepKind.recovery]);
 }
 
-/** `c down (committed) | p1 prepared | p2 down (nothing)`: of who is down, what its log says. */
+/**
+ * Describes a state, such as `c down (committed) | p1 prepared | p2 down (nothing)`. Parentheses summarize a crashed
+ * process's log.
+ */
 export function describeState(explorer: Explorer, state: number): string {
   const { moves } = explorer.world;
   const words = explorer.wordsOf(state);
@@ -30,14 +33,14 @@ function factsOf(explorer: Explorer, state: number): Facts[] {
   return explorer.world.factsOf(explorer.wordsOf(state));
 }
 
-/** States from which no way of these kinds of steps leads to one that is wanted. */
+/** Returns the states from which no target state is reachable using only the given kinds of steps. */
 function cannotReach(
   { size, edges }: Explorer,
   isTarget: (state: number) => boolean,
   kinds: readonly StepKind[],
 ): number[] {
   const isUsable = (edge: number): boolean => kinds.includes(edges.at(edge + 2) as StepKind);
-  // The edges into each state, one behind the other.
+  // Build the reverse graph in compressed sparse row form: the incoming edges of each state are contiguous.
   const starts = new Int32Array(size + 1);
   for (let edge = 0; edge < edges.length; edge += 3) if (isUsable(edge)) increment(starts, edges.at(edge + 1) + 1);
   for (let state = 0; state < size; state++)

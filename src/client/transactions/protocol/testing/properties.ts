@@ -1,19 +1,20 @@
-/** What must hold in every state of a run, whatever happened: of the histories of its processes. */
+/** Safety properties that must hold in every state of a run. They are checked on the histories of the processes. */
 import type { ProcessId } from "../machine.ts";
 import { bitOf, type History, latestOf } from "./history.ts";
 
 export interface Observation {
   readonly id: ProcessId;
   readonly history: History;
-  /** It is up, and nothing is under way here. */
+  /** True if the process is up and has no transaction or write in progress. */
   readonly isIdle: boolean;
 }
 
 export type Fault = readonly [property: string, what: string];
 
 /**
- * The first is the coordinator, the others are the participants.
- * @param unharmed nobody refused, nothing failed, no time ran out
+ * Returns the first violated property, or null.
+ * @param all the coordinator, followed by the participants
+ * @param faultFree true if there has been no crash, timeout or no vote
  */
 export function check(all: readonly Observation[], faultFree: boolean): Fault | null {
   let committed = 0;
@@ -34,12 +35,12 @@ export function check(all: readonly Observation[], faultFree: boolean): Fault | 
   );
 }
 
-/** A reader has nothing to abort. */
+/** Returns the aborted epochs, except those with a read-only vote, where there was nothing to abort. */
 function abortedOf({ aborted, readOnly }: History): number {
   return aborted & ~readOnly;
 }
 
-/** A process that has told, or carried out, one outcome never has another. */
+/** A process never reports or applies two different outcomes for the same epoch. */
 function stability(all: readonly Observation[]): Fault | null {
   for (const { id, history } of all) {
     const both = history.committed & abortedOf(history);
@@ -63,7 +64,7 @@ function atomicity(all: readonly Observation[], both: number): Fault | null {
   ];
 }
 
-/** Committed is only what all have agreed to. */
+/** A transaction commits only if every participant voted yes or read-only. */
 function validity(all: readonly Observation[], committed: number): Fault | null {
   for (const { id, history } of all.slice(1)) {
     const against = committed & ~(history.yes | history.readOnly);
@@ -72,7 +73,7 @@ function validity(all: readonly Observation[], committed: number): Fault | null 
   return null;
 }
 
-/** Who has agreed, and believes it is over, has carried out what the others have. */
+/** An idle participant has applied the commit of every committed transaction for which it voted yes. */
 function nothingForgotten(all: readonly Observation[], committed: number): Fault | null {
   for (const { id, history, isIdle } of all.slice(1)) {
     const forgotten = isIdle ? committed & history.yes & ~history.committed : 0;

@@ -1,4 +1,7 @@
-/** What a seed stands for where defects are hunted: the first are the exhaustive runs, the others random lives. */
+/**
+ * Maps seeds to checks for mutation testing. The lowest seeds select the exhaustive runs, and all others a randomized
+ * run.
+ */
 import { Explorer } from "./explorer.ts";
 import { twoPhasePlans } from "./plans.ts";
 import { nonTerminatingStates } from "./progress.ts";
@@ -6,7 +9,7 @@ import { runSwarm } from "./swarm.ts";
 import { quickBounds } from "./three-phase/bounds.ts";
 import { explore } from "./three-phase/explore.ts";
 
-/** The property that does not hold, and how that shows; null: nothing is wrong. */
+/** Returns the violated property with a counterexample, or null if there is no violation. */
 export function runProtocolSeed(seed: number): { readonly property: string; readonly message: string } | null {
   const bounds = quickBounds[seed - 1];
   if (bounds !== undefined) return explore(bounds).violation;

@@ -1,8 +1,9 @@
 /**
- * A random life of a coordinator and its participants from one seed, in virtual time: many transactions, more
- * participants than an exhaustive run can bear. Then the faults end, and all must come to rest.
+ * A seeded random run of a coordinator and its participants in virtual time, with more transactions and participants
+ * than an exhaustive run can handle. After the faults stop, every process must become idle.
  *
- * The network loses, duplicates, delays and partitions. Disk writes take time, and processes crash at any moment.
+ * The network drops, duplicates and delays messages, and can be partitioned. Disk writes take time, and processes can
+ * crash at any moment.
  */
 import { SeededRandom } from "../../../../server/consensus/random.ts";
 import type { ProcessId } from "../machine.ts";
@@ -33,14 +34,14 @@ interface Event {
 interface Actor {
   readonly host: Host;
   process: Process;
-  /** Counts lives: what was scheduled in another one is void. */
+  /** Incremented at each crash, which invalidates the events scheduled before it. */
   incarnation: number;
-  /** A write is under way. */
+  /** True while a disk write is in flight. */
   isWriting: boolean;
   wakesAt: number;
 }
 
-/** A message, there and back, and a write at each end, stay well below `answerMs`. */
+/** A round trip plus one write at each end takes well under `resourceTimeoutMs`. */
 const times: ModelTimes = { resourceTimeoutMs: 100, voteTimeoutMs: 1_000, resendMs: 50 };
 const maxDelayMs = 15;
 const maxWriteMs = 10;
@@ -50,7 +51,7 @@ const transactions = 10;
 const logLines = 60;
 
 export interface SwarmResult {
-  /** Null: nothing is wrong. */
+  /** Null if no property was violated. */
   readonly failure: SwarmFailure | null;
   readonly committed: number;
   readonly aborted: number;
@@ -133,7 +134,9 @@ class SwarmRun {
     this.#now = end;
   }
 
-  /** Ten times a second. */
+  /**
+   * Runs every 100 ms. Starts a transaction if the coordinator is idle, and randomly injects crashes and partitions.
+   */
   #injectLoadAndFaults(): void {
     const random = this.#random;
     const [coordinator] = this.#actors;
@@ -156,7 +159,7 @@ class SwarmRun {
   #crash(): void {
     const actor = this.#actors[this.#random.below(this.#actors.length)] as Actor;
     if (actor.process.state === null) return;
-    // Half of them in the middle of something.
+    // Delay half of the crashes, so that they occur in the middle of a protocol exchange.
     this.#schedule(this.#now + (this.#random.chance(0.5) ? this.#random.between(0, 40) : 0), () => {
       if (actor.process.state === null || this.#areFaultsOver) return;
       this.#trace(`${actor.host.id} crashes`);
@@ -231,7 +234,7 @@ class SwarmRun {
       if (isLossy && random.chance(this.#lossRate)) continue;
       const late = isLossy && random.chance(0.05) ? random.between(0, 3_000) : 0;
       this.#schedule(this.#now + random.between(0.1, maxDelayMs) + late, () => {
-        // Of what a process said last before it crashed, some never left.
+        // If the sender has crashed since, the message may never have left its machine.
         if (sender?.incarnation === incarnation || random.chance(0.5)) this.#deliver(envelope);
       });
     }

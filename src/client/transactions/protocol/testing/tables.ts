@@ -1,7 +1,7 @@
-/** Numbers for values that occur over and over, so that a state of a whole run is a few of them. */
+/** Interns recurring values as numbers, so that a global state is a short array of numbers. */
 import type { Envelope, Process } from "./process.ts";
 
-/** Values by number, numbers by what the value says. */
+/** Assigns a number to each distinct value. Two values are equal if their JSON is equal. */
 export class Interned<Value> {
   readonly values: Value[] = [];
   readonly #numbers = new Map<string, number>();
@@ -23,7 +23,7 @@ export class Interned<Value> {
 export type Processes = Interned<Process>;
 export type Envelopes = Interned<Envelope>;
 
-/** Growable array of 32-bit numbers: the graph of a run has tens of millions of them. */
+/** A growable array of 32-bit integers. The state graph of a run can contain tens of millions of them. */
 export class Int32List {
   #array = new Int32Array(1 << 16);
   length = 0;
@@ -43,8 +43,8 @@ export class Int32List {
 }
 
 /**
- * Time as exhaustive runs know it: none passes, and of a process's timers it only counts which are set. A state is the
- * same whenever it is reached.
+ * The clock of exhaustive runs. Time never advances, and a state records only which timers are set, so it is identical
+ * regardless of when it is reached.
  */
 export const clock = { now: 0, resendDue: 1, limitDue: 2 } as const;
 

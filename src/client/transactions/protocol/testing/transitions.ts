@@ -2,18 +2,18 @@
 
 export interface Transition {
   readonly role: "coordinator" | "participant";
-  /** Where it is; for a crash, where it was. */
+  /** The phase before the event. */
   readonly phase: string;
-  /** `resend`: it is time to say something again. `limit`: patience ends. `crash`: it comes back from one. */
+  /** `resend` is the retransmission timer, `limit` is the timeout, and `crash` is a restart after a crash. */
   readonly on: "resend" | "limit" | "crash";
-  /** After a crash: what the log says. Else empty. */
+  /** For a crash, a summary of the durable log. Otherwise empty. */
   readonly log: string;
   readonly to: string;
-  /** What it says and does then, and why that is right. */
+  /** The action that the process takes, and why it is correct. */
   readonly why: string;
 }
 
-/** As a table in Markdown, with its first line behind `role`. */
+/** Formats the transitions as a Markdown table. */
 export function transitionTable(rows: readonly Transition[]): string {
   const head = ["Role", "State", "Event", "Log", "Next state", "Action"];
   const cells = rows.map(({ role, phase, on, log, to, why }) => [role, phase, on, log, to, why]);

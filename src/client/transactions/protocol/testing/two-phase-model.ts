@@ -1,4 +1,4 @@
-/** Two-phase commit for the simulators. */
+/** The model of two-phase commit that the exhaustive and randomized simulators run. */
 import type { ProcessId } from "../machine.ts";
 import { without } from "../processes.ts";
 import type { TwoPhaseCoordinatorDurable, TwoPhaseCoordinatorState, TwoPhaseMessage } from "../two-phase/contract.ts";
@@ -52,6 +52,6 @@ function canSendReply({ prepared, ended }: TwoPhaseParticipantDurable, message: 
   const { epoch } = message;
   const isOver = ended.epoch > epoch || (ended.epoch === epoch && ended.result === "committed");
   if (message.type === "committed") return isOver;
-  // A promise about an epoch that is over binds nobody.
+  // A yes vote for an epoch that has already ended is not binding, so it needs no prepared record.
   return message.type !== "vote" || message.vote !== "yes" || prepared >= epoch || ended.epoch >= epoch;
 }

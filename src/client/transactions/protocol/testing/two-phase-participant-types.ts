@@ -3,44 +3,50 @@ import type { Epoch, Outcome, ProcessId, Timers } from "../machine.ts";
 import type { TwoPhaseMessage, Vote } from "../two-phase/contract.ts";
 
 export interface TwoPhaseParticipantOptions {
-  /** Whom to ask. */
+  /** The process that receives this participant's votes and inquiries. */
   readonly coordinator: ProcessId;
-  /** A resource that has not answered for this long is taken to refuse. Below the coordinator's `voteTimeoutMs`. */
+  /**
+   * If the resource has not voted within this time, the participant votes no. Less than the coordinator's
+   * `voteTimeoutMs`.
+   */
   readonly resourceTimeoutMs: number;
-  /** In doubt, it asks this often. */
+  /** The interval between inquiries while the participant is in doubt. */
   readonly resendMs: number;
 }
 
 export type TwoPhaseParticipantEvent =
   | { readonly type: "message"; readonly from: ProcessId; readonly message: TwoPhaseMessage }
   /**
-   * The resource's answer to "ask". Yes promises that it can commit whatever happens, a crash included. It may say yes
-   * only while it holds all the work of that epoch: never after a no, nor after a crash that lost some of it.
+   * The resource's response to the "ask" effect. A yes vote guarantees that it can commit, even after a crash. It may
+   * vote yes only while it holds all the work of that epoch, so never after a no vote or a crash that lost some of the
+   * work.
    */
   | { readonly type: "answered"; readonly epoch: Epoch; readonly vote: Vote }
   | { readonly type: "tick" };
 
-/** What a participant's log may say. */
+/** A record in the participant's log. */
 export type TwoPhaseParticipantRecord =
   | { readonly type: "prepared"; readonly epoch: Epoch }
   | { readonly type: "ended"; readonly epoch: Epoch; readonly outcome: Outcome };
 
-/** How the latest epoch that is over here ended here. */
+/** The latest epoch that has ended at this participant, and its result. */
 export interface EndedEpoch {
   readonly epoch: Epoch;
   readonly result: Outcome | "readOnly";
 }
 
 export interface TwoPhaseParticipantDurable {
-  /** In doubt; 0: not. */
+  /** The epoch that is in doubt, or 0 if there is none. */
   readonly prepared: Epoch;
   readonly ended: EndedEpoch;
 }
 
 /**
- * - `idle`: nothing is under way
- * - `voting`: the resource was asked; nothing is promised, so it may still abort on its own
- * - `prepared`: has promised, and is in doubt: only the coordinator knows how it ends
+ * The participant's phase.
+ *
+ * - `idle`: no transaction is in progress
+ * - `voting`: it is waiting for the resource's vote, and may still abort unilaterally
+ * - `prepared`: it has voted yes and is in doubt until the coordinator sends the outcome
  */
 export type TwoPhaseParticipantPhase =
   | { readonly name: "idle" }
@@ -49,6 +55,6 @@ export type TwoPhaseParticipantPhase =
 
 export interface TwoPhaseParticipantState extends Timers {
   readonly phase: TwoPhaseParticipantPhase;
-  /** Epochs up to this one are over here: what is said about them changes nothing any more. */
+  /** All epochs up to this one have ended here, so messages about them do not change the state. */
   readonly ended: EndedEpoch;
 }

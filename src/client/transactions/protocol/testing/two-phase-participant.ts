@@ -5,7 +5,8 @@
  *    idle ──────────▶ voting ─────▶ prepared ── commit, abort ──▶ idle
  *                       └ no, readOnly, limit, abort, crash: idle
  *
- * Until it has said yes it may abort on its own, for any reason. Once it has, it must not: it asks until it is told.
+ * Before it votes yes, the participant may abort unilaterally for any reason. Afterwards it must query the coordinator
+ * until it learns the outcome.
  */
 import { unreachable } from "../../../../errors.ts";
 import { forcedWrite, outcomeEffect, send, unforcedWrite } from "../effects.ts";
@@ -47,7 +48,7 @@ function fold(durable: Durable, record: Record): Durable {
 
 function recover(options: Options, { prepared, ended }: Durable, now: number): StepResult {
   const state: State = { phase: { name: "idle" }, ended, resendAt: null, limitAt: null };
-  // The resource may not have got to know of it before the crash.
+  // The resource may not have applied the commit before the crash, so repeat it.
   const redo: Effects = ended.result === "committed" ? [outcomeEffect(ended.epoch, "committed")] : [];
   if (prepared === 0) return { state, effects: redo };
   return {
@@ -90,12 +91,13 @@ function onPrepare(options: Options, state: State, epoch: Epoch, alone: boolean,
       return startVoting([]);
     case "voting":
       if (epoch <= phase.epoch) return stay(state);
-      // The coordinator has gone on, and this one has promised nothing.
+      // The coordinator has started a later epoch. This participant has not voted yet, so it can abort the earlier one.
       return startVoting([outcomeEffect(phase.epoch, "aborted")]);
     case "prepared":
       if (epoch < phase.epoch) return stay(state);
       if (epoch === phase.epoch) return { state, effects: [sendReply(options, { type: "vote", epoch, vote: "yes" })] };
-      // The coordinator has gone on without this one, which is not to guess how the other transaction ended.
+      // The coordinator has started a later epoch. This participant is prepared, so it must ask for the earlier
+      // outcome.
       return { state, effects: [sendReply(options, { type: "inquire", epoch: phase.epoch })] };
     default:
       return unreachable(phase, "phase");
@@ -110,7 +112,7 @@ function onPrepare(options: Options, state: State, epoch: Epoch, alone: boolean,
   }
 }
 
-/** It is over here: the answer was lost. */
+/** Repeats the reply for an epoch that has already ended, because the first reply may have been lost. */
 function resendReply(options: Options, state: State): StepResult {
   const { epoch, result } = state.ended;
   const reply: TwoPhaseReply =
@@ -155,11 +157,11 @@ function onAbort(state: State, epoch: Epoch): StepResult {
   const { phase, ended } = state;
   if (epoch <= ended.epoch) return stay(state);
   const aborted: EndedEpoch = { epoch, result: "aborted" };
-  // A "prepare" that comes later is refused.
+  // Record the epoch as aborted, so that a late "prepare" is rejected.
   if (phase.name === "idle") return toIdle(aborted, []);
   if (phase.epoch !== epoch) return stay(state);
   if (phase.name === "voting") return toIdle(aborted, [outcomeEffect(epoch, "aborted")]);
-  // Not forced: without the record it is in doubt again, asks, and is told the same.
+  // The write is not forced. If it is lost, the participant restarts in doubt, inquires and receives "abort" again.
   return toIdle(aborted, [
     unforcedWrite({ type: "ended", epoch, outcome: "aborted" }),
     outcomeEffect(epoch, "aborted"),

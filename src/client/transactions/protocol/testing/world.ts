@@ -1,28 +1,28 @@
 /**
- * What can happen next in a state of a whole run.
+ * Generates the successors of a global state.
  *
- * A state is an array of 16-bit numbers: one for each process (its number in `Moves`), the crashes so far, whether
- * anything failed, and a bit for each message under way.
+ * A state is an array of 16-bit words: the interned ID of each process (see `Moves`), the number of crashes so far, a
+ * flag that is set once anything has failed, and one bit for each message in flight.
  */
 import { countOf, latestOf } from "./history.ts";
 import { type Facts, type LocalAction, Moves, type Result } from "./moves.ts";
 import type { Plan } from "./plan.ts";
 import type { Fault } from "./properties.ts";
 
-/** Words for the bits of messages. */
+/** The number of words in the bitmap of in-flight messages. */
 const messageWords = 8;
 const wordBits = 16;
 
-/** What a step from one state to the next is: progress, or something that is done to the processes from outside. */
+/** Distinguishes protocol progress from external events, such as a new transaction or a crash. */
 export const StepKind = { progress: 0, begin: 1, crash: 2, recovery: 3, loss: 4 } as const;
 export type StepKind = (typeof StepKind)[keyof typeof StepKind];
 
 export interface Successor {
   readonly words: readonly number[];
   readonly kind: StepKind;
-  /** What happened, as one line. Only computed when it is asked for. */
+  /** Describes the step in one line. It is a function so that the text is built only when needed. */
   readonly describeStep: () => string;
-  /** What the step itself has violated. */
+  /** The property that the step itself violates, or null. */
   readonly fault: Fault | null;
 }
 
@@ -39,7 +39,7 @@ export class World {
     this.#count = this.moves.ids.length;
   }
 
-  /** All processes have just been started for the first time. */
+  /** Returns the state in which every process has just started for the first time. */
   initial(): number[] {
     const words = Array.from({ length: this.#count + 2 + messageWords }, () => 0);
     for (const [at, process] of this.moves.initialProcesses().entries())
@@ -51,12 +51,15 @@ export class World {
     return this.moves.ids.map((_, at) => this.moves.facts(at, words[at] as number));
   }
 
-  /** Nobody refused, nothing failed, no time ran out. */
+  /** Returns true if there has been no crash, timeout or no vote. */
   isFaultFree(words: readonly number[]): boolean {
     return words[this.#faultFlagIndex] === 0;
   }
 
-  /** Everybody is up and has concluded all there was, durably: on a reliable network nothing can change that. */
+  /**
+   * Returns true if every process is up and has durably finished every transaction. Such a state is final only on a
+   * reliable network, so the result is always false on a lossy one.
+   */
   isFinal(words: readonly number[]): boolean {
     if (this.plan.network === "lossy") return false;
     return this.moves.ids.every((_, at) => {
@@ -67,7 +70,7 @@ export class World {
     });
   }
 
-  /** All that can happen next, in a fixed order. */
+  /** Visits every successor of a state, in a fixed order. */
   forEach(words: readonly number[], visit: Visit): void {
     const { moves } = this;
     const all = this.factsOf(words);
@@ -95,7 +98,10 @@ export class World {
     this.#step(visit, next, at, result, kind, () => describeAction(moves.ids[at] as string, action));
   }
 
-  /** Timers end when the network of the plan lets them. */
+  /**
+   * Returns true if the action is enabled. On a reliable network, timers cannot expire while a relevant message is in
+   * flight.
+   */
   #isEnabled(words: readonly number[], all: readonly Facts[], at: number, action: LocalAction): boolean {
     if (this.plan.network === "lossy" || (action.type !== "limit" && action.type !== "resend")) return true;
     if (action.type === "resend") return !this.#hasMessageInFlight(words, (from, to) => from === at || to === at);
@@ -166,7 +172,10 @@ export class World {
     });
   }
 
-  /** A process has become another, and has said something; or power fails in the middle of it. */
+  /**
+   * Visits the state after a process's step. If the step has a forced write, also visits a crash before that write is
+   * durable.
+   */
   #step(
     visit: Visit,
     words: readonly number[],

@@ -62,7 +62,7 @@ export function nextRecord(record: ThreePhaseRecord | null, request: RecordReque
 }
 
 function firstRecord(request: RecordRequest): ThreePhaseRecord | null {
-  // The coordinator's slowest pre-commit can arrive after its deletion, and should leave nothing behind.
+  // The coordinator's pre-commit can arrive after the record was deleted, and must not recreate it.
   if (request.type === "decide" || (request.type === "attempt" && request.round === FIRST_ROUND)) return null;
   const state = request.type === "create" ? "prepared" : "fenced";
   return { ...request.header, state, lastElected: FIRST_ROUND, electedBy: null, lastAttempt: 0 };

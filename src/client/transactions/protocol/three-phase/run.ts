@@ -18,7 +18,7 @@ import {
   type ThreePhaseRecord,
 } from "./record.ts";
 
-/** What a participant is asked to do. */
+/** An operation that a run requests from a participant. */
 export type Operation =
   | RecordRequest
   | { readonly type: "prepare" }
@@ -161,7 +161,7 @@ function hasQuorum({ participants, pending }: Run): boolean {
 
 /**
  * Recovery may have decided from records that late requests recreated after their deletion, so it first looks for a
- * prepared branch. The coordinator need not: no other process deletes records while it runs.
+ * prepared branch. The coordinator skips this check, because no other process deletes records while it runs.
  */
 function finish(run: Run, outcome: Outcome): Run {
   const decided = { ...run, proposal: outcome };
@@ -169,7 +169,7 @@ function finish(run: Run, outcome: Outcome): Run {
   return enter({ ...decided, outcome }, "finishing", { type: "finish", outcome });
 }
 
-/** A branch that is still prepared after the decision confirms it. */
+/** Applies the decision to a prepared branch. A branch that is still prepared confirms that the decision is valid. */
 function onPreparedBranch(run: Run, to: string): Run {
   const outcome = run.proposal;
   const decisions = run.outcome === null ? toAll(run, { type: "decide", outcome }) : [];

@@ -1,66 +1,69 @@
 /**
- * Two-phase commit with presumed abort: what the two sides say to each other, remember, and hear.
+ * The messages, log records and coordinator state of two-phase commit with presumed abort.
  *
- * Source: Mohan, Lindsay, Obermarck, *Transaction Management in the R\* Distributed Database Management System*, ACM TODS
- * 11(4), 1986: presumed abort, votes of readers, and who may forget what when. Epochs: Kafka's KIP-890.
+ * Source: Mohan, Lindsay, Obermarck, *Transaction Management in the R\* Distributed Database Management System*, ACM
+ * TODS 11(4), 1986, for presumed abort, read-only votes and the rules for forgetting a transaction. Epochs follow
+ * Kafka's KIP-890.
  */
 import type { Epoch, ProcessId, Timers } from "../machine.ts";
 
-/** `readOnly`: it changed nothing, does not care how this ends, and takes no further part. */
+/** A participant that votes `readOnly` has changed nothing, and takes no further part in the protocol. */
 export type Vote = "yes" | "no" | "readOnly";
 
-/** To participants. */
+/** A message from the coordinator to a participant. */
 export type TwoPhaseRequest =
-  /** Can you promise to commit? `alone`: you are the only participant, so commit at once if you can. */
+  /** Requests a vote. If `alone` is set, the recipient is the only participant and commits immediately if it can. */
   | { readonly type: "prepare"; readonly epoch: Epoch; readonly alone: boolean }
   | { readonly type: "commit"; readonly epoch: Epoch }
   | { readonly type: "abort"; readonly epoch: Epoch };
 
-/** To the coordinator. */
+/** A message from a participant to the coordinator. */
 export type TwoPhaseReply =
   | { readonly type: "vote"; readonly epoch: Epoch; readonly vote: Vote }
-  /** It is committed here, durably: nobody will be asked about it any more. */
+  /** Acknowledges that the participant has durably committed, and will not inquire about this epoch again. */
   | { readonly type: "committed"; readonly epoch: Epoch }
-  /** I have promised; how did it end? */
+  /** Sent by a prepared participant to request the outcome. */
   | { readonly type: "inquire"; readonly epoch: Epoch };
 
 export type TwoPhaseMessage = TwoPhaseRequest | TwoPhaseReply;
 
 export interface TwoPhaseCoordinatorOptions {
-  /** Who has not voted after this time is taken to refuse. */
+  /** A participant that has not voted within this time is treated as voting no. */
   readonly voteTimeoutMs: number;
-  /** Questions and decisions without an answer are repeated this often. */
+  /** The interval at which unacknowledged "prepare" and "commit" messages are retransmitted. */
   readonly resendMs: number;
-  /** So many epochs are reserved with one forced write. From 1. */
+  /** The number of epochs that one forced write reserves. At least 1. */
   readonly epochBlock: number;
 }
 
 export type TwoPhaseCoordinatorEvent =
-  /** All work is done: agree on it. Only in phase "idle". */
+  /** Starts the commit protocol once the transaction's work is complete. Valid only in the "idle" phase. */
   | { readonly type: "begin"; readonly participants: readonly ProcessId[] }
   | { readonly type: "message"; readonly from: ProcessId; readonly message: TwoPhaseMessage }
   | { readonly type: "tick" };
 
-/** What the coordinator's log may say. That a transaction was aborted is never written: it is presumed. */
+/** A record in the coordinator's log. Aborts are never logged, because they are presumed. */
 export type TwoPhaseCoordinatorRecord =
   /** Epochs up to this one may have been used. */
   | { readonly type: "reserved"; readonly epoch: Epoch }
-  /** The decision to commit: with it, and not before, the transaction is committed. */
+  /** The commit decision. The transaction is committed at the moment this record becomes durable. */
   | { readonly type: "committed"; readonly epoch: Epoch; readonly participants: readonly ProcessId[] }
-  /** All have it: the decision may be forgotten. */
+  /** Every participant has acknowledged the commit, so the decision may be forgotten. */
   | { readonly type: "ended"; readonly epoch: Epoch };
 
 export interface TwoPhaseCoordinatorDurable {
   readonly reserved: Epoch;
-  /** Committed, and not everybody is known to have it. */
+  /** The commit decision that may not have reached every participant yet, or null. */
   readonly decision: { readonly epoch: Epoch; readonly participants: readonly ProcessId[] } | null;
 }
 
 /**
- * - `idle`: nothing is under way, as far as it remembers
- * - `preparing`: waits for votes
- * - `delegated`: there is one participant, which decides; waits to hear how
- * - `committing`: has decided to commit; waits until everybody has it
+ * The coordinator's phase.
+ *
+ * - `idle`: it knows of no transaction in progress
+ * - `preparing`: it is waiting for votes
+ * - `delegated`: the only participant decides (one-phase commit), and the coordinator is waiting for the outcome
+ * - `committing`: it has decided to commit, and is waiting for all acknowledgements
  */
 export type TwoPhaseCoordinatorPhase =
   | { readonly name: "idle" }

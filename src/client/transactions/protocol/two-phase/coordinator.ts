@@ -1,15 +1,15 @@
 /**
  * The coordinator of two-phase commit with presumed abort, for one slot.
  *
- *                     all have voted,             everybody
- *          begin      one yes at least            has it
- *   idle ─────────▶ preparing ──────────▶ committing ─────────▶ idle
- *     │                 │ no, limit, crash: idle (aborted)
- *     │                 └ only readers: idle (committed)
- *     └─ begin with one ─▶ delegated ── it says how ──▶ idle
+ *                        all voted, at            all have
+ *            begin       least one yes            acknowledged
+ *     idle ─────────▶ preparing ──────────▶ committing ─────────▶ idle
+ *       │                 │ no vote, timeout, crash: idle (aborted)
+ *       │                 └ all read-only: idle (committed)
+ *       └─ begin with one participant ─▶ delegated ── outcome received ──▶ idle
  *
- * It may forget what it aborted, since whoever asks about something it does not know is told "abort". It must not forget
- * what it committed until everybody has it.
+ * The coordinator may forget an aborted transaction, because it replies "abort" to an inquiry about a transaction that
+ * it does not remember. It must remember a committed transaction until every participant has acknowledged the commit.
  */
 import { assert, unreachable } from "../../../../errors.ts";
 import { forcedWrite, outcomeEffect, send, sendAll, unforcedWrite } from "../effects.ts";
@@ -62,7 +62,7 @@ function fold(durable: Durable, record: Record): Durable {
 }
 
 function recover({ resendMs }: Options, { reserved, decision }: Durable, now: number): StepResult {
-  // Whatever was under way without a decision is aborted by being forgotten. Its epoch is not used again.
+  // A transaction that had no logged decision is presumed aborted. Its epoch is not reused.
   const state: State = { phase: { name: "idle" }, used: reserved, reserved, resendAt: null, limitAt: null };
   if (decision === null) return stay(state);
   const { epoch, participants } = decision;
@@ -102,7 +102,7 @@ function begin(options: Options, state: State, participantIds: readonly ProcessI
       used: epoch,
       reserved,
       resendAt: now + options.resendMs,
-      // Who decides alone may have committed: no time after which this one may say otherwise.
+      // A sole participant may already have committed, so the coordinator must never abort on a timeout.
       limitAt: alone ? null : now + options.voteTimeoutMs,
     },
     effects: [
@@ -128,13 +128,13 @@ function onMessage(options: Options, state: State, from: ProcessId, message: Mes
 function onVote(options: Options, state: State, from: ProcessId, epoch: Epoch, vote: Vote, now: number): StepResult {
   const { phase } = state;
   if (phase.name === "delegated" && phase.epoch === epoch && phase.participant === from) {
-    // It can't have said yes: alone it either commits or does not. A reader has nothing to commit.
+    // A sole participant never votes yes: it either commits or aborts. A read-only vote counts as committed.
     return vote === "yes"
       ? stay(state)
       : toIdle(state, [outcomeEffect(epoch, vote === "no" ? "aborted" : "committed")]);
   }
   const isAwaited = phase.name === "preparing" && phase.epoch === epoch && phase.participants.includes(from);
-  // A promise that came too late: that participant waits to hear how it ended.
+  // A late yes vote means that the participant is waiting for the outcome, so treat it as an inquiry.
   if (!isAwaited) return vote === "yes" ? onInquire(state, from, epoch) : stay(state);
   if (phase.yes.includes(from) || phase.readOnly.includes(from)) return stay(state);
   if (vote === "no") return abort(state, { ...phase, participants: without(phase.participants, [from]) });
@@ -143,7 +143,7 @@ function onVote(options: Options, state: State, from: ProcessId, epoch: Epoch, v
   return decide(options, state, voted, now);
 }
 
-/** Nobody refused. */
+/** Commits after every participant has voted yes or read-only. */
 function decide({ resendMs }: Options, state: State, { epoch, yes }: Preparing, now: number): StepResult {
   const committed = outcomeEffect(epoch, "committed");
   if (yes.length === 0) return toIdle(state, [committed]);
@@ -157,7 +157,9 @@ function decide({ resendMs }: Options, state: State, { epoch, yes }: Preparing, 
   };
 }
 
-/** Nothing is written, and no answer awaited: who does not hear of it will ask. */
+/**
+ * Aborts without logging or waiting for acknowledgements. A prepared participant that misses the message will inquire.
+ */
 function abort(state: State, { epoch, participants, readOnly }: Preparing): StepResult {
   const recipients = without(participants, readOnly);
   return toIdle(state, [outcomeEffect(epoch, "aborted"), ...sendAll<Message>(recipients, { type: "abort", epoch })]);

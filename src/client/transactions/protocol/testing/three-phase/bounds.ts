@@ -4,7 +4,9 @@ import type { Vote } from "../../two-phase/contract.ts";
 /** Limits the processes and rounds. Crashes, partitions, losses, delays and duplicates are never limited. */
 export interface Bounds {
   readonly participants: number;
-  /** The runs besides the coordinator's. An `uninformed` one starts without the participants' names. */
+  /**
+   * The recovery runs in addition to the coordinator's run. An `uninformed` run starts without the participants' names.
+   */
   readonly recoveries: readonly ("recovery" | "uninformed" | "cleanup" | "uninformed cleanup")[];
   readonly lastRound: number;
   readonly votes: readonly Vote[];
@@ -16,14 +18,14 @@ export interface Bounds {
 const lifecycle = { from: "voting", to: "deletion", votes: ["yes", "no", "readOnly"] } as const;
 const decision = { from: "pre-commit", to: "decision", votes: ["yes"] } as const;
 
-/** Part of the quick suite, and sufficient for every planted defect. */
+/** Bounds for the quick suite. They are sufficient to detect every mutant of three-phase commit. */
 export const quickBounds: readonly Bounds[] = [
   { ...decision, participants: 3, recoveries: ["recovery", "recovery"], lastRound: 3 },
   { ...lifecycle, participants: 2, recoveries: ["recovery"], lastRound: 2 },
   { ...lifecycle, participants: 2, recoveries: ["cleanup"], lastRound: 2 },
 ];
 
-/** Part of the soak suite. */
+/** Bounds for the soak suite. */
 export const soakBounds: readonly Bounds[] = [
   { ...lifecycle, participants: 2, recoveries: ["uninformed"], lastRound: 4 },
   { ...lifecycle, participants: 2, recoveries: ["uninformed cleanup"], lastRound: 3 },
@@ -34,7 +36,7 @@ export const soakBounds: readonly Bounds[] = [
   { ...decision, to: "deletion", participants: 3, recoveries: ["cleanup"], lastRound: 2 },
 ];
 
-/** A test name. */
+/** Formats the bounds for use in a test title. */
 export function describeBounds({ from, to, participants, recoveries, lastRound }: Bounds): string {
   return `${from} to ${to}, ${participants} participants, coordinator + ${recoveries.join(" + ")}, ${lastRound} rounds`;
 }

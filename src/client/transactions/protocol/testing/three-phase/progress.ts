@@ -1,4 +1,6 @@
-/** The liveness properties of three-phase commit: what a process achieves alone, in each partition. */
+/**
+ * The liveness properties of three-phase commit, checked by running a single process alone in each network partition.
+ */
 import { recordedOutcome } from "../../three-phase/record.ts";
 import { abandon, type Run, receive, recover, retry } from "../../three-phase/run.ts";
 import { participantIds } from "../model.ts";
@@ -8,7 +10,7 @@ import { execute, type Site } from "./site.ts";
 /** The participants that a process can reach, by name. */
 type Partition = ReadonlyMap<string, Site>;
 
-/** A run that needs more steps without competition is in a livelock. */
+/** A run that needs more steps than this without any contention is considered livelocked. */
 const MAX_STEPS = 200;
 
 /** Checks new recoveries, as if all other processes had crashed in this state. */

@@ -33,7 +33,7 @@ export interface State {
 
 type Visit = (next: State, describe: () => string) => void;
 
-/** A run, split into what concerns each participant and what concerns none. */
+/** A run's state, split into a part for each participant and a common part. */
 interface RunView {
   readonly common: number;
   /** For each participant, a bit for each pending operation. */
