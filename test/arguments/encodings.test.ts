@@ -1,4 +1,4 @@
-/** A value that an encoding cannot carry arrives intact or is rejected. */
+/** A value that an encoding cannot represent must either arrive intact or be rejected. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -70,7 +70,7 @@ test("lone surrogates in headers and metadata arrive intact", async () => {
   assert.deepEqual((await world.runUntil(q.services.instances("a")))[0]?.metadata, { a: LONE });
 });
 
-test("what JSON cannot represent is rejected before anything is written", async () => {
+test("values that JSON cannot represent are rejected before anything is written", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const calls: readonly ((value: unknown) => Promise<unknown>)[] = [
@@ -91,7 +91,7 @@ test("what JSON cannot represent is rejected before anything is written", async 
   await assertInvalid(() => json().encode({ items: [{ price: Number.NaN }] }), "NaN at .items[0].price");
 });
 
-test("HTTP participants reject a request body that JSON would empty, but no response", async () => {
+test("HTTP participants reject a request body whose data JSON would drop, but accept such a response", async () => {
   const secret = "0123456789abcdef";
   const stock = storeParticipant("stock", addClient(new MemoryWorld()).q.kv);
   const handler = participantHandler(stock, {
@@ -121,7 +121,7 @@ test("JSON values, toJSON, undefined properties and class instances are written 
   });
 });
 
-test("a stored number that would be rounded is not read", () => {
+test("reading a stored number fails if it would be rounded", () => {
   for (const text of ['{"id":9007199254740993}', "-9007199254740993", "[1e999]"])
     assert.throws(() => decode(text), { code: "NOT_JSON", message: /would be read as/ });
   assert.deepEqual(decode('[9007199254740992, "id 9007199254740993"]'), [2 ** 53, "id 9007199254740993"]);

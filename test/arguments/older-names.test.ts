@@ -14,7 +14,7 @@ function setUp(): { world: MemoryWorld; q: api.Quorate } {
   return { world, q: addClient(world).q };
 }
 
-/** The new name, the older name, and both with equal values. */
+/** Returns three options objects: one with the new name, one with the older name, and one with both. */
 function spellings(name: string, older: string, value: number): object[] {
   return [{ [name]: value }, { [older]: value }, { [name]: value, [older]: value }];
 }
@@ -99,7 +99,7 @@ test("errors use the caller's name, and lists of options use the new name", asyn
   }
   await assertInvalid(() => q.queue("a", untyped({ partition: 2 })), "use partitions");
   await assertInvalid(() => q.queue("a", untyped({ lane: 2 })), "use lanes");
-  // A near miss is only a warning if the option is set, under either name.
+  // A likely misspelling causes only a warning if the intended option is also set, under either name.
   q.tasks.type("a", untyped({ retry: { maxDelay: 1, mostMs: 1 } }));
   assert.equal(warnings.length, 1);
   assert.match(warnings[0] ?? "", /"retry.maxDelay" is ignored; the options are baseMs, factor, maxMs$/);

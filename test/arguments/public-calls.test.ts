@@ -1,4 +1,7 @@
-/** Public calls reject wrong types, wrong ranges and near misses, and warn once about other unknown options. */
+/**
+ * Public calls reject wrong types, out-of-range values and misspelled options, and warn once about other unknown
+ * options.
+ */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -97,7 +100,7 @@ const CALLS_WITH_TIMEOUT: readonly Call[] = [
   (o) => caller.pick(o),
 ];
 
-/** Each call with options that take no free text. A dot leads into nested options. */
+/** Each call, paired with those of its options that do not take free text. Nested options use dotted paths. */
 const CALLS: readonly (readonly [Call, string])[] = [
   ...CALLS_WITH_TIMEOUT.map((call) => [call, "timeoutMs signal"] as const),
   [(o) => q.kv.get("k", o), "timeoutMs revision consistency"],
@@ -212,7 +215,7 @@ for (const [call, names] of CALLS) {
       await assertInvalid(() => run(path, Number.NaN), `${name} is NaN: give`);
       await assertInvalid(() => run(path, -1.5), `${name} is -1.5: give`);
       const last = path.at(-1) ?? "";
-      // A near miss only counts if the right option is missing.
+      // A misspelled option is rejected only if the correct option is missing.
       const misspelled = { [last]: undefined, [last.replace(/[A-Z]/g, "_$&").toUpperCase()]: 1 };
       await assertInvalid(() => run(path.slice(0, -1), misspelled), name);
     }
@@ -276,7 +279,7 @@ for (const [call, text] of MISTAKES) {
   test(String(call), () => assertInvalid(() => world.runUntil(Promise.resolve(call())), text));
 }
 
-test("another unknown option gets one warning, however often and through however many calls it passes", async (t) => {
+test("any other unknown option causes one warning, even if it is used repeatedly or passed through several calls", async (t) => {
   const warnings = captureWarnings(t);
   for (let round = 0; round < 3; round++) await world.runUntil(q.lock("free").run(noop, untyped({ traceId: round })));
   assert.deepEqual(warnings, ['lock.run: unknown option "traceId" is ignored; the options are signal, timeoutMs']);
@@ -300,13 +303,13 @@ test("undefined, null, Infinity, listed schedules and handler contexts are accep
   assert.deepEqual(warnings, []);
 });
 
-test("a lock that is passed as options ends the wait when it is released", async () => {
+test("a lock passed as the options argument cancels the wait when it is released", async () => {
   const outer = await world.runUntil(q.lock("outer").acquire());
   const waiting = assert.rejects(q.lock("held").acquire(outer), { code: "RELEASED" });
   await world.runUntil(Promise.all([outer.release(), waiting]));
 });
 
-test("the methods of a TCC service keep their this", async (t) => {
+test("the methods of a TCC service are called with the service as this", async (t) => {
   const warnings = captureWarnings(t);
   class Stock {
     confirmed = 0;

@@ -49,7 +49,7 @@ test("an instance with no fields set is stored, unless it may have private state
   }
 });
 
-test("an entry is a condition on its revision", async () => {
+test("an entry can be passed as a condition on its revision", async () => {
   await world.runUntil(q.kv.put("k", "v"));
   const entry = await world.runUntil(q.kv.get("k"));
   assert.ok(entry);

@@ -1,4 +1,4 @@
-/** What a handler or step returns, reports or throws never fails work that was done. */
+/** Completed work never fails because of a value that its handler or step returns, reports or throws. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -16,7 +16,7 @@ circular.children.push({ parent: circular, id: 2 });
 const deep = Array.from({ length: 100_000 }).reduce<unknown>((inner) => [inner], null);
 const shallow = Array.from({ length: 100 }).reduce<unknown>((inner) => [inner], null);
 
-/** Each value, and what is stored of it. */
+/** Pairs of a value and the form in which it is stored. */
 const LOSSY: readonly (readonly [given: unknown, stored: unknown])[] = [
   [{ mean: Number.NaN }, { mean: null }],
   [Buffer.of(1), { type: "Buffer", data: [1] }],
@@ -37,7 +37,7 @@ const LOSSY: readonly (readonly [given: unknown, stored: unknown])[] = [
 ];
 const LARGE = { id: 7, rows: "é".repeat(900_000) };
 
-test("a task stores what JSON gives of its result, checkpoint and progress, with one warning each", async (t) => {
+test("a task stores the lossy JSON form of its result, checkpoint and progress, with one warning each", async (t) => {
   const warnings = captureWarnings(t);
   const world = new MemoryWorld();
   const states: unknown[] = [];
@@ -64,7 +64,7 @@ test("a task stores what JSON gives of its result, checkpoint and progress, with
   );
 });
 
-test("saga steps, TCC services and barriers store what JSON gives, and nothing is undone", async (t) => {
+test("saga steps, TCC services and barriers store the lossy JSON form of a result, and nothing is rolled back", async (t) => {
   const warnings = captureWarnings(t);
   const world = new MemoryWorld();
   const { q } = addClient(world);
@@ -82,7 +82,7 @@ test("saga steps, TCC services and barriers store what JSON gives, and nothing i
   assert.equal(warnings.filter((text) => text.startsWith("saga/lossy: the output of step a ")).length, 2);
 });
 
-test("a task with too large a result is done and commits its effects; too large a checkpoint is skipped", async (t) => {
+test("a task with an oversized result completes and commits its effects; an oversized checkpoint is skipped", async (t) => {
   const warnings = captureWarnings(t);
   const world = new MemoryWorld();
   const { q } = addClient(world);

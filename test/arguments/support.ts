@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 
-/** What a JavaScript program can pass, whatever the types say. */
+/** Bypasses the type checker, to pass any value that a JavaScript caller could. */
 export const untyped = (value: unknown): never => value as never;
 
 /** Collects the warnings that are emitted during a test. */
@@ -11,7 +11,7 @@ export function captureWarnings(t: TestContext): readonly string[] {
   return warnings;
 }
 
-/** The call throws or rejects with `INVALID_ARGUMENT`, and the message contains `text`. */
+/** Asserts that the call throws or rejects with `INVALID_ARGUMENT`, and that the message contains `text`. */
 export async function assertInvalid(call: () => unknown, text: string): Promise<void> {
   await assert.rejects(
     async () => await call(),

@@ -15,7 +15,7 @@ import {
 } from "../../src/index.ts";
 
 const KEYS = ["a", "b", "ключ"];
-/** Neither JSON nor UTF-8. */
+/** Message bodies that are neither valid JSON nor valid UTF-8. */
 const BODIES = Array.from({ length: 10 }, (_, n) => Uint8Array.of(255, n));
 const TOTAL = KEYS.length * BODIES.length;
 const headers = { trace: "é" };

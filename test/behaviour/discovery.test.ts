@@ -1,6 +1,6 @@
 /**
- * Services while the leader is killed: on clusters of each engine, on a real etcd (`QUORATE_TEST_TARGET=etcd`), and on a
- * member in a thread of this process (`embedded`).
+ * Tests service discovery while the leader is killed. Runs on clusters of each engine, on a real etcd
+ * (`QUORATE_TEST_TARGET=etcd`), and on an embedded member (`embedded`).
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -21,7 +21,7 @@ describe("services on a cluster", { skip }, () => {
 
   const client = (index: number): Quorate => fixture.clients[index] as Quorate;
 
-  test("instances come, drain and go, callers follow, and none of it is lost with the leader", async () => {
+  test("watches and callers follow registration, draining, maintenance and release across a leader failure", async () => {
     const instanceWithId = (id: string) => ({ service: "shop", id, address: "127.0.0.1", port: 80 });
     const seen: string[] = [];
     const stopWatching = new AbortController();

@@ -1,6 +1,6 @@
 /**
- * Where the suite's programs run: before a cluster of Quorate or etcd whose leader can be killed, or on a member in a
- * thread of this process (`QUORATE_TEST_TARGET=embedded`), which is all there is.
+ * Sets up the clients of the behaviour suite. They connect either to a Quorate or etcd cluster whose leader can be
+ * killed, or to a single embedded member (`QUORATE_TEST_TARGET=embedded`).
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -16,14 +16,17 @@ import { engineFromEnvironment, serveCommand } from "../support/target.ts";
 
 const CLIENT_COUNT = 4;
 const SESSION_TTL_MS = 10_000;
-/** How long a dead leader is away, or a program stands still. */
+/** How long a killed leader stays down, or how long the clients of an embedded member are paused. */
 const OUTAGE_MS = 1_500;
 /** The directory of the installed package under test, or undefined to test the sources. See use-package.ts. */
 const PACKAGE = process.env["QUORATE_TEST_PACKAGE"];
 
 export interface BehaviourFixture {
   readonly clients: readonly Quorate[];
-  /** While `work` goes on, the worst happens that these surroundings can do to it. */
+  /**
+   * Injects a fault while `work` runs: kills the leader, or pauses the clients of an embedded member. Returns the
+   * result of `work`.
+   */
   withFault<T>(work: Promise<T>): Promise<T>;
   stop(): Promise<void>;
 }
@@ -58,7 +61,7 @@ async function startRemote(): Promise<BehaviourFixture> {
   }
   return {
     clients,
-    /** Ends the leader as a power failure would, and brings it back. */
+    /** Kills the leader with SIGKILL, and restarts it after `OUTAGE_MS`. */
     withFault: async (work) => {
       const leader = await cluster.leader();
       await leader.end("SIGKILL");
@@ -79,7 +82,7 @@ async function startEmbedded(): Promise<BehaviourFixture> {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-behaviour-"));
   const engine = engineFromEnvironment();
   const first = await start({ dataDir, sessionTtlMs: SESSION_TTL_MS, ...(engine === null ? {} : { engine }) });
-  // One member, one store; each program has sessions of its own.
+  // The clients share one member and one store, but each has its own sessions.
   const others = Array.from(
     { length: CLIENT_COUNT - 1 },
     () => new Quorate(first.store, { sessionTtlMs: SESSION_TTL_MS }),
@@ -87,7 +90,7 @@ async function startEmbedded(): Promise<BehaviourFixture> {
   const clients = [first, ...others];
   return {
     clients,
-    /** The programs stand still, and their member does not. */
+    /** Blocks the clients' thread, while the member's thread keeps running. */
     withFault: async (work) => {
       await pause(100);
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, OUTAGE_MS);

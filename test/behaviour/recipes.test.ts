@@ -1,7 +1,7 @@
 /**
- * What a program calls, while the leader is killed. The same suite runs on clusters of each engine, on a real etcd
- * (`QUORATE_TEST_TARGET=etcd`), and on a member in a thread of this process (`embedded`), which cannot be killed alone:
- * there the programs stand still for a while.
+ * Tests the key-value API and the coordination recipes while the leader is killed. Runs on clusters of each engine, on
+ * a real etcd (`QUORATE_TEST_TARGET=etcd`), and on an embedded member (`embedded`). An embedded member cannot be killed
+ * separately, so its clients are paused instead.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -27,7 +27,7 @@ describe("recipes on a cluster", { skip }, () => {
   const whileLeaderDies = <T>(work: Promise<T>): Promise<T> => fixture.withFault(work);
   const client = (index: number): Quorate => clients[index] as Quorate;
 
-  test("keys, pages, conditions and transactions", async () => {
+  test("range and count cover a prefix, and concurrent transactions preserve a total", async () => {
     const { kv } = client(0);
     for (let i = 0; i < 25; i++) await kv.put(`page/${String(i).padStart(2, "0")}`, String(i));
     const seen: string[] = [];
@@ -40,7 +40,7 @@ describe("recipes on a cluster", { skip }, () => {
 
     await kv.put("from", "100");
     await kv.put("to", "0");
-    // All move money at once; none may be lost or made.
+    // All clients transfer money concurrently. The total must not change.
     await Promise.all(
       clients.map((q) =>
         Promise.all(
@@ -60,7 +60,7 @@ describe("recipes on a cluster", { skip }, () => {
     assert.deepEqual([(await kv.get("from"))?.value, (await kv.get("to"))?.value], ["80", "20"]);
   });
 
-  test("a watch tells everything once and in order, while the leader dies", async () => {
+  test("a watch delivers every change once and in order while the leader is killed", async () => {
     const { kv } = client(0);
     const first = await kv.put("seen/start", "");
     const received: string[] = [];
@@ -81,7 +81,7 @@ describe("recipes on a cluster", { skip }, () => {
         try {
           await kv.put(key, "", { timeoutMs: 20_000 });
         } catch (error) {
-          // It may still be applied after the election.
+          // The write may still be applied after the election.
           if (!(error instanceof QuorateError && error.code === "OUTCOME_UNKNOWN")) throw error;
           continue;
         }
@@ -105,7 +105,7 @@ describe("recipes on a cluster", { skip }, () => {
     stop.abort();
   });
 
-  test("a lock has one holder at a time, with growing fences, while the leader dies", async () => {
+  test("a lock has one holder at a time, with increasing fencing tokens, while the leader is killed", async () => {
     let holders = 0;
     const fences: bigint[] = [];
     const holding = Promise.all(
@@ -129,7 +129,7 @@ describe("recipes on a cluster", { skip }, () => {
       assert.ok((fences[i] as bigint) > (fences[i - 1] as bigint), fences.join(" "));
   });
 
-  test("a guarded write is refused when the lock has gone on to another", async () => {
+  test("a guarded write is rejected after the lock has passed to another client", async () => {
     const lock = await client(0).lock("guarded").acquire({ timeoutMs: 10_000 });
     await client(0).guard(lock).put("under-guard", "mine");
     await lock[Symbol.asyncDispose]();
@@ -140,7 +140,7 @@ describe("recipes on a cluster", { skip }, () => {
     assert.equal((await client(1).kv.get("under-guard"))?.value, "mine");
   });
 
-  test("permits are never more than there are", async () => {
+  test("a semaphore never has more holders than permits", async () => {
     let holders = 0;
     let maxHolders = 0;
     await Promise.all(
@@ -160,7 +160,7 @@ describe("recipes on a cluster", { skip }, () => {
     assert.ok(maxHolders <= 3 && maxHolders > 0, `${maxHolders} concurrent holders`);
   });
 
-  test("each add counts exactly once, while the leader dies", async () => {
+  test("each counter increment is applied exactly once while the leader is killed", async () => {
     const adding = Promise.all(
       clients.map(async (q) => {
         for (let i = 0; i < 50; i++) {
@@ -173,7 +173,7 @@ describe("recipes on a cluster", { skip }, () => {
     assert.equal(await client(0).counter("hits").get(), 200n);
   });
 
-  test("an office goes from one to the next, and everybody can see who has it", async () => {
+  test("leadership passes to the next candidate on resignation, and another client sees the current leader", async () => {
     const first = await client(0).election("office").campaign("zero", { timeoutMs: 10_000 });
     const next = client(1).election("office").campaign("one", { timeoutMs: 30_000 });
     assert.equal((await client(2).election("office").leader())?.value, "zero");
@@ -184,7 +184,7 @@ describe("recipes on a cluster", { skip }, () => {
     await second.resign();
   });
 
-  test("readers share, a writer is alone", async () => {
+  test("a writer excludes readers and other writers", async () => {
     let readers = 0;
     let writers = 0;
     const use = async (q: Quorate, isWriter: boolean): Promise<void> => {

@@ -13,7 +13,7 @@ import { type BehaviourFixture, fixtureFromEnvironment } from "./fixture.ts";
 
 const skip = missingTarget();
 const SUITE_MS = 600_000;
-/** A leader is away for a while. */
+/** Long enough to outlast a leader outage. */
 const LONG_TIMEOUT = { timeoutMs: 120_000 };
 const RETRY = { baseMs: 50, mostMs: 1_000, attempts: 100 };
 
@@ -27,7 +27,7 @@ describe("sagas on a cluster", { skip, timeout: SUITE_MS }, () => {
 
   const client = (index: number): Quorate => fixture.clients[index] as Quorate;
 
-  /** Adds to an account, once for each key. */
+  /** Adds `by` to an account, at most once for each idempotency key. */
   const add = async (barrier: Barrier, key: string, account: string, by: number): Promise<number> => {
     const outcome = await barrier.once(key, async (tx) => {
       const balance = Number((await tx.get(`account/${account}`))?.value ?? 0) + by;
@@ -38,7 +38,7 @@ describe("sagas on a cluster", { skip, timeout: SUITE_MS }, () => {
     return outcome.did === "empty" ? Number.NaN : outcome.result;
   };
 
-  test("money that is moved by sagas is neither lost nor made, while the leader dies", async () => {
+  test("sagas that transfer money preserve the total while the leader is killed", async () => {
     const plan = (q: Quorate): SagaPlan<{ readonly to: string; readonly by: number }, unknown> => {
       const barrier = storeBarrier(q.kv, "bank");
       return saga<{ readonly to: string; readonly by: number }>()
@@ -52,7 +52,7 @@ describe("sagas on a cluster", { skip, timeout: SUITE_MS }, () => {
     };
     await client(0).kv.put("account/from", "1000", LONG_TIMEOUT);
     const definitions = fixture.clients.map((q) => q.sagas.define("move", plan(q), { capacity: 20 }));
-    // `closed` has nothing to give: these are undone.
+    // A transfer to `closed` would make its balance negative, so these sagas are compensated.
     const moves = Array.from({ length: 60 }, (_, n) => ({
       to: n % 5 === 4 ? "closed" : `to${n % 3}`,
       by: n % 5 === 4 ? -1 : 2,
@@ -83,7 +83,7 @@ describe("sagas on a cluster", { skip, timeout: SUITE_MS }, () => {
     for (const definition of definitions) await definition.close(LONG_TIMEOUT);
   });
 
-  test("another process goes on when one is closed, and a cancelled saga is undone", async () => {
+  test("another client resumes a saga after its runner is closed, and a cancelled saga is compensated", async () => {
     const seen: string[] = [];
     let stepStarted = Promise.withResolvers<void>();
     const plan = (runner: string): SagaPlan<number, unknown> =>
@@ -123,7 +123,9 @@ describe("sagas on a cluster", { skip, timeout: SUITE_MS }, () => {
 
 type Barrier = ReturnType<typeof storeBarrier>;
 
-/** A start whose answer was lost with its session is made again: there is one saga of an id. */
+/**
+ * Retries `start` after a retryable error or an unknown outcome. This is safe because there is at most one saga per ID.
+ */
 async function startWithRetry<T>(start: () => Promise<T>): Promise<T> {
   for (;;) {
     try {

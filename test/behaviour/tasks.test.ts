@@ -1,6 +1,6 @@
 /**
- * Graphs of tasks, limits of keys, cancellation and time in the queue, while the leader is killed: on clusters of each engine,
- * on a real etcd and on a member in a thread, as `work.test.ts`.
+ * Tests task dependencies, per-key limits, cancellation and queue timeouts, with a leader failure. Like `work.test.ts`,
+ * it runs on clusters of each engine, on a real etcd and on an embedded member.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -25,7 +25,7 @@ describe("tasks on a cluster", { skip }, () => {
 
   const client = (index: number): Quorate => clients[index] as Quorate;
 
-  test("a graph comes to its end, with limits of keys on the way, while the leader dies", async () => {
+  test("a task graph completes within its per-key concurrency limit while the leader is killed", async () => {
     const runningByKey = new Map<string, number>();
     let maxRunning = 0;
     const workers = clients.slice(1).flatMap((q) => {
@@ -35,7 +35,7 @@ describe("tasks on a cluster", { skip }, () => {
           const change = (by: number): void => void runningByKey.set(key, (runningByKey.get(key) ?? 0) + by);
           change(1);
           maxRunning = Math.max(maxRunning, runningByKey.get(key) ?? 0);
-          // One that was lost is at work no more, as far as limits are concerned: another attempt may have begun.
+          // An aborted attempt stops counting against the limit, because another attempt may already have started.
           let hasEnded = false;
           const end = (): void => {
             if (!hasEnded) change(-1);
@@ -82,7 +82,7 @@ describe("tasks on a cluster", { skip }, () => {
     assert.deepEqual(await part.length(), { blocked: 0, waiting: 0, running: 0 });
   });
 
-  test("blocked, waiting and running tasks are cancelled, and seen in lists", async () => {
+  test("blocked, waiting and running tasks can be listed and cancelled", async () => {
     const type = client(0).tasks.define(
       "halt",
       async (_: null, { signal }) => {
@@ -111,7 +111,7 @@ describe("tasks on a cluster", { skip }, () => {
     assert.ok(types.includes("halt"));
   });
 
-  test("a task that nobody begins in time fails, by the store's time; a large result comes back whole", async () => {
+  test("a task that is not started within queueMs fails; a large result is returned intact, and an oversized one as null", async () => {
     const type = client(0).tasks.define("make", (size: number) => "x".repeat(size));
     const late = await type.submit(1, { id: "late", queueMs: 1_000 });
     const large = await type.submit(1_200_000, { queueMs: 600_000 });

@@ -1,6 +1,6 @@
 /**
- * Transactions over several participants while the leader is killed: the same suite on clusters of each engine, on a real
- * etcd (`QUORATE_TEST_TARGET=etcd`), and on a member in a thread of this process (`embedded`): see `fixture.ts`.
+ * Tests transactions with several participants while the leader is killed. Runs on clusters of each engine, on a real
+ * etcd (`QUORATE_TEST_TARGET=etcd`), and on an embedded member (`embedded`). See `fixture.ts`.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -28,7 +28,7 @@ describe("transactions on a cluster", { skip }, () => {
 
   const client = (index: number): Quorate => clients[index] as Quorate;
 
-  /** Nothing is locked or promised any more, and nothing is left to be decided. */
+  /** Waits until no locks, prepared branches or unfinished transactions remain. */
   async function untilAllResolved(): Promise<void> {
     const { kv, transactions } = client(0);
     for (let i = 0; i < 600; i++) {
@@ -43,7 +43,7 @@ describe("transactions on a cluster", { skip }, () => {
     assert.fail("a transaction is still in doubt, or a key is still locked, after a minute");
   }
 
-  test("money moves between the store and another place while the leader dies: the total stays, all or nothing", async () => {
+  test("transfers between the store and another participant are atomic and preserve the total while the leader is killed", async () => {
     const accounts = [0, 1, 2, 3];
     const codec = json<number>();
     for (const account of accounts) {
@@ -92,7 +92,7 @@ describe("transactions on a cluster", { skip }, () => {
     assert.equal(total, 800);
   });
 
-  test("others finish what a program has left, and pessimistic work takes turns", async () => {
+  test("another client completes a crashed coordinator's transaction, and sequential pessimistic transactions all commit", async () => {
     const store = client(1).store;
     const crashed = new Quorate(store, { sessionTtlMs: 60_000 });
     const ledger = new MemoryParticipant(database, store.clock);
@@ -109,7 +109,7 @@ describe("transactions on a cluster", { skip }, () => {
     const [view] = await client(2).transactions.list();
     assert.equal(view?.name, database.inDoubt[0]);
     await crashed.transactions.close({ timeoutMs: 100 });
-    // As when its process dies: nobody renews its lease.
+    // Simulate a crash of the coordinator's process, after which its lease would expire.
     await store.revokeLease(BigInt(`0x${view?.owner ?? ""}`));
     client(2).transactions.use(ledger);
     await untilAllResolved();
@@ -119,12 +119,12 @@ describe("transactions on a cluster", { skip }, () => {
         const kv = tx.on(q.kv.of(json<number>()), { locking: "pessimistic", lockTimeoutMs: 20_000 });
         await kv.put("sum", ((await kv.get("sum"))?.value ?? 0) + 1);
       });
-    // One after the other: two that have both read would wait for each other.
+    // Run sequentially, because two transactions that had both read the key would deadlock.
     for (const q of clients) await add(q);
     assert.equal((await client(3).kv.of(json<number>()).get("sum"))?.value, clients.length);
   });
 
-  test("more than the store takes at once is refused, and says how much it was", async () => {
+  test("a transaction that exceeds the store's operation limit is rejected, and the error reports its size", async () => {
     const q = client(0);
     const ledger = new MemoryParticipant(database, q.store.clock);
     const run = q.transaction(async (tx) => {

@@ -13,7 +13,7 @@ const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 
 const skip = missingTarget();
 
-describe("work on a cluster", { skip }, () => {
+describe("queues, topics and tasks on a cluster", { skip }, () => {
   let fixture: BehaviourFixture;
   let clients: readonly Quorate[] = [];
 
@@ -25,7 +25,7 @@ describe("work on a cluster", { skip }, () => {
 
   const client = (index: number): Quorate => clients[index] as Quorate;
 
-  test("every message is received, those of a key in their order, while the leader dies", async () => {
+  test("every message is delivered, in order per key, while the leader is killed", async () => {
     const codec = json<{ key: string; n: number }>();
     const seen = new Map<string, number[]>();
     let total = 0;
@@ -34,7 +34,7 @@ describe("work on a cluster", { skip }, () => {
       q.queue("mail", { codec }).process(
         async ({ value, attempt }) => {
           const numbers = seen.get(value.key) ?? [];
-          // A message may come again; it must not come early.
+          // A message may be redelivered, but must not arrive out of order.
           if (attempt === 1 || numbers.at(-1) !== value.n) numbers.push(value.n);
           seen.set(value.key, numbers);
           if (++total >= 240) resolve();
@@ -62,7 +62,7 @@ describe("work on a cluster", { skip }, () => {
     assert.deepEqual([ready, inLines, delayed, dead], [0, 0, 0, 0]);
   });
 
-  test("large messages, delays, dead letters", async () => {
+  test("a queue delivers large and delayed messages, and replays dead letters", async () => {
     const queue = client(0).queue("large", { attempts: 1 });
     const text = "x".repeat(700_000);
     await queue.send(text);
@@ -85,7 +85,7 @@ describe("work on a cluster", { skip }, () => {
     await consumer.close();
   });
 
-  test("every group sees every message of a topic, those of a key in their order, while the leader dies", async () => {
+  test("every consumer group receives every message of a topic, in order per key, while the leader is killed", async () => {
     const codec = json<{ key: string; n: number }>();
     const seen = new Map<string, number[]>();
     const { promise: complete, resolve } = Promise.withResolvers<void>();
@@ -99,7 +99,7 @@ describe("work on a cluster", { skip }, () => {
             async ({ value, attempt }) => {
               const groupAndKey = `${group}/${value.key}`;
               const numbers = seen.get(groupAndKey) ?? [];
-              // A message may come again; it must not come early.
+              // A message may be redelivered, but must not arrive out of order.
               if (attempt === 1 || numbers.at(-1) !== value.n) numbers.push(value.n);
               seen.set(groupAndKey, numbers);
               if (isComplete()) resolve();
@@ -130,10 +130,10 @@ describe("work on a cluster", { skip }, () => {
     assert.equal((await group.lag()).messages, 0);
   });
 
-  test("large messages of a topic, dead letters, and what retention takes", async () => {
+  test("a topic delivers large messages, replays dead letters, and reports messages lost to retention", async () => {
     const options = { partitions: 1 };
     const topic = client(0).topic("large", options);
-    // Takes away what it is told to when it is told to: nobody else does.
+    // Only this handle has a short retention, so messages are deleted only by its explicit `trim()`.
     const strict = client(0).topic("large", { ...options, retainMs: 300, retainUndone: false });
     const group = topic.group("g", { attempts: 1 });
     const text = "x".repeat(700_000);
@@ -162,7 +162,7 @@ describe("work on a cluster", { skip }, () => {
     await late.close();
   });
 
-  test("tasks end with their results, and effects are made once, while the leader dies", async () => {
+  test("tasks return their results and commit their effects exactly once while the leader is killed", async () => {
     const workers = clients.slice(1).map((q) =>
       q.tasks
         .define(

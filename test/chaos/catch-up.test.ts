@@ -1,6 +1,7 @@
 /**
- * 50,000 keys of 256 bytes: a killed member comes back from its snapshot and the log after it, a wiped one is caught up
- * by a snapshot streamed to it, both while writes go on. `bench/million.ts` does the same with a million and measures.
+ * Tests catch-up with 50,000 keys of 256 bytes while writes continue. A killed member recovers from its snapshot and
+ * the log after it, and a wiped member receives a snapshot from the leader. `bench/million.ts` measures the same with a
+ * million keys.
  */
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
@@ -20,7 +21,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
   let cluster: ClusterUnderTest;
 
   before(async () => {
-    // A leader that keeps few entries for members that lag must send a new one the snapshot.
+    // Retain few entries for lagging members, so that the leader must send a snapshot to a new member.
     const retentionFlags = targetFromEnvironment() === "quorate" ? ["--snapshot-catchup-entries=100"] : [];
     cluster = await ClusterUnderTest.start({ flags: ["--snapshot-count=1000", ...retentionFlags] });
     await putMany({ prefix: PREFIX, count: KEYS, valueBytes: 256, endpoints: cluster.endpoints, keysPerTxn: 7 });
@@ -41,7 +42,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
     }
   }
 
-  /** Runs `disturbance` while someone writes all the time; every write must be answered. */
+  /** Runs `fault` under continuous writes, all of which must succeed. Returns a summary of their latencies. */
   async function underWrites(endpoint: string, fault: () => Promise<void>): Promise<string> {
     const probe = new LatencyProbe(endpoint, "probe");
     const [outcome, latencies] = await fault().then(
@@ -55,7 +56,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
     return `${count} concurrent writes: median, p99, max ${milliseconds.join(", ")} ms`;
   }
 
-  test("a killed member is back with everything", async (t) => {
+  test("a killed member recovers all keys", async (t) => {
     const leader = await cluster.leader();
     const [follower] = cluster.others(leader) as [MemberProcess];
     const report = await underWrites(leader.endpoint, async () => {
@@ -71,7 +72,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
     await assertEqualHashes(cluster, revision);
   });
 
-  test("a wiped member, removed and added again, is caught up by a snapshot while writes go on", async (t) => {
+  test("a wiped member that is removed and added again catches up from a snapshot while writes continue", async (t) => {
     const leader = await cluster.leader();
     const [wiped] = cluster.others(leader) as [MemberProcess];
     let fresh: MemberProcess | undefined;
@@ -99,14 +100,14 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
     });
     t.diagnostic(report);
     assert.ok(fresh !== undefined);
-    // etcd does not tell; it keeps so many entries that it may do without.
+    // etcd does not have this metric, and it retains so many entries that it may not need a snapshot.
     if (cluster.target === "quorate") assert.equal(await metric(fresh, "quorate_snapshots_installed_total"), 1);
     const revision = await waitForCatchUp(cluster);
     await assertComplete(fresh, revision);
     await assertEqualHashes(cluster, revision);
   });
 
-  test("all killed at once, everything is there", async () => {
+  test("no data is lost when all members are killed at once", async () => {
     const before = await waitForCatchUp(cluster);
     await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
     for (const member of cluster.members) member.start();

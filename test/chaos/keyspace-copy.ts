@@ -1,4 +1,4 @@
-/** What one member holds, read from that member alone, and whether all hold the same. */
+/** Reads one member's local copy of the keyspace, and checks that all members have the same data. */
 import assert from "node:assert/strict";
 import { KV } from "../../src/shared/wire/gen/etcdserverpb/kv_pb.ts";
 import { Maintenance } from "../../src/shared/wire/gen/etcdserverpb/maintenance_pb.ts";
@@ -15,7 +15,7 @@ export interface StoredValue {
   readonly modRevision: number;
 }
 
-/** Waits until every member has applied what is committed now; returns that revision. */
+/** Waits until every member has applied the currently committed revision, and returns that revision. */
 export async function waitForCatchUp(cluster: ClusterUnderTest): Promise<number> {
   const { header } = await cluster.member(0).client.get("settled?");
   const revision = Number(header?.revision);
@@ -33,7 +33,7 @@ export async function waitForCatchUp(cluster: ClusterUnderTest): Promise<number>
   return revision;
 }
 
-/** All keys with `prefix` at `revision`, by serializable reads, page by page. */
+/** Reads all keys with `prefix` at `revision` from one member, using paginated serializable reads. */
 export async function readLocalCopy(
   member: MemberProcess,
   prefix: string,
@@ -56,7 +56,7 @@ export async function readLocalCopy(
   }
 }
 
-/** `HashKV` at `revision` is the same on all members. */
+/** Asserts that `HashKV` at `revision` is the same on all members. */
 export async function assertEqualHashes(cluster: ClusterUnderTest, revision: number): Promise<void> {
   const hashes = await Promise.all(
     cluster.members.map(async (member) => {

@@ -1,8 +1,8 @@
 /**
- * Twenty rounds of kill -9 and SIGSTOP under load, then the books are checked: nothing acknowledged is lost, nothing
- * refused is there, all members hold the same, in an order that contradicts no clock.
+ * Runs twenty rounds of kill -9 and SIGSTOP under load. Then checks that no acknowledged write is lost, no rejected
+ * write is stored, all members have the same data, and revisions are consistent with real-time order.
  *
- * QUORATE_CHAOS_ROUNDS and QUORATE_CHAOS_SEED change how long and how.
+ * QUORATE_CHAOS_ROUNDS sets the number of rounds, and QUORATE_CHAOS_SEED sets the random seed.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -21,7 +21,7 @@ import { ResumingWatcher } from "./resuming-watcher.ts";
 
 const ROUNDS = Number(process.env["QUORATE_CHAOS_ROUNDS"] ?? 20);
 const PREFIX = "numbered/";
-/** A round ends when the cluster has taken this many writes after the fault: recovery is part of what is tested. */
+/** A round ends once the cluster has acknowledged this many writes after the fault, so that recovery is tested too. */
 const WRITES_AFTER_FAULT = 200;
 
 describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => {
@@ -69,7 +69,7 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
 
   after(async () => {
     for (const watcher of watchers) watcher.stop();
-    // After a failure they would go on for ever.
+    // If the setup failed, these are still running and would never stop.
     await Promise.all([writers?.stop(), registers?.stop(), leadership?.stop()]);
     await cluster?.stop();
   });
@@ -77,7 +77,7 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
   const writesWithResult = (result: NumberedWrite["result"]): NumberedWrite[] =>
     writers.ledger.filter((write) => write.result === result);
 
-  test("the load was real: writes were acknowledged in every round, and some had no answer", (t) => {
+  test("the workload is sufficient: writes were acknowledged in every round, and some had an unknown outcome", (t) => {
     const counts = {
       acknowledged: writesWithResult("acknowledged").length,
       refused: writesWithResult("refused").length,
@@ -98,14 +98,14 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
     }
   });
 
-  test("no refused write is there", () => {
+  test("no rejected write is stored", () => {
     for (const [name, copy] of copies) {
       const present = writesWithResult("refused").filter(({ key }) => copy.has(key));
       assert.deepEqual(present.slice(0, 10), [], `${present.length} on ${name}`);
     }
   });
 
-  test("nothing is there that nobody wrote", () => {
+  test("every stored value was written by a client", () => {
     const written = new Map(writers.ledger.map(({ key, value }) => [key, value]));
     for (const [name, copy] of copies) {
       const foreign = [...copy].filter(([key, { value }]) => written.get(key) !== value);
@@ -120,7 +120,7 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
     await assertEqualHashes(cluster, finalRevision);
   });
 
-  test("revisions contradict no clock: writes, reads and transactions of all clients together", () => {
+  test("the revisions of all clients' writes, reads and transactions are consistent with real-time order", () => {
     const writes = writesWithResult("acknowledged").map(({ key, start, end, revision }) => ({
       description: `put ${key}`,
       start,
@@ -143,7 +143,7 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
     assert.ok(operations > ROUNDS * 20);
   });
 
-  // etcd answers Status with a leader and a term that it read one after the other: they need not belong together.
+  // etcd reads the leader and the term of a Status response separately, so they may be inconsistent.
   const skipTornStatus =
     targetFromEnvironment() !== "quorate" && "etcd's Status may combine an old leader with a new term";
   test("no term had two leaders", { skip: skipTornStatus }, (t) => {

@@ -1,4 +1,4 @@
-/** Asks every member all the time who leads which term, to find two leaders of one term. */
+/** Polls every member for its leader and term, to detect two leaders in one term. */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ClusterUnderTest } from "../support/cluster.ts";
 import { MemberClient } from "../support/member-client.ts";
@@ -7,12 +7,12 @@ const POLL_INTERVAL_MS = 20;
 const TIMEOUT_MS = 300;
 
 export class LeadershipLog {
-  /** By term: the members (ids in hex) of which anyone said that they lead it. */
+  /** For each term, the IDs (in hex) of the members that any member reported as its leader. */
   readonly leaders: Map<bigint, Set<string>> = new Map();
   readonly #stopping = new AbortController();
   readonly #running: Promise<void>[];
 
-  /** Begins at once. */
+  /** Starts polling immediately. */
   constructor(cluster: ClusterUnderTest) {
     this.#running = cluster.endpoints.map((endpoint) => this.#poll(endpoint));
   }
@@ -22,7 +22,7 @@ export class LeadershipLog {
     await Promise.all(this.#running);
   }
 
-  /** Terms with more than one leader, in words. */
+  /** A description of each term that had more than one leader. */
   get conflicts(): string[] {
     return [...this.leaders]
       .filter(([, leaders]) => leaders.size > 1)

@@ -50,7 +50,7 @@ describe("checkRegister", () => {
     ],
   };
   for (const [name, history] of Object.entries(linearizable)) {
-    test(`explains: ${name}`, () => assert.deepEqual(checkRegister(history), { linearizable: true }));
+    test(`accepts: ${name}`, () => assert.deepEqual(checkRegister(history), { linearizable: true }));
   }
 
   const notLinearizable: Record<string, Operation[]> = {
@@ -78,16 +78,16 @@ describe("checkRegister", () => {
     ],
   };
   for (const [name, history] of Object.entries(notLinearizable)) {
-    test(`refuses: ${name}`, () => assert.equal(checkRegister(history).linearizable, false));
+    test(`rejects: ${name}`, () => assert.equal(checkRegister(history).linearizable, false));
   }
 
-  test("says where the explanation ended", () => {
+  test("reports where the longest linearizable prefix ends", () => {
     const stale = read("a", 4, 5);
     const verdict = checkRegister([write("a", 0, 1), write("b", 2, 3), stale]);
     assert.deepEqual(verdict, { linearizable: false, explained: 2, value: "b", stuck: [stale] });
   });
 
-  test("agrees with trying every order", () => {
+  test("agrees with a brute-force search over all orders", () => {
     const operation = (index: number): fc.Arbitrary<Operation> =>
       fc
         .record({
@@ -123,7 +123,7 @@ describe("checkRegister", () => {
     assert.ok(outcomes.explained > 100 && outcomes.refused > 100, JSON.stringify(outcomes));
   });
 
-  test("is quick on a long history with many at once", () => {
+  test("handles a long history with many concurrent operations", () => {
     const history: Operation[] = [];
     for (let i = 0; i < 400; i++) {
       history.push(write(`v${i}`, i * 10, i * 10 + 45));
@@ -133,7 +133,10 @@ describe("checkRegister", () => {
   });
 });
 
-/** The definition itself: any order of any choice of the unknown, in which none comes before one that ended earlier. */
+/**
+ * Checks linearizability by brute force. Tries every order that respects real time, with every subset of the operations
+ * of unknown outcome.
+ */
 function isLinearizableByBruteForce(history: readonly Operation[]): boolean {
   const canLinearize = (remaining: readonly Operation[], value: string | null): boolean => {
     if (remaining.every((operation) => operation.end === UNKNOWN_END)) return true;

@@ -1,14 +1,14 @@
 /**
- * Decides whether what clients saw of one register can be explained by operations that each took effect at one moment
- * between its call and its answer.
+ * Checks whether the history of one register is linearizable: whether each operation can have taken effect atomically
+ * at some point between its invocation and its response.
  *
- * The search is that of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993) with Lowe's memory of the
- * configurations already tried ("Testing for linearizability", 2017): exact, exponential at worst. It stays small
- * because histories are short (one register, one round) and every value is written once, which lets most operations of
- * unknown outcome be settled beforehand.
+ * Uses the search of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993) with Lowe's memoization of
+ * visited configurations ("Testing for linearizability", 2017). It is exact, and exponential in the worst case. The
+ * search stays small because histories are short (one register, one round) and every value is written only once, which
+ * allows most operations of unknown outcome to be resolved beforehand.
  */
 
-/** Absent keys are null. A failed compare-and-set is a read of the value that it found. */
+/** An absent key has the value null. A failed compare-and-set is recorded as a read of the value that it found. */
 export type Step =
   | { readonly type: "read"; readonly value: string | null }
   | { readonly type: "write"; readonly value: string }
@@ -16,17 +16,20 @@ export type Step =
 
 export interface Operation {
   readonly step: Step;
-  /** When it was called, in milliseconds. */
+  /** The invocation time, in milliseconds. */
   readonly start: number;
-  /** When it was answered; `Infinity` if nobody knows whether it took effect. */
+  /** The response time, or `Infinity` if the outcome is unknown. */
   readonly end: number;
-  /** Who, for people. */
+  /** The client that issued the operation, for diagnostics only. */
   readonly client?: string;
 }
 
 export type Verdict =
   | { readonly linearizable: true }
-  /** `stuck`: the operations of which one had to come next, where the longest explanation ended. */
+  /**
+   * Describes the longest linearizable prefix: `explained` is its length, `value` is the register's value after it, and
+   * `stuck` lists the candidates for the next operation.
+   */
   | {
       readonly linearizable: false;
       readonly explained: number;
@@ -34,7 +37,10 @@ export type Verdict =
       readonly stuck: Operation[];
     };
 
-/** Every written value must be different. The register is absent before the first operation. */
+/**
+ * Checks a history for linearizability. All written values must be distinct. The register is absent before the first
+ * operation.
+ */
 export function checkRegister(history: readonly Operation[]): Verdict {
   const operations = resolveUnknownOutcomes(history).sort((a, b) => a.start - b.start);
   const search = new Search(operations);
@@ -42,13 +48,14 @@ export function checkRegister(history: readonly Operation[]): Verdict {
 }
 
 /**
- * Takes the unknown out of the history. A write that nobody saw may as well not have happened; one that somebody saw took
- * effect before that one's answer, and if it was a compare-and-set, then it saw a value itself.
+ * Resolves the operations of unknown outcome. A write whose value was never observed is dropped. A write whose value
+ * was observed took effect before the observer's response. If that write is a compare-and-set, it in turn observed its
+ * expected value.
  */
 function resolveUnknownOutcomes(history: readonly Operation[]): Operation[] {
   const resolved = history.filter(({ end }) => end !== Number.POSITIVE_INFINITY);
   let unresolved = history.filter(({ step, end }) => end === Number.POSITIVE_INFINITY && step.type !== "read");
-  /** By value: the earliest answer that proves that it was there. */
+  /** For each value, the time of the earliest response that proves the register held it. */
   const seen = new Map<string, number>();
   const observe = ({ step, end }: Operation): void => {
     const observed = step.type === "read" ? step.value : step.type === "cas" ? step.expected : null;
@@ -82,8 +89,8 @@ class Search {
   }
 
   run(): Verdict {
-    // One frame a placed operation: what may come next there, and how far we are with it. No recursion: histories are
-    // longer than the stack likes.
+    // Each frame represents a linearized operation, with the candidates for the next one and the position among them.
+    // The stack is explicit because long histories would overflow the call stack.
     const frames: { value: string | null; choices: number[]; next: number; placed: number }[] = [];
     let value: string | null = null;
     let placed = -1;
@@ -120,7 +127,10 @@ class Search {
     }
   }
 
-  /** Those that were called before the first of the remaining was answered: one of them must come next. */
+  /**
+   * Returns the candidates for the next operation: the remaining operations that were invoked no later than the
+   * earliest remaining response.
+   */
   #choices(): number[] {
     let firstEnd = Number.POSITIVE_INFINITY;
     const choices: number[] = [];
@@ -134,7 +144,10 @@ class Search {
     return choices.filter((index) => (this.#operations[index] as Operation).start <= firstEnd);
   }
 
-  /** The set of placed operations (all before the first open one, and which after it) and the value they lead to. */
+  /**
+   * Returns the memoization key: the set of linearized operations and the resulting value. The set is encoded as the
+   * index of the first remaining operation and the offsets of the linearized operations after it.
+   */
   #configuration(value: string | null): string {
     let first = 0;
     while (this.#done[first] === 1) first++;
@@ -152,7 +165,10 @@ class Search {
   }
 }
 
-/** The value after `operation` took effect on `value`; undefined if it cannot have. */
+/**
+ * Returns the register's value after applying the operation to `value`, or undefined if the operation is impossible in
+ * that state.
+ */
 function applyOperation({ step }: Operation, value: string | null): string | null | undefined {
   switch (step.type) {
     case "read":

@@ -1,17 +1,20 @@
-/** What goes wrong: each fault strikes and is undone before it returns; the cluster may still be recovering then. */
+/**
+ * The faults that chaos tests inject into members. Each fault is undone before `inject` returns, but the cluster may
+ * still be recovering.
+ */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ClusterUnderTest } from "../support/cluster.ts";
 import type { MemberProcess } from "../support/member-process.ts";
 import type { Seeded } from "../support/seeded.ts";
 
-/** Long enough for a new election with default timeouts, so that the paused member comes back to a changed world. */
+/** Long enough for an election with default timeouts, so that a paused leader has been replaced when it resumes. */
 const PAUSE_MS = 5_000;
-/** A killed member is away for up to this long. */
+/** The maximum time for which a killed member stays down. */
 const MAX_DOWNTIME_MS = 1_500;
 
 export interface Fault {
   readonly name: string;
-  /** Returns what it did, in words. */
+  /** Injects the fault, undoes it, and returns a description for the log. */
   inject(cluster: ClusterUnderTest, random: Seeded): Promise<string>;
 }
 
@@ -30,7 +33,7 @@ async function pauseFor(member: MemberProcess, pausedMs: number): Promise<void> 
   }
 }
 
-/** In the order in which they take turns. */
+/** Tests cycle through the faults in this order. */
 export const FAULTS: readonly Fault[] = [
   {
     name: "kill -9 of the leader",

@@ -1,6 +1,6 @@
 /**
- * Clients that write numbered keys, each key once, each value unique, and keep a ledger of what they were told. Each
- * goes on to the next member when one fails it, as a client with several endpoints does.
+ * Clients that write numbered keys, each once and with a unique value, and record every outcome in a ledger. After a
+ * failed write, a client fails over to the next member.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { MemberClient } from "../support/member-client.ts";
@@ -10,7 +10,7 @@ export interface NumberedWrite {
   readonly key: string;
   readonly value: string;
   readonly result: WriteResult;
-  /** Milliseconds of this process's clock. */
+  /** The invocation time, from `performance.now()`. `end` uses the same clock. */
   readonly start: number;
   readonly end: number;
   /** The revision that the write was given; 0 unless acknowledged. */
@@ -21,9 +21,9 @@ export interface WritersOptions {
   readonly prefix: string;
   readonly endpoints: readonly string[];
   readonly clients: number;
-  /** Rest between two writes of one client, so that 20 rounds stay a readable size. */
+  /** The delay between two writes of one client, which keeps the ledger of 20 rounds at a manageable size. */
   readonly paceMs: number;
-  /** After this a client gives up on an answer. */
+  /** How long a client waits for a response. */
   readonly timeoutMs: number;
 }
 
@@ -33,13 +33,13 @@ export class NumberedWriters {
   readonly #stopping = new AbortController();
   readonly #running: Promise<void>[];
 
-  /** Begins at once. */
+  /** Starts writing immediately. */
   constructor(options: WritersOptions) {
     this.#options = options;
     this.#running = Array.from({ length: options.clients }, (_, client) => this.#write(client));
   }
 
-  /** Ends when every client has its last answer. */
+  /** Resolves when every client's last write has completed. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await Promise.all(this.#running);

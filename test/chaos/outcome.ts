@@ -1,9 +1,9 @@
-/** What a client may conclude from an error: that its write did not happen, or nothing at all. */
+/** Classifies the error of a write: either the write was certainly not applied, or its outcome is unknown. */
 import { type ServiceError, status } from "@grpc/grpc-js";
 
 export type WriteResult = "acknowledged" | "refused" | "unknown";
 
-/** Codes with which a server says that it did not do it, and why. */
+/** Status codes which mean that the server did not apply the request. */
 const REFUSALS = new Set<number>([
   status.INVALID_ARGUMENT,
   status.NOT_FOUND,
@@ -14,12 +14,12 @@ const REFUSALS = new Set<number>([
   status.UNIMPLEMENTED,
 ]);
 
-/** Nothing was sent: there was no connection. */
+/** Matches errors for requests that were never sent because there was no connection. */
 const NOT_SENT = /No connection established|ECONNREFUSED|Name resolution failed/;
-/** The server says that it proposed nothing. */
+/** Matches errors for requests that the server rejected without proposing them. */
 const NOT_PROPOSED = /etcdserver: (no leader|not leader|too many requests)$/;
 
-/** For an error of a write. Everything that is not surely refused is unknown. */
+/** Classifies the error of a write. The outcome is unknown unless the write was certainly rejected. */
 export function classifyWriteError(error: unknown): "refused" | "unknown" {
   const { code, details = "" } = error as Partial<ServiceError>;
   if (code !== undefined && REFUSALS.has(code)) return "refused";

@@ -1,6 +1,6 @@
 /**
- * Members cut apart from each other while clients still reach all of them. The links run through a proxy that stops
- * bytes without a reset, each direction by itself, as a broken network does.
+ * Tests network partitions between members, while clients can still reach every member. Peer connections run through a
+ * proxy that can block each direction separately without resetting the connection, as a broken network does.
  * test/simulation/partition-latency.test.ts checks write latency during a partition, on the simulated clock.
  */
 import assert from "node:assert/strict";
@@ -14,9 +14,12 @@ import type { ProxiedLinks } from "../support/proxied-links.ts";
 import { targetFromEnvironment } from "../support/target.ts";
 import { assertEqualHashes, waitForCatchUp } from "./keyspace-copy.ts";
 
-/** etcd gives up on a request after 5 s and two election timeouts; the rest is for a busy machine. */
+/** etcd times out a request after 5 s plus two election timeouts. The remainder is a margin for a busy machine. */
 const REFUSED_WITHIN_MS = 30_000;
-/** Two election timeouts (1 s by default) to notice, one or two to elect, and a busy machine. */
+/**
+ * Allows two election timeouts (1 s each by default) to detect the failure, one or two to elect a leader, and a margin
+ * for a busy machine.
+ */
 const ELECTED_WITHIN_MS = 10_000;
 
 const isEtcd = targetFromEnvironment() !== "quorate";
@@ -43,7 +46,7 @@ describe("partitions", { timeout: 600_000 }, () => {
     await assertEqualHashes(cluster, await waitForCatchUp(cluster));
   });
 
-  /** A write that must succeed; returns its value. */
+  /** Writes a new value, retrying until the write succeeds, and returns the value. */
   async function write(member: MemberProcess, key: string): Promise<string> {
     const value = `value ${++writes}`;
     await eventually(`${member.name} accepts writes`, () => member.client.put(key, value, { timeoutMs: 2_000 }), {
@@ -53,8 +56,8 @@ describe("partitions", { timeout: 600_000 }, () => {
   }
 
   /**
-   * The leader goes on leading through what happens. On a busy machine it may hear nobody for a second, whoever is cut off,
-   * and be elected anew: then it is tried again. Who disturbs it does so each time.
+   * Runs `scenario` and asserts that the leader keeps its leadership and term. On a busy machine, a stall can cause an
+   * unrelated election, so the scenario gets three attempts. A real disruption would occur in all of them.
    */
   async function assertLeaderUnchanged(scenario: (leader: MemberProcess) => Promise<void>): Promise<void> {
     for (let attempt = 1; ; attempt++) {
@@ -90,7 +93,7 @@ describe("partitions", { timeout: 600_000 }, () => {
     return kvs[0] && textOf(kvs[0].value);
   }
 
-  /** The server itself must refuse; a client that gave up waiting is not good enough. */
+  /** Asserts that the server itself rejects the call. A client-side timeout does not count. */
   async function assertRefuses(
     member: MemberProcess,
     description: string,
@@ -99,7 +102,7 @@ describe("partitions", { timeout: 600_000 }, () => {
     await assert.rejects(
       call(),
       (error: ServiceError) => {
-        // etcd lets a bare Go error slip out where it waited for a leader in vain.
+        // etcd returns a raw Go error if it times out while waiting for a leader.
         if (isEtcd && error.code === status.UNKNOWN && error.details === "context deadline exceeded") return true;
         assert.equal(error.code, status.UNAVAILABLE, `${description} on ${member.name}: ${error.message}`);
         assert.match(error.details, /^etcdserver: /);
@@ -125,12 +128,12 @@ describe("partitions", { timeout: 600_000 }, () => {
     );
   }
 
-  test("a leader cut off from all steps down and refuses; the others elect one and go on; healed, it catches up", async () => {
+  test("an isolated leader steps down and rejects requests, the majority elects a new one, and the old leader catches up after healing", async () => {
     const old = await cluster.leader();
     const majority = cluster.others(old);
     const before = await write(old, "before");
     links.cut([old], majority);
-    // At once, before anyone noticed: the old leader must not answer from what it believes.
+    // Check immediately, before the partition is detected: the old leader must not respond from its stale state.
     await assertCutOff(old);
     const after = await write(await cluster.leader(majority), "before");
     await assertLeaderless(old);
@@ -146,7 +149,7 @@ describe("partitions", { timeout: 600_000 }, () => {
     assert.equal(await readLinearizable(old, "before"), after);
   });
 
-  test("a follower cut off from all refuses, and the leader does not notice", () =>
+  test("an isolated follower rejects requests, and the leader is unaffected", () =>
     assertLeaderUnchanged(async (leader) => {
       const [follower] = cluster.others(leader) as [MemberProcess];
       links.cut([follower], cluster.others(follower));
@@ -162,7 +165,7 @@ describe("partitions", { timeout: 600_000 }, () => {
       await Promise.all([refusals, writing]);
     }));
 
-  test("a follower that comes back disturbs nobody", { skip: skipWithoutPreVote }, () =>
+  test("a follower that rejoins after a partition does not disrupt the leader", { skip: skipWithoutPreVote }, () =>
     assertLeaderUnchanged(async (leader) => {
       const [follower] = cluster.others(leader) as [MemberProcess];
       links.cut([follower], cluster.others(follower));
@@ -177,7 +180,7 @@ describe("partitions", { timeout: 600_000 }, () => {
     }),
   );
 
-  test("a leader that is heard but hears nothing steps down, and the others go on", async () => {
+  test("a leader that can send but not receive steps down, and the majority continues", async () => {
     const old = await cluster.leader();
     const majority = cluster.others(old);
     for (const member of majority) links.cutOneWay(member, old);
@@ -190,7 +193,7 @@ describe("partitions", { timeout: 600_000 }, () => {
     assert.equal(await readLinearizable(old, "one way to the leader"), value);
   });
 
-  test("a leader that hears but is not heard is replaced", async () => {
+  test("a leader that can receive but not send is replaced", async () => {
     const old = await cluster.leader();
     const majority = cluster.others(old);
     for (const member of majority) links.cutOneWay(old, member);
@@ -208,19 +211,22 @@ describe("partitions", { timeout: 600_000 }, () => {
     assert.equal(await readLinearizable(old, "one way from the leader"), value);
   });
 
-  test("a follower that has lost only its leader does not stop the others", { skip: skipWithoutPreVote }, () =>
-    assertLeaderUnchanged(async (leader) => {
-      const [cutOff, bridge] = cluster.others(leader) as [MemberProcess, MemberProcess];
-      links.cut([cutOff], [leader]);
-      await assertLeaderless(cutOff);
-      for (let i = 0; i < 50; i++) {
-        await leader.client.put("goes on", String(i));
-        await bridge.client.put("goes on too", String(i));
-      }
-    }),
+  test(
+    "a follower that is partitioned only from the leader does not disrupt the other members",
+    { skip: skipWithoutPreVote },
+    () =>
+      assertLeaderUnchanged(async (leader) => {
+        const [cutOff, bridge] = cluster.others(leader) as [MemberProcess, MemberProcess];
+        links.cut([cutOff], [leader]);
+        await assertLeaderless(cutOff);
+        for (let i = 0; i < 50; i++) {
+          await leader.client.put("goes on", String(i));
+          await bridge.client.put("goes on too", String(i));
+        }
+      }),
   );
 
-  test("all apart: nobody decides anything; healed, everything works", async () => {
+  test("isolated members all reject writes and linearizable reads, and accept writes again after healing", async () => {
     const before = await write(cluster.member(0), "all apart");
     await waitForCatchUp(cluster);
     for (const member of cluster.members) links.cut([member], cluster.others(member));

@@ -17,15 +17,15 @@ const read = (revision: number, start: number, end: number): RevisionedOperation
   wrote: false,
 });
 
-test("what overlaps may be ordered either way", () => {
+test("concurrent operations may be ordered either way", () => {
   assert.deepEqual(findOrderViolations([write(3, 0, 10), write(2, 5, 15), read(2, 6, 7), read(3, 8, 9)]), []);
 });
 
-test("a write after an answer gets a higher revision", () => {
+test("a write that starts after a response must get a higher revision", () => {
   assert.equal(findOrderViolations([write(3, 0, 1), write(2, 2, 3)]).length, 1);
 });
 
-test("a read after an answer sees at least its revision", () => {
+test("a read that starts after a response must see at least its revision", () => {
   assert.deepEqual(findOrderViolations([write(3, 0, 1), read(3, 2, 3), read(4, 2, 3)]), []);
   assert.match(
     findOrderViolations([write(3, 0, 1), read(2, 2, 3)])[0] ?? "",
@@ -33,7 +33,7 @@ test("a read after an answer sees at least its revision", () => {
   );
 });
 
-test("reads do not go back either", () => {
+test("a read must not see a lower revision than an earlier read", () => {
   assert.equal(findOrderViolations([read(5, 0, 1), read(4, 2, 3)]).length, 1);
 });
 

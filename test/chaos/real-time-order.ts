@@ -1,21 +1,21 @@
 /**
- * The order of revisions must not contradict time: what begins after an answer was given sees at least that answer's
- * revision, and a write gets a higher one. This holds over all keys and all members at once, so it finds a stale read or
- * two histories that the check of a single register cannot.
+ * Checks that revisions are consistent with real-time order. An operation that starts after a response must see at
+ * least that response's revision, and a write must get a higher one. This holds across all keys and members, so it
+ * detects stale reads and diverging histories that a check of a single register would miss.
  */
 
 export interface RevisionedOperation {
-  /** For people. */
+  /** Identifies the operation in failure messages. */
   readonly description: string;
-  /** Milliseconds of one clock. */
+  /** The invocation time in milliseconds. All start and end times must come from the same clock. */
   readonly start: number;
   readonly end: number;
-  /** A write's own revision; for a read, the keyspace's when it was read. */
+  /** For a write, the revision that it created. For a read, the keyspace's revision at the time of the read. */
   readonly revision: number;
   readonly wrote: boolean;
 }
 
-/** The contradictions, in words; empty if there are none. */
+/** Returns a description of each violation, or an empty array if there are none. */
 export function findOrderViolations(operations: readonly RevisionedOperation[]): string[] {
   const found: string[] = [];
   const byRevision = new Map<number, RevisionedOperation>();

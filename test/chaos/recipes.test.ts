@@ -1,9 +1,9 @@
 /**
- * Programs that compete for a lock, a read-write lock, a semaphore's permits and an office, and add to counters, while
- * they and the members are killed, stopped beyond their leases and cut apart. Then the books are checked, which were kept
- * outside the cluster.
+ * Client processes compete for a lock, a read-write lock, a semaphore and an election, and add to counters. Meanwhile,
+ * clients and members are killed, paused for longer than the lease TTL, and partitioned. The tests then check the
+ * history, which is recorded outside the cluster.
  *
- * QUORATE_RECIPES_MINUTES (default 1) and QUORATE_CHAOS_SEED change how long and how.
+ * QUORATE_RECIPES_MINUTES (default 1) sets the duration, and QUORATE_CHAOS_SEED sets the random seed.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -22,20 +22,26 @@ import { type Domain, LIMITS } from "./recipes/messages.ts";
 import { PARTITION_FAULTS } from "./recipes/partition-faults.ts";
 
 const MINUTES = Number(process.env["QUORATE_RECIPES_MINUTES"] ?? 1);
-/** For everybody to get everything, with sessions of the dead still to end, on a busy machine. */
+/**
+ * The time limit for every competitor to use every recipe. It allows for a busy machine, and for the sessions of killed
+ * clients to expire.
+ */
 const PROGRESS_WITHIN_MS = 120_000;
-/** How much must have happened at the least, a minute, on however busy a machine. */
+/** The numbers of grants and adds per minute that the run must exceed, even on a busy machine. */
 const MIN_GRANTS = 2;
 const MIN_ADDS = 10;
-/** All that is locked by those who die, stop, or hear nothing is free again after their leases. */
+/** The time limit for lease expiry to free everything held by killed, paused or partitioned clients. */
 const LEASES_EXPIRED_WITHIN_MS = 10 * TTL_MS;
 const DOMAINS = Object.keys(LIMITS) as Domain[];
-/** Of these a fence that is larger came later. A semaphore's permits are held together, whatever their fences. */
+/**
+ * The domains in which a larger fencing token implies a later hold. Semaphore permits are held concurrently, regardless
+ * of their tokens.
+ */
 const ORDERED: readonly Domain[] = ["lock", "book", "office"];
 
 const skip = missingTarget();
 
-describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
+describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, {
   skip,
   timeout: (MINUTES + 8) * 60_000,
 }, () => {
@@ -85,7 +91,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
     );
   }
 
-  /** Members and clients meet their faults at the same time, one after the other each. */
+  /** Runs two concurrent sequences of faults, one against members and one against clients. */
   async function injectFaultsUntil(end: number): Promise<void> {
     const failed = new AbortController();
     const cycleFaults = async <F extends { readonly name: string }>(
@@ -121,7 +127,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
       const ledger = competition.referee.adds[kind as keyof typeof sums];
       for (const name of ledger.counters) sumsOfKind.set(name, await q.counter(name).get());
     }
-    // The observer has seen the last leader go.
+    // Wait until the observer has seen the last leadership end.
     await eventually("the election has no leader", () => assert.equal(leaders.at(-1), null), {
       withinMs: LEASES_EXPIRED_WITHIN_MS,
     });
@@ -129,7 +135,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
     await observed;
   }
 
-  test("the load was real: all was granted and added, late writes were refused, outcomes were unknown", (t) => {
+  test("the workload is sufficient: it includes grants of every recipe, adds, rejected stale writes and unknown outcomes", (t) => {
     const { holdings, adds, writes, guarded, fenced } = competition.referee;
     const granted = DOMAINS.map((domain) => [domain, holdings.of(domain).length] as const);
     const refused = [...writes.values()].reduce((all, counts) => all + counts.refused, 0);
@@ -145,28 +151,28 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
     assert.ok(guarded.length > 0, "no guarded write was applied");
   });
 
-  test("no competitor saw what should not be, and all came to their end by themselves", () => {
+  test("no competitor reported a violation or exited unexpectedly", () => {
     assert.deepEqual(competition.referee.violations, []);
     assert.deepEqual(competition.unexpectedExits, []);
   });
 
-  test("no fence is used by two holders", () => {
+  test("no fencing token is used by two holders", () => {
     assert.deepEqual(competition.referee.holdings.duplicateTokens, []);
   });
 
   for (const domain of DOMAINS) {
-    test(`never more than there is: ${domain}`, () => {
+    test(`concurrent holders never exceed the limit: ${domain}`, () => {
       assert.deepEqual(findLimitViolations(competition.referee.holdings.of(domain), LIMITS[domain]), []);
     });
   }
 
   for (const domain of ORDERED) {
-    test(`a larger fence comes later: ${domain}`, () => {
+    test(`fencing tokens increase over time: ${domain}`, () => {
       assert.deepEqual(findOrderViolations(competition.referee.holdings.of(domain), LIMITS[domain]), []);
     });
   }
 
-  test("no guarded write with a smaller fence is made after one with a larger", () => {
+  test("the fencing tokens of guarded writes never decrease in revision order", () => {
     const inOrder = competition.referee.guarded.toSorted((a, b) => a.revision - b.revision);
     for (const [index, write] of inOrder.entries()) {
       const before = inOrder[index - 1];
@@ -174,7 +180,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
     }
   });
 
-  test("who observes the office is told of its leaders in order", () => {
+  test("an election observer receives the leaders in order", () => {
     const fences = leaders.flatMap((leader) => (leader === null ? [] : [Number(leader.fence)]));
     assert.deepEqual(
       fences,
@@ -195,7 +201,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and cuts`, {
     });
   }
 
-  test("nobody is left in any line", async () => {
+  test("all wait queues are empty at the end", async () => {
     for (const prefix of ["lock/", "rw/", "semaphore/permits//line/", "election/"]) {
       await eventually(`nothing is left under ${prefix}`, async () => assert.equal(await q.kv.count({ prefix }), 0), {
         withinMs: LEASES_EXPIRED_WITHIN_MS,

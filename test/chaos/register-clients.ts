@@ -11,7 +11,7 @@ import { classifyWriteError } from "./outcome.ts";
 import type { RevisionedOperation } from "./real-time-order.ts";
 
 const REGISTERS = 3;
-/** More operations on one register make the checker slow, not better. */
+/** More operations on one register would slow down the checker without finding more bugs. */
 const OPERATIONS_PER_REGISTER = 250;
 
 export interface RegisterOptions {
@@ -24,9 +24,9 @@ export interface RegisterOptions {
 }
 
 export class RegisterClients {
-  /** By key. */
+  /** The history of each register, by key. */
   readonly histories: Map<string, Operation[]> = new Map();
-  /** Every answer that carried a revision. */
+  /** Every completed operation, with the revision from its response. */
   readonly completed: RevisionedOperation[] = [];
   readonly #options: RegisterOptions;
   readonly #stopping = new AbortController();
@@ -34,13 +34,13 @@ export class RegisterClients {
   #generation = 0;
   #values = 0;
 
-  /** Begins at once. */
+  /** Starts the clients immediately. */
   constructor(options: RegisterOptions) {
     this.#options = options;
     this.#running = Array.from({ length: options.clients }, (_, client) => this.#work(client));
   }
 
-  /** From here on new registers are used. */
+  /** Switches all clients to a new set of registers. */
   nextGeneration(): void {
     this.#generation++;
   }
@@ -53,7 +53,7 @@ export class RegisterClients {
   async #work(client: number): Promise<void> {
     const { endpoints, paceMs, random } = this.#options;
     const connections = endpoints.map((endpoint) => new MemberClient(endpoint));
-    /** What this client saw last, to have something to compare with. */
+    /** The value that this client last saw for each key, used as the expected value of a compare-and-set. */
     const last = new Map<string, string | null>();
     let memberIndex = client;
     while (!this.#stopping.signal.aborted) {
@@ -79,7 +79,7 @@ export class RegisterClients {
           memberIndex++;
         }
       }
-      // A client changes its member now and then, so that stale members have readers who know better.
+      // Switch members occasionally, so that a client that has seen newer data also reads from a stale member.
       if (random.below(8) === 0) memberIndex++;
       await delay(paceMs);
     }
@@ -98,7 +98,10 @@ export class RegisterClients {
     }
   }
 
-  /** Carries out what was planned; the step that comes back tells what was seen. */
+  /**
+   * Executes the planned step. The returned step describes the observed result, so a failed compare-and-set becomes a
+   * read.
+   */
   async #perform(
     member: MemberClient,
     key: string,

@@ -1,6 +1,6 @@
 /**
- * A watcher that lives through the death of members: when its stream ends, it goes on at another member from the
- * revision after the last that it saw in full.
+ * A watcher that survives member failures. When its stream ends, it resumes on the next member, from the revision after
+ * the last one that it received completely.
  */
 
 import { create } from "@bufbuild/protobuf";
@@ -20,9 +20,9 @@ export interface SeenEvent {
 
 export class ResumingWatcher {
   readonly events: SeenEvent[] = [];
-  /** How often it had to begin again. */
+  /** The number of times that the watch was reopened. */
   resumed = -1;
-  /** What a correct server never sends. */
+  /** Descriptions of responses that a correct server never sends. */
   readonly faults: string[] = [];
   readonly #prefix: string;
   readonly #clients: MemberClient[];
@@ -32,7 +32,7 @@ export class ResumingWatcher {
   #timer: NodeJS.Timeout | undefined;
   #stopped = false;
 
-  /** Begins at once, at the member `first`, with `fromRevision`. */
+  /** Starts watching immediately from `fromRevision`, on the member with index `first`. */
   constructor(prefix: string, endpoints: readonly string[], first: number, fromRevision: number) {
     this.#prefix = prefix;
     this.#clients = endpoints.map((endpoint) => new MemberClient(endpoint));
@@ -41,7 +41,7 @@ export class ResumingWatcher {
     this.#open();
   }
 
-  /** Everything up to this revision was seen. */
+  /** The revision up to which all events have been received. */
   get revision(): number {
     return this.#nextRevision - 1;
   }
@@ -101,7 +101,7 @@ export class ResumingWatcher {
         revision,
       });
     }
-    // Without fragments asked for, a revision is never split over two messages.
+    // The watch does not request fragmentation, so a revision is never split across two responses.
     const last = response.events.at(-1)?.kv?.modRevision;
     if (last !== undefined) this.#nextRevision = Number(last) + 1;
   }

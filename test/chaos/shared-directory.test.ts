@@ -42,7 +42,7 @@ test("four processes count exactly under a lock while the host is killed 20 time
       else state.counted = acknowledged.push(report.total);
       events.emit("change");
     });
-    // Unlike `exit`, this follows the worker's last message.
+    // Unlike `exit`, `close` is emitted after the worker's last message.
     worker.process.on("close", (code) => {
       if (workers.delete(worker) && code !== 0) events.emit("error", new Error(`a worker exited with code ${code}`));
       events.emit("change");

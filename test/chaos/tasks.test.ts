@@ -1,9 +1,12 @@
 /**
- * Twenty workers and a graph of tasks, while workers and members are killed and stopped all the time: every result is right,
- * every effect was made once, no checkpoint went back, and nothing is left.
+ * Twenty workers run a task graph while workers and members are repeatedly killed and paused. The tests check that
+ * every result is correct, every effect is applied exactly once, no checkpoint regresses, and no queue state is left
+ * behind.
  *
- * QUORATE_TASKS (default 1000) and QUORATE_CHAOS_SEED change how many and how. Faults go on as long as tasks do. The long form,
- * run by itself since it takes longer than `npm test` lets a file: QUORATE_TASKS=100000 node --test test/chaos/tasks.test.ts
+ * QUORATE_TASKS (default 1000) sets the number of tasks, and QUORATE_CHAOS_SEED sets the random seed. Faults continue
+ * until all tasks have finished. A long run exceeds the per-file time limit of `npm test`, so start it directly:
+ *
+ *     QUORATE_TASKS=100000 node --test test/chaos/tasks.test.ts
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -27,14 +30,17 @@ const PROCESSES = 4;
 const WORKERS_PER_PROCESS = 5;
 const CONCURRENCY = 8;
 const TTL_MS = 3_000;
-/** Groups whose submits and results are under way at once. */
+/** The number of task groups that are in flight concurrently. */
 const CONCURRENT_GROUPS = 40;
 /**
- * Between two faults of workers, and between two of members when all are back, ms. Each process that starts takes seconds of
- * the processor: in the long form most of it is to go to tasks.
+ * The minimum delay between two worker faults, and between the cluster's recovery and the next member fault. Each
+ * process start takes seconds of CPU time, so a long run uses a longer delay to leave most of the CPU to the tasks.
  */
 const FAULT_INTERVAL_MS = TASKS < 10_000 ? 1_500 : 6_000;
-/** Sessions of the dead end, their tasks are done by others, on a busy machine. */
+/**
+ * The time limit, on a busy machine, for the sessions of killed workers to expire and for other workers to finish their
+ * tasks.
+ */
 const CLEANUP_WITHIN_MS = 180_000;
 
 const skip = missingTarget();
@@ -85,7 +91,10 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
     await cluster?.stop();
   });
 
-  /** Many groups at once, each submitted, joined, and waited for. */
+  /**
+   * Runs all tasks in concurrent groups. Submits each group's tasks and a dependent task that sums them, and waits for
+   * the results.
+   */
   async function runAllTasks(): Promise<void> {
     const square = q.tasks.type<number, number>("chaos/square");
     const total = q.tasks.type<null, number>("chaos/total");
@@ -104,7 +113,10 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
     await Promise.all(Array.from({ length: CONCURRENT_GROUPS }, run));
   }
 
-  /** One whose outcome is unknown is submitted again: there is one task of an id. */
+  /**
+   * Submits a task, retrying after a retryable error or an unknown outcome. This is safe because there is at most one
+   * task per ID.
+   */
   async function submitWithRetry<In>(
     type: TaskType<In, number>,
     input: In,
@@ -147,7 +159,7 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
     }
   }
 
-  test("every result is right, of single tasks and of those that sum them up", () => {
+  test("every task returns the correct result, including the dependent tasks that sum a group", () => {
     const wrong = results.flatMap((result, n) => (result === n * n ? [] : [`${n}: ${result}`]));
     assert.deepEqual(wrong.slice(0, 10), [], `${wrong.length} wrong`);
     assert.equal(totals.size, Math.ceil(TASKS / GROUP_SIZE));
@@ -160,7 +172,7 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
     }
   });
 
-  test("every effect was made exactly once", async () => {
+  test("every effect was applied exactly once", async () => {
     let count = 0;
     for await (const { key, value, version } of q.kv.range({ prefix: "chaos/effect/" })) {
       const n = Number(key.split("/").at(-1));
@@ -170,7 +182,7 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
     assert.equal(count, TASKS);
   });
 
-  test("no checkpoint went back", () => {
+  test("no checkpoint regressed", () => {
     const faults = attemptLog.violations();
     assert.deepEqual(faults.slice(0, 10), [], `${faults.length} faults`);
   });
@@ -184,7 +196,7 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
     assert.ok(resumed > 0, "no task resumed from a checkpoint");
   });
 
-  test("workers end by themselves when they are told to, and nothing is left", async () => {
+  test("workers exit cleanly when drained, and no queue state is left behind", async () => {
     assert.deepEqual(fleet.unexpectedExits, []);
     const exits = await fleet.drain();
     assert.deepEqual([...new Set(exits)], ["exit code 0"]);

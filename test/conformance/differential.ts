@@ -1,8 +1,8 @@
 /**
- * The same requests to a real etcd and to Quorate, and what each answers, in a form that can be compared.
+ * Sends the same requests to a real etcd and to Quorate, and normalizes the responses for comparison.
  *
- * Both start empty, so revisions are equal as long as both did the same. What must differ is left out: the ids of
- * cluster and member, the term, and whatever is said of the machine.
+ * Both stores start empty, so their revisions match as long as they behave the same. Values that necessarily differ are
+ * masked: the cluster ID, the member ID and the Raft term.
  */
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary, toJson } from "@bufbuild/protobuf";
 import { TestClient } from "../../src/server/member/testing/client.ts";
@@ -49,7 +49,7 @@ export class ServerPair {
     for (const cluster of this.#clusters) await cluster.stop();
   }
 
-  /** Asks both, one after the other. */
+  /** Sends the request to etcd and then to Quorate, and returns both responses. */
   async send<I extends DescMessage, O extends DescMessage>(
     path: string,
     input: I,
@@ -66,7 +66,7 @@ export class ServerPair {
   }
 }
 
-/** Of what must differ, only whether it is there. */
+/** Replaces values that necessarily differ with a placeholder, so that only their presence is compared. */
 export function normalize(json: unknown): NormalizedResponse {
   return JSON.parse(JSON.stringify(json), (name, value: unknown) =>
     ["clusterId", "memberId", "raftTerm"].includes(name) ? "given" : value,

@@ -1,4 +1,4 @@
-/** The same JSON over HTTP to a real etcd and to Quorate. */
+/** Sends the same JSON gateway requests to a real etcd and to Quorate, and compares the responses. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { ClusterUnderTest } from "../support/cluster.ts";
@@ -7,7 +7,7 @@ import { ETCD, missing } from "../support/programs.ts";
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 const [a, b, one, two] = ["a", "b", "1", "2"].map(base64);
 
-/** In this order: revisions count. */
+/** The order matters, because the responses contain revisions. */
 const requests: readonly (readonly [path: string, body: unknown])[] = [
   ["kv/put", { key: a, value: one }],
   ["kv/put", { key: a, value: two, prev_kv: true }],
@@ -65,7 +65,10 @@ const requests: readonly (readonly [path: string, body: unknown])[] = [
   ["lock/lock", '{"name": "Yw==", "lease": 7587888888888888881}'],
 ];
 
-/** Whoever comes again has what it had. Here its key is written anew for that, so that revisions differ. */
+/**
+ * A repeated lock or campaign call with the same lease keeps its key. Quorate rewrites that key, so revisions differ
+ * from etcd's.
+ */
 const repeated: typeof requests = [
   ["lock/lock", { name: a, lease: "9" }],
   ["lock/lock", { name: a, lease: "9" }],
@@ -73,13 +76,15 @@ const repeated: typeof requests = [
   ["election/campaign", { name: b, lease: "9", value: two }],
 ];
 
-/** etcd's locks hand on what its client library says, without the status that the error had. Here it keeps that. */
+/**
+ * etcd's lock service forwards its client library's error without the original status code. Quorate preserves the code.
+ */
 const refused: typeof requests = [
   ["lock/unlock", {}],
   ["lock/lock", { name: a, lease: "99" }],
 ];
 
-/** Each says in its own words what it cannot read. */
+/** Malformed requests. The two servers word their error messages differently. */
 const malformed: typeof requests = [
   ["kv/put", { key: "foo" }],
   ["kv/put", { key: "a b" }],
@@ -106,7 +111,7 @@ describe("the JSON gateway", { skip: missing(ETCD) }, () => {
   const post = (cluster: ClusterUnderTest, path: string, body: string): Promise<Response> =>
     fetch(`http://${cluster.member(0).endpoint}/v3/${path}`, { method: "POST", body });
 
-  test("answers as etcd's does", async () => {
+  test("returns the same responses as etcd", async () => {
     const compare = async ([path, body]: (typeof requests)[number], ...hidden: readonly string[]): Promise<void> => {
       const sent = typeof body === "string" ? body : JSON.stringify(body);
       const results = await Promise.all(
@@ -125,7 +130,7 @@ describe("the JSON gateway", { skip: missing(ETCD) }, () => {
     for (const request of repeated) await compare(request, "revision", "mod_revision", "rev", "version");
   });
 
-  test("streams a watch, a line a message, until the client goes", async () => {
+  test("streams a watch as one message per line until the client disconnects", async () => {
     const watch = JSON.stringify({ create_request: { key: base64("w"), start_revision: "1000" } });
     const past = JSON.stringify({ create_request: { key: a, start_revision: "4" } });
     for (const cluster of clusters) {
@@ -149,7 +154,7 @@ interface WatchMessage {
   };
 }
 
-/** Without what must differ. */
+/** Parses a response and drops the `hidden` fields and those that necessarily differ. */
 function normalize(text: string, hidden: readonly string[]): unknown {
   return JSON.parse(text, (name, value: unknown) =>
     ["cluster_id", "member_id", "raft_term", ...hidden].includes(name) ? undefined : value,

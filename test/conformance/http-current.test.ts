@@ -71,7 +71,8 @@ describe("HTTP, gzip and RangeStream", { skip: missingTarget("etcd-current") }, 
       client.close();
       return results;
     });
-    // Intended difference: with a limit, etcd counts on from the last key in sort order, and so miscounts.
+    // Intended difference: with a limit, etcd continues counting from the last key in sort order, so its count is
+    // wrong.
     const expected = etcd?.map((one) =>
       one.more === true && one.request.sortTarget !== 0 ? { ...one, count: 4n } : one,
     );

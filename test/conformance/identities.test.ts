@@ -47,7 +47,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
   describe(`identities on ${target}`, { skip: missingTarget(target), timeout: 600_000 }, () => {
     let server: ServerProcess;
     let url = "";
-    /** Connected, with a password, before authentication was enabled. */
+    /** A client with a password that connected before authentication was enabled. */
     let early: Quorate;
     const path = (name: string): string => join(server.folder, name);
     const differs = (etcd: RegExp, ours: RegExp): RegExp => (target === "quorate" ? ours : etcd);

@@ -1,4 +1,7 @@
-/** The same expectations of the Maintenance service on etcd 3.7 and on Quorate. Each difference names its target. */
+/**
+ * Runs the same Maintenance service tests on etcd 3.7 and Quorate. Where they differ, the assertion checks which target
+ * is running.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";

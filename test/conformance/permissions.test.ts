@@ -163,7 +163,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
       await server.stop();
     });
 
-    test("a malformed change gives nobody access", async () => {
+    test("a malformed change grants no access", async () => {
       const asRoot = (method: DescMethod, request: JsonObject): Promise<string> =>
         overGrpc(client, method, request, tokens.get("root") ?? "");
       const inverted = { key, rangeEnd: btoa("a") };

@@ -1,4 +1,7 @@
-/** Thousands of random requests on a few keys, one after the other to both: what nobody thought of. */
+/**
+ * Sends thousands of random requests on a few keys to etcd and Quorate in sequence, to find differences that the fixed
+ * cases miss.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { MessageInitShape } from "@bufbuild/protobuf";
@@ -42,7 +45,7 @@ const ENDS = ["", "", "", "\0", "b", "bb", "c", "z"];
 class RequestGenerator {
   readonly #random: Seeded;
   revision = 1;
-  /** What may be wrong with a request that is being drawn. */
+  /** The kinds of error that the request being generated may contain. */
   #allowedErrors: "revisions" | "puts" | "both" = "both";
 
   constructor(random: Seeded) {
@@ -93,15 +96,18 @@ class RequestGenerator {
   }
 
   /**
-   * Not up to the end of all keys: etcd fails to see that such a deletion overlaps a put in the same transaction, and
-   * takes both.
+   * Generates a deletion whose range is never open-ended. etcd fails to detect that such a deletion overlaps a put in
+   * the same transaction, and accepts both.
    */
   deleteInTxn(): Delete {
     const { key, rangeEnd, prevKv } = this.delete() as { key: Uint8Array; rangeEnd: Uint8Array; prevKv: boolean };
     return { key, rangeEnd: rangeEnd[0] === 0 ? bytes("z") : rangeEnd, prevKv };
   }
 
-  /** Sorted by anything: of so few keys, etcd keeps those in order that are equal in it. */
+  /**
+   * Generates a range request with any sort order and target. With so few keys, etcd's sort is stable, so ties have a
+   * predictable order.
+   */
   range(): Range {
     const old = this.#allowedErrors !== "puts" && this.oneIn(3) ? Math.max(0, this.revision - this.below(12)) : 0;
     return {
@@ -162,7 +168,10 @@ class RequestGenerator {
     }
   }
 
-  /** With at most one kind of fault: of several, etcd names those of puts first, wherever they stand. */
+  /**
+   * Generates a transaction with at most one kind of error. If there are several, etcd reports errors in puts first,
+   * regardless of their position.
+   */
   txn(depth = 2): Txn {
     if (depth === 2) this.#allowedErrors = this.oneIn(2) ? "revisions" : "puts";
     const list = <T>(max: number, generate: () => T): T[] => Array.from({ length: this.below(max + 1) }, generate);
@@ -174,14 +183,14 @@ class RequestGenerator {
   }
 }
 
-describe("random requests, as etcd answers them", { skip: missing(ETCD), timeout: 300_000 }, () => {
+describe("random requests, compared with etcd", { skip: missing(ETCD), timeout: 300_000 }, () => {
   let servers: ServerPair;
   before(async () => {
     servers = await ServerPair.start();
   });
   after(() => servers?.stop());
 
-  test(`${REQUESTS} requests have the same answers`, async (t) => {
+  test(`${REQUESTS} requests get the same responses`, async (t) => {
     const random = seeded();
     t.diagnostic(`QUORATE_CHAOS_SEED=${random.seed}`);
     const generator = new RequestGenerator(random);
@@ -195,7 +204,7 @@ describe("random requests, as etcd answers them", { skip: missing(ETCD), timeout
       const header = etcd["header"] as { revision?: string } | undefined;
       generator.revision = Math.max(generator.revision, Number(header?.revision ?? 0));
     }
-    // A generator that never gets beyond errors would prove nothing.
+    // Checks that each kind of request sometimes succeeded. A run with only errors would prove nothing.
     for (const description of ["put", "delete", "range", "txn", "compact", "grant", "revoke", "time to live"]) {
       assert.ok((seen.get(description) ?? 0) > 10, `${description} succeeded ${seen.get(description) ?? 0} times`);
     }
@@ -276,7 +285,7 @@ function sendRandomRequest(
   return { description: "time to live", request, responses: timeToLive(servers, request) };
 }
 
-/** Which keys are on a lease has no order in etcd, and some of its time may be over for one of the two. */
+/** Ignores the order of a lease's keys, which etcd does not define, and the remaining TTL, which depends on timing. */
 async function timeToLive(
   servers: ServerPair,
   request: MessageInitShape<typeof LeaseTimeToLiveRequestSchema>,

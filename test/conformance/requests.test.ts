@@ -1,4 +1,4 @@
-/** Requests one by one, the well-formed and the wrong: etcd's answer is the expected one. */
+/** Sends a fixed sequence of valid and invalid requests, and expects Quorate to respond as etcd does. */
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
 import type { DescMessage, MessageInitShape } from "@bufbuild/protobuf";
@@ -100,7 +100,7 @@ const moveLeader = step("/etcdserverpb.Maintenance/MoveLeader", MoveLeaderReques
 
 const all = { key: bytes("\0"), rangeEnd: bytes("\0") };
 
-/** In order: later ones see what earlier ones did. */
+/** The order matters: each step sees the effects of the earlier ones. */
 const steps: readonly Step[] = [
   range("an empty store", all),
   range("no key", {}),
@@ -139,7 +139,7 @@ const steps: readonly Step[] = [
       range(`order ${sortOrder} by ${sortTarget}`, {
         key: bytes("a"),
         rangeEnd: bytes("z"),
-        // Distinct versions and revisions, so that the order is not left open.
+        // Restricts a sort by version to one key, because the order of ties is unspecified.
         ...(sortTarget === 1 ? { rangeEnd: bytes("b") } : {}),
         sortOrder: sortOrder as never,
         sortTarget: sortTarget as never,
@@ -147,7 +147,7 @@ const steps: readonly Step[] = [
       }),
     ),
   ),
-  // Not an unknown order or target: etcd 3.4 dies of it.
+  // An unknown sort order or target is not tested, because it crashes etcd 3.4.
   range("an old revision", { ...all, revision: 3n }),
   range("the first revision", { ...all, revision: 1n }),
   range("a negative revision", { ...all, revision: -5n }),
@@ -282,7 +282,10 @@ const steps: readonly Step[] = [
   leases("the remaining leases", {}),
 ];
 
-/** Raised for a member that does not exist, so that nobody takes it back but us; see below. */
+/**
+ * The alarms are raised for a member ID that does not exist. The leader may also clear NOSPACE on its own; the test
+ * below times these steps to avoid that.
+ */
 const alarmSteps: readonly Step[] = [
   alarm("no active alarms", {}),
   alarm("activate NOSPACE", { action: 1, memberID: 9n, alarm: 1 }),
@@ -310,7 +313,7 @@ const alarmSteps: readonly Step[] = [
   del("allowed after CORRUPT is cleared", { key: bytes("a") }),
 ];
 
-describe("requests, as etcd answers them", { skip: missing(ETCD), timeout: 600_000 }, () => {
+describe("fixed requests, compared with etcd", { skip: missing(ETCD), timeout: 600_000 }, () => {
   let servers: ServerPair;
   before(async () => {
     servers = await ServerPair.start();
@@ -319,18 +322,19 @@ describe("requests, as etcd answers them", { skip: missing(ETCD), timeout: 600_0
 
   const compare = async (t: TestContext, { description, path, input, output, request }: Step): Promise<void> => {
     const { etcd, quorate } = await servers.send(path, input, output, request as MessageInitShape<DescMessage>);
-    // etcd has a header here from 3.5 on.
+    // etcd includes a header in this response only from version 3.5.
     if (input === AlarmRequestSchema) delete quorate["header"];
     await t.test(`${path.split("/")[2]}: ${description}`, () => assert.deepEqual(quorate, etcd));
   };
 
-  // One test: every step stands on those before it.
-  test("all steps have the same answers", async (t) => {
+  // This is a single test because each step depends on the earlier ones.
+  test("every step gets the same response", async (t) => {
     for (const each of steps) await compare(t, each);
   });
 
-  test("under an alarm", async (t) => {
-    // The leader takes NOSPACE back by itself about once a second, when there is space: start as far as can be from that.
+  test("requests get the same responses while an alarm is active", async (t) => {
+    // While there is free space, the leader clears NOSPACE about once a second. Start right after it has done so, to
+    // leave the most time for the steps.
     const { client } = servers.quorate;
     const raise = { action: 1 as const, memberID: 5n, alarm: 1 as const };
     await client.call(ALARM, AlarmRequestSchema, AlarmResponseSchema, raise);

@@ -314,7 +314,7 @@ for (const name of ["etcd", "quorate"]) {
       for (const client of [{}, own]) assert.equal(await responds(`${url}/version`, { ca, ...client }), false);
     });
 
-    test("Unix sockets, including one that a killed server left", async (t) => {
+    test("Unix sockets, including a stale socket file left by a killed server", async (t) => {
       const url = `unix://${pki.path()}`;
       await (await serve(t, url, "unix://localhost:1", {})).kill();
       const { folder } = await serve(t, `${url},unixs://localhost:2`, "unix://localhost:1", {

@@ -1,4 +1,6 @@
-/** The same commands about users and roles to a real etcd and to Quorate, by Debian's etcdctl. */
+/**
+ * Runs the same user and role commands against a real etcd and Quorate with Debian's etcdctl, and compares the output.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { Etcdctl } from "../interop/etcdctl.ts";
@@ -8,7 +10,7 @@ import { ETCD, ETCDCTL, missing, type Outcome } from "../support/programs.ts";
 const [root, ann, ben] = ["root:r", "ann:a:1", "ben:b"].map((user) => ["--user", user]);
 assert.ok(root !== undefined && ann !== undefined && ben !== undefined);
 
-/** In this order. */
+/** The order matters: each command sees the effects of the earlier ones. */
 const commands: readonly (readonly string[])[] = [
   ["auth", "enable"],
   ["user", "add", "root:r"],
@@ -85,7 +87,7 @@ describe("users and roles", { skip: missing(ETCD) || missing(ETCDCTL), timeout: 
   });
   after(async () => await Promise.all(clusters.map((cluster) => cluster.stop())));
 
-  test("etcdctl has the same answers", async () => {
+  test("etcdctl gives the same output and exit codes as with etcd", async () => {
     const [etcd, quorate] = clusters.map(({ endpoints }) => new Etcdctl(endpoints));
     assert.ok(etcd !== undefined && quorate !== undefined);
     for (const args of commands) {
@@ -95,7 +97,7 @@ describe("users and roles", { skip: missing(ETCD) || missing(ETCDCTL), timeout: 
   });
 });
 
-/** Without what differs from run to run: times, and where a log line comes from. */
+/** Drops etcdctl's JSON log lines, whose timestamps and source locations vary. */
 function normalize({ code, stdout, stderr }: Outcome): unknown {
   const lines = stderr.split("\n").filter((line) => !line.startsWith("{"));
   return { code, stdout, stderr: lines.join("\n") };

@@ -1,4 +1,7 @@
-/** One watch stream to each, the same requests on it and the same writes beside it: both must tell the same. */
+/**
+ * Opens a watch stream to etcd and to Quorate, sends both the same watch requests and writes, and compares the watch
+ * responses.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { type MessageInitShape, toJson } from "@bufbuild/protobuf";
@@ -30,14 +33,14 @@ type Stream = TestStream<typeof WatchRequestSchema, typeof WatchResponseSchema>;
 type Create = MessageInitShape<typeof WatchCreateRequestSchema>;
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 }, () => {
+describe("watches, compared with etcd", { skip: missing(ETCD), timeout: 600_000 }, () => {
   let servers: ServerPair;
   before(async () => {
     servers = await ServerPair.start();
   });
   after(() => servers?.stop());
 
-  /** Each of these answers with the revision after it. */
+  /** Each of these write helpers returns the store's revision after the write. */
   const put = async (key: string, value: string): Promise<bigint> =>
     revisionOf(
       await servers.send("/etcdserverpb.KV/Put", PutRequestSchema, PutResponseSchema, {
@@ -63,7 +66,10 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
   const compact = (revision: bigint): Promise<unknown> =>
     servers.send("/etcdserverpb.KV/Compact", CompactionRequestSchema, CompactionResponseSchema, { revision });
 
-  /** Makes watchers on a stream to each, runs `act`, and compares what is told until `isAll` of it. */
+  /**
+   * Creates the watchers on both servers and runs `act`. Then waits until the responses match and satisfy `isComplete`,
+   * for up to 10 s, and asserts that they match.
+   */
   const compareUntil = async (
     isComplete: (responses: readonly NormalizedResponse[]) => boolean,
     creates: readonly Create[],
@@ -82,7 +88,7 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
       check: (responses: readonly NormalizedResponse[]) => boolean,
     ): Promise<void> =>
       eventually(description, () => assert.ok(received.every(check)), { withinMs: 10_000, everyMs: 5 });
-    // One after the other: etcd's answers to watchers that are made together come in any order.
+    // Creates one watcher at a time, because etcd responds to concurrent create requests in any order.
     for (const [index, create] of creates.entries()) {
       for (const stream of streams) stream.send({ requestUnion: { case: "createRequest", value: create } });
       await waitForBoth(
@@ -91,7 +97,7 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
       );
     }
     await act();
-    // What is replayed comes some time later.
+    // Replayed events arrive after a delay.
     const compareNow = (): NormalizedResponse[] => {
       const [etcd = [], quorate = []] = received.map(perWatcher);
       assert.deepEqual(quorate, etcd);
@@ -136,7 +142,7 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
     );
   });
 
-  test("what cannot be granted", async () => {
+  test("duplicate watch IDs and empty ranges are refused", async () => {
     const creates = [
       { key: bytes("a"), watchId: 7n },
       { key: bytes("a"), watchId: 7n },
@@ -148,7 +154,7 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
     await compare(creates, creates.length);
   });
 
-  test("replay from before, starts in the future, and what is compacted", async () => {
+  test("start revisions in the past, in the future and before the compaction", async () => {
     for (const value of ["1", "2", "3", "4"]) await put("r", value);
     const revision = await put("r", "");
     await compact(revision - 2n);
@@ -166,7 +172,7 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
     );
   });
 
-  test(`${ROUNDS} times random watchers of random changes`, async (t) => {
+  test(`${ROUNDS} rounds of random watchers and random writes`, async (t) => {
     const random = seeded();
     t.diagnostic(`QUORATE_CHAOS_SEED=${random.seed}`);
     const keys = ["a", "b", "ba", "c"];
@@ -179,7 +185,10 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
       const revision = await put("a", String(round));
       const to = revision - BigInt(random.below(4));
       if (random.below(3) === 0 && to > compacted) await compact((compacted = to));
-      /** From what is compacted to what is to come. Not the compacted revision: etcd 3.4 forgets what was deleted by it. */
+      /**
+       * Picks a start revision between just below the compaction and the near future. Avoids the compacted revision
+       * itself, because etcd 3.4 loses the deletions made at it.
+       */
       const start = (): bigint => {
         const candidate = compacted - 1n + BigInt(random.below(Number(revision - compacted) + 4));
         return candidate < 0n || candidate === compacted ? 0n : candidate;
@@ -195,7 +204,10 @@ describe("watches, as etcd tells them", { skip: missing(ETCD), timeout: 600_000 
         filters,
       }));
       let last = "";
-      /** Each watcher was refused, is over, or has heard of the last change, which each of them hears of. */
+      /**
+       * Returns true once every watcher has been refused, been cancelled or received the last change, which matches all
+       * watchers.
+       */
       const isComplete = (responses: readonly NormalizedResponse[]): boolean => {
         const cancelledCount = responses.filter(({ canceled }) => canceled === true).length;
         const upToDate = responses.filter(({ event }) => (event as Event | undefined)?.kv.modRevision === last);
@@ -219,7 +231,9 @@ function revisionOf({ etcd }: { readonly etcd: NormalizedResponse }): bigint {
   return BigInt((etcd["header"] as { readonly revision: string }).revision);
 }
 
-/** What each watcher was told: events one by one, because how many come in one message is not promised. */
+/**
+ * Sorts the responses by watcher and splits them into single events, because the batching of events is not guaranteed.
+ */
 function perWatcher(responses: readonly NormalizedResponse[]): NormalizedResponse[] {
   const single = responses.flatMap((response): NormalizedResponse[] => {
     const { events, header: _header, ...rest } = response;

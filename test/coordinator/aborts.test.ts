@@ -1,4 +1,4 @@
-/** An abort is final: neither an operator nor a write whose outcome was unknown commits a part of the transaction. */
+/** An abort is final: neither an operator nor a write with an unknown outcome can commit part of the transaction. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { storeErrors } from "../../src/client/connection/errors.ts";

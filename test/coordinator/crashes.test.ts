@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { placeOrder, TransactionWorld } from "./world.ts";
 
-/** What becomes of a promise. */
+/** Returns an object whose `state` follows the promise: "pending", "committed" or the error code. */
 function trackOutcome(promise: Promise<unknown>): { state: string } {
   const outcome = { state: "pending" };
   promise.then(
@@ -16,9 +16,10 @@ function trackOutcome(promise: Promise<unknown>): { state: string } {
   return outcome;
 }
 
-test("a coordinator that dies at any moment leaves all or nothing, and nothing in doubt", async () => {
+test("a coordinator crash at any moment leaves the transaction atomic and no branch in doubt", async () => {
   const outcomes = new Set<string>();
-  // Messages take half a millisecond, calls of participants one there and one back: a moment between any two of them.
+  // A store message takes 0.5 ms and a participant call 1 ms each way, so these steps crash the coordinator between
+  // every two messages.
   for (let afterMs = 0; afterMs < 30; afterMs += 0.5) {
     const world = new TransactionWorld();
     const [one, two] = [world.startProcess(), world.startProcess()];
@@ -37,7 +38,7 @@ test("a coordinator that dies at any moment leaves all or nothing, and nothing i
   assert.deepEqual([...outcomes].sort(), ["committed true", "pending false", "pending true"]);
 });
 
-test("a coordinator that stands still at any moment, and goes on when it was taken over, changes nothing any more", async () => {
+test("a coordinator that is paused at any moment and resumes after a takeover reports the actual outcome", async () => {
   for (let afterMs = 0; afterMs < 30; afterMs += 1) {
     const world = new TransactionWorld();
     const [one, two] = [world.startProcess(), world.startProcess()];

@@ -18,13 +18,13 @@ async function outcomeCode(promise: Promise<unknown>): Promise<string> {
   }
 }
 
-test("an answer that the store did not give does not change how it ends", async () => {
+test("a store write with a lost or late response leaves the transaction atomic and its outcome known", async () => {
   for (const fault of ["lost", "applied", { lateMs: 3 }, { lateMs: 20_000 }] as const) {
     for (let write = 0; write < 9; write++) {
       const world = new TransactionWorld();
       const one = world.startProcess();
       await world.runUntil(one.q.kv.put("warm", "up"));
-      // Writes of the store, in their order: lease, realm, owner, slot, prepare, decision, commit, …
+      // The store writes are, in order: lease, coordinator ID, owner, slot, prepare, decision, commit, …
       let count = 0;
       const { faults } = one.store;
       const take = faults.takeUnknown.bind(faults);
@@ -39,7 +39,7 @@ test("an answer that the store did not give does not change how it ends", async 
   }
 });
 
-test("a store that can't be reached for longer than the session lives leaves no doubt about the outcome", async () => {
+test("the outcome is known even if the store is unreachable for longer than the session TTL", async () => {
   for (let afterMs = 0; afterMs < 16; afterMs++) {
     const world = new TransactionWorld();
     const [one, two] = [world.startProcess(), world.startProcess()];
@@ -56,7 +56,7 @@ test("a store that can't be reached for longer than the session lives leaves no 
   }
 });
 
-test("participants that refuse, or whose answers are lost or late", async () => {
+test("a participant failure aborts the transaction before the decision, but not after it", async () => {
   const cases: [CallName, CallFault, string][] = [
     ["begin", "refuse", "aborted"],
     ["work", "refuse", "aborted"],
@@ -83,7 +83,7 @@ test("participants that refuse, or whose answers are lost or late", async () => 
   }
 });
 
-test("aborts that are lost are made up for by the sweep", async () => {
+test("the recovery sweep rolls back a branch whose abort calls failed", async () => {
   const world = new TransactionWorld();
   const one = world.startProcess();
   one.orders.injectFault("prepare", "refuse");
@@ -93,7 +93,7 @@ test("aborts that are lost are made up for by the sweep", async () => {
   world.assertClean();
 });
 
-test("a participant that is away when it is decided is told when it is back, by whoever lives then", async () => {
+test("a participant that is unreachable at the decision commits when it returns, even if the coordinator has died", async () => {
   for (const dies of [false, true]) {
     const world = new TransactionWorld();
     const [one, two] = [world.startProcess(), world.startProcess()];
@@ -117,7 +117,7 @@ test("a participant that is away when it is decided is told when it is back, by 
   }
 });
 
-test("each process finishes what it can: participants need not all be known to one", async () => {
+test("each process recovers the participants that it knows, so no process needs to know all of them", async () => {
   const world = new TransactionWorld();
   const [one, two, three] = [world.startProcess(), world.startProcess(), world.startProcess()];
   one.orders.commit = () => Promise.reject(new Error("away"));
@@ -137,7 +137,7 @@ test("each process finishes what it can: participants need not all be known to o
   world.assertClean();
 });
 
-test("the only participant decides alone, and only it may leave the outcome unknown", async () => {
+test("a sole participant commits in one phase, and a lost response leaves the outcome unknown", async () => {
   for (const [fault, expected] of [
     [null, "committed"],
     ["refuse", "TRANSACTION_ABORTED"],
@@ -156,7 +156,7 @@ test("the only participant decides alone, and only it may leave the outcome unkn
   }
 });
 
-test("who only reads takes no part in the second phase", async () => {
+test("a read-only participant skips the second phase", async () => {
   const world = new TransactionWorld();
   const one = world.startProcess();
   const run = one.q.transaction(async (tx) => {
@@ -168,7 +168,7 @@ test("who only reads takes no part in the second phase", async () => {
   assert.ok(world.stock.values.has("1"));
 });
 
-test("work that fails, is given up, or takes too long changes nothing, and says why", async () => {
+test("a callback that throws, times out or is cancelled changes nothing, and the error has the cause", async () => {
   const world = new TransactionWorld();
   const one = world.startProcess();
   const work = async (end: () => Promise<void>): Promise<void> => {
@@ -204,7 +204,7 @@ test("work that fails, is given up, or takes too long changes nothing, and says 
   assert.deepEqual(one.q.transactions.stats.aborted, 3);
 });
 
-test("who is given up between two attempts is told how the last one ended", async () => {
+test("a timeout between two attempts reports the last attempt's error as the cause", async () => {
   const world = new TransactionWorld();
   const one = world.startProcess();
   const conflict = new QuorateError("CONFLICT", GrpcStatus.aborted, "others were quicker", { retryable: true });
@@ -212,21 +212,21 @@ test("who is given up between two attempts is told how the last one ended", asyn
   await assert.rejects(world.runUntil(run), { code: "TRANSACTION_ABORTED", cause: conflict });
 });
 
-test("many at once, each in a slot of its own, with few writes of the store", async () => {
+test("concurrent transactions batch their store writes, and close removes their slots", async () => {
   const world = new TransactionWorld();
   const one = world.startProcess();
   await world.runUntil(placeOrder(one, 0));
   const before = world.server.keyspace.revision;
   await world.runUntil(Promise.all(Array.from({ length: 50 }, (_, at) => placeOrder(one, at + 1))));
   for (let number = 0; number <= 50; number++) assert.ok(world.assertAtomic(number));
-  // A prepare and a commit of the store each; reservations and decisions of many leave together.
+  // Each transaction needs one prepare and one commit in the store. Slot reservations and decisions are batched.
   assert.ok(world.server.keyspace.revision - before < 130, `${world.server.keyspace.revision - before}`);
   await world.runUntil(one.q.close());
   assert.deepEqual(world.keys("txn/slot/"), []);
   assert.deepEqual(world.keys("txn/owner/"), []);
 });
 
-test("recovery goes on when the lease of what it keeps has gone before its time", async () => {
+test("recovery continues after the lease of its outcome records is revoked early", async () => {
   const world = new TransactionWorld();
   const two = world.startProcess();
   two.q.transactions.use(two.orders, two.stock);
@@ -245,12 +245,12 @@ test("recovery goes on when the lease of what it keeps has gone before its time"
   }
 });
 
-test("recovery does not take for aborted what is committed while it looks", async () => {
+test("recovery does not treat a transaction that commits during its scan as aborted", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   two.q.transactions.use(two.orders, two.stock);
   await world.runUntil(placeOrder(one, 0));
-  // More than the slots that are kept: some are deleted at once.
+  // There are more transactions than retained slots, so some slots are deleted immediately.
   const all = Promise.all(Array.from({ length: 100 }, (_, at) => placeOrder(one, at + 1)));
   for (let ms = 0; ms < 60; ms++) {
     await world.advance(1);
@@ -266,7 +266,7 @@ test("recovery does not take for aborted what is committed while it looks", asyn
   assert.deepEqual([...new Set(auditRecords.map(({ outcome }) => outcome))], ["committed"]);
 });
 
-test("slots of a process that is gone are finished some at a time, and not looked at again", async () => {
+test("the slots of a dead process are recovered concurrently, and not read again afterwards", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   await world.runUntil(placeOrder(one, 0));
@@ -279,7 +279,7 @@ test("slots of a process that is gone are finished some at a time, and not looke
   const startedAt = two.store.clock.now();
   two.q.transactions.use(two.orders, two.stock);
   while (world.orders.inDoubt.length > 0) await world.advance(10);
-  // Each takes five answers of a millisecond.
+  // Each slot takes five round trips of 1 ms, so sequential recovery would take 1 s.
   assert.ok(two.store.clock.now() - startedAt < 400, `${two.store.clock.now() - startedAt} ms`);
   await world.advance(20_000);
   let reads = 0;
@@ -292,7 +292,7 @@ test("slots of a process that is gone are finished some at a time, and not looke
   assert.ok(reads < 50, `${reads} reads`);
 });
 
-test("clusters that share a database leave each other's branches alone", async () => {
+test("recovery ignores the branches of another cluster that shares the database", async () => {
   const world = new TransactionWorld();
   const other = new TransactionWorld(2);
   const one = world.startProcess();
@@ -307,7 +307,7 @@ test("clusters that share a database leave each other's branches alone", async (
   assert.deepEqual(other.stock.inDoubt, [name]);
 });
 
-test("closing gives up what is not decided, and waits for what is", async () => {
+test("close aborts undecided transactions and waits for decided ones", async () => {
   for (let afterMs = 0; afterMs < 20; afterMs++) {
     const world = new TransactionWorld();
     const [one, two]: ClientProcess[] = [world.startProcess(), world.startProcess()];

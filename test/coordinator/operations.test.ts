@@ -1,10 +1,13 @@
-/** What operators see and decide; audit; and what is forgotten. */
+/** Tests listing and manually resolving transactions, the audit log, and the expiry of records. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { putRequest } from "../../src/client/kv/requests.ts";
 import { type ClientProcess, placeOrder, TransactionWorld } from "./world.ts";
 
-/** A transaction whose coordinator dies when all have promised, and nobody else knows the participants. */
+/**
+ * Leaves a transaction in doubt: its coordinator dies after every participant has voted yes, and no other process knows
+ * the participants.
+ */
 async function leaveInDoubt(
   isDecided: boolean,
 ): Promise<{ world: TransactionWorld; name: string; operator: ClientProcess }> {
@@ -28,7 +31,7 @@ async function leaveInDoubt(
   return { world, name, operator: world.startProcess() };
 }
 
-test("what waits for a participant is listed, with age, votes and owner, and shown when it is over", async () => {
+test("a transaction that waits for a participant is listed with its time, votes and owner, and can be shown after it finishes", async () => {
   const { world, name, operator } = await leaveInDoubt(true);
   const [view, ...more] = await world.runUntil(operator.q.transactions.list());
   assert.ok(view !== undefined);
@@ -45,7 +48,7 @@ test("what waits for a participant is listed, with age, votes and owner, and sho
   world.assertClean();
 });
 
-test("an operator does not contradict what is recorded, and may say the same again", async () => {
+test("an operator can repeat the recorded decision, but not contradict it", async () => {
   const { world, name, operator } = await leaveInDoubt(true);
   const { transactions } = operator.q;
   await assert.rejects(world.runUntil(transactions.resolve(name, "aborted")), { code: "CONTRADICTION" });
@@ -55,7 +58,7 @@ test("an operator does not contradict what is recorded, and may say the same aga
   await assert.rejects(world.runUntil(transactions.resolve(foreign, "aborted")), /another cluster/);
 });
 
-test("what an operator brought in order by hand is not waited for any more", async () => {
+test("a transaction stops waiting for a participant that an operator resolved manually", async () => {
   const { world, name, operator } = await leaveInDoubt(true);
   const view = await world.runUntil(
     operator.q.transactions.resolve(name, "committed", { without: ["stock"], note: "by hand" }),
@@ -64,7 +67,7 @@ test("what an operator brought in order by hand is not waited for any more", asy
   assert.deepEqual(await world.runUntil(operator.q.transactions.list()), []);
 });
 
-test("an operator's word about what was not decided is carried out, by whoever knows the participants", async () => {
+test("an operator's decision on an undecided transaction is applied by a process that knows the participants", async () => {
   for (const outcome of ["committed", "aborted"] as const) {
     const { world, name, operator } = await leaveInDoubt(false);
     assert.deepEqual(world.stock.inDoubt, [name]);
@@ -81,7 +84,7 @@ test("an operator's word about what was not decided is carried out, by whoever k
 });
 
 for (const outcome of ["committed", "aborted"] as const) {
-  test(`a coordinator that stood still while an operator decided follows, whenever that was: ${outcome}`, async () => {
+  test(`a coordinator that is paused at any moment follows the operator's decision when it resumes: ${outcome}`, async () => {
     const results = new Set<string>();
     for (let afterMs = 0; afterMs < 30; afterMs += 0.5) {
       const world = new TransactionWorld();
@@ -98,7 +101,7 @@ for (const outcome of ["committed", "aborted"] as const) {
       await world.advance(60_000);
       const [name = ""] = world.stock.inDoubt;
       const prepared = [...world.orders.inDoubt, ...world.keys("txn/branch/").map((key) => key.split("/").at(-1))];
-      // Else who commits by hand tears it.
+      // Skip unless every participant has prepared. Otherwise a manual commit would break atomicity.
       if (prepared.length < 2 || name === "") continue;
       const view = await world.runUntil(operator.q.transactions.show(name));
       if (view.state === "prepared") await world.runUntil(operator.q.transactions.resolve(name, outcome));
@@ -115,7 +118,7 @@ for (const outcome of ["committed", "aborted"] as const) {
   });
 }
 
-test("a decision that recovery has presumed is not the operator's any more", async () => {
+test("an operator cannot commit a transaction after recovery has presumed abort", async () => {
   const { world, name, operator } = await leaveInDoubt(false);
   operator.q.transactions.use(operator.stock);
   await world.advance(30_000);
@@ -123,7 +126,7 @@ test("a decision that recovery has presumed is not the operator's any more", asy
   await assert.rejects(world.runUntil(operator.q.transactions.resolve(name, "committed")), { code: "CONTRADICTION" });
 });
 
-test("a living coordinator decides; what takes long is seen, and may be aborted", async () => {
+test("a slow transaction with a live coordinator is listed, and an operator can abort it but not commit it", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const run = one.q.transaction(
@@ -148,7 +151,7 @@ test("a living coordinator decides; what takes long is seen, and may be aborted"
   world.assertClean();
 });
 
-test("what is kept is forgotten after its time", async () => {
+test("audit records expire after their retention period", async () => {
   const world = new TransactionWorld();
   const one = world.startProcess();
   await world.runUntil(placeOrder(one, 1));
@@ -160,7 +163,7 @@ test("what is kept is forgotten after its time", async () => {
   assert.deepEqual(world.keys("txn/"), ["txn/realm"]);
 });
 
-test("what is settled by hand while its coordinator lives is left by that one, too, which goes on with others", async () => {
+test("a live coordinator stops retrying a manually resolved transaction, and can run new ones", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const commit = one.stock.commit.bind(one.stock);
@@ -177,7 +180,7 @@ test("what is settled by hand while its coordinator lives is left by that one, t
   assert.ok(world.assertAtomic(2));
 });
 
-test("what remains after an operator has settled a part is carried out, and listed no longer", async () => {
+test("after an operator resolves one participant, the others commit and the transaction is no longer listed", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const commit = one.orders.commit.bind(one.orders);
@@ -193,7 +196,7 @@ test("what remains after an operator has settled a part is carried out, and list
   assert.deepEqual(await world.runUntil(two.q.transactions.list()), []);
 });
 
-/** A transaction that hangs in its first phase for long enough to be listed. */
+/** Starts a transaction that hangs in its first phase for long enough to be listed. */
 function startHangingTransaction({ q, orders }: ClientProcess, hasOneParticipant: boolean): Promise<void> {
   const run = q.transaction(
     async (tx) => {
@@ -207,7 +210,7 @@ function startHangingTransaction({ q, orders }: ClientProcess, hasOneParticipant
   return run;
 }
 
-test("an operator who aborts a transaction aborts no other one of its program", async () => {
+test("an operator's abort does not affect later transactions of the same client", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const run = startHangingTransaction(one, false);
@@ -221,7 +224,7 @@ test("an operator who aborts a transaction aborts no other one of its program", 
   assert.ok(world.assertAtomic(2));
 });
 
-test("nobody decides for the only participant, which has perhaps committed already", async () => {
+test("an operator cannot abort a transaction with a sole participant, which may already have committed", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const run = startHangingTransaction(one, true);
@@ -234,7 +237,7 @@ test("nobody decides for the only participant, which has perhaps committed alrea
   assert.equal((await world.runUntil(two.q.transactions.show(name))).state, "committed");
 });
 
-test("what was given up with its process is not listed as if it went on", async () => {
+test("a transaction that was aborted after its process died is no longer listed", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   void startHangingTransaction(one, false);
@@ -247,7 +250,7 @@ test("what was given up with its process is not listed as if it went on", async 
   assert.deepEqual(await world.runUntil(two.q.transactions.list()), []);
 });
 
-test("an operator sees and decides one also when the audit is larger than an answer of the store may be", async () => {
+test("an operator can resolve a transaction when the audit log exceeds the store's response size limit", async () => {
   const { world, name, operator } = await leaveInDoubt(false);
   const { store } = operator;
   const lines = JSON.stringify([{ name: "quorate-other", outcome: "committed", note: "x".repeat(1_000) }]);

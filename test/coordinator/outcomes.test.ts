@@ -1,6 +1,6 @@
 /**
- * How a transaction ends when something goes wrong, by protocol: the table of `docs/guide/transactions.md`, from runs.
- * `QUORATE_RECORD=1` writes it into the page.
+ * Runs each failure scenario under each protocol and checks the outcomes against the table in
+ * `docs/guide/transactions.md`. `QUORATE_RECORD=1` rewrites the table.
  */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -13,9 +13,9 @@ import { type ClientProcess, placeOrder, TransactionWorld } from "./world.ts";
 interface Case {
   readonly description: string;
   readonly twoPhase: Failure;
-  /** Sets it up; the result lets it go wrong at its time. */
+  /** Sets up the failure, so that it occurs at the right point of the transaction. */
   readonly injectFailure: (one: ClientProcess, world: TransactionWorld) => void;
-  /** Goes on after the time that others take to take over. */
+  /** Runs after other processes have had time to take over. */
   readonly afterTakeover?: (one: ClientProcess) => void;
 }
 
@@ -82,7 +82,7 @@ const CASES: readonly Case[] = [
   },
 ];
 
-/** Does something at the moment at which the last participant has promised. */
+/** Calls `run` as soon as the last participant has prepared. */
 function afterPrepare(one: ClientProcess, world: TransactionWorld, run: () => void): void {
   const poll = (): void => {
     const isPrepared = world.orders.inDoubt.length > 0 && world.stock.inDoubt.length > 0;
@@ -111,7 +111,7 @@ async function runInQuorate({ injectFailure, afterTakeover }: Case, protocol: "2
   return isCommitted ? "committed" : "aborted";
 }
 
-test("the table of failures is what happens", async () => {
+test("the documented failure table matches the actual outcomes", async () => {
   const rows: string[] = [];
   for (const scenario of CASES) {
     const classic = new ProtocolRun(twoPhaseModel, scenario.twoPhase).run();

@@ -1,4 +1,4 @@
-/** One transaction of two participants on a protocol's bare machines, with one thing that goes wrong. */
+/** Runs one transaction with two participants directly on a protocol's state machines, with one injected failure. */
 import type { Model, ModelVote } from "../../src/client/transactions/protocol/testing/model.ts";
 import { coordinatorId, participantIds } from "../../src/client/transactions/protocol/testing/model.ts";
 import {
@@ -12,11 +12,14 @@ import {
   syncOldestWrite,
 } from "../../src/client/transactions/protocol/testing/process.ts";
 
-/** What goes wrong. Phases are those of the machines; a process dies when it has entered one, before it says anything. */
+/**
+ * The failure to inject. `in` names a phase of the state machine. A process crashes on entering that phase, before it
+ * sends any message.
+ */
 export interface Failure {
   readonly refuses?: string;
   readonly dies?: { readonly process: string; readonly in: string; readonly restartAfterMs: number | null };
-  /** The coordinator and the participants do not hear each other from then on. */
+  /** Partitions the coordinator from the participants when the coordinator enters the given phase. */
   readonly partition?: { readonly in: string; readonly healsAfterMs: number };
 }
 
@@ -46,7 +49,7 @@ export class ProtocolRun {
     }
   }
 
-  /** How it stands in the end, for people. */
+  /** Runs the transaction and returns its outcome as text for the documentation table. */
   run(): string {
     const [first = "", second = ""] = participantIds(2);
     this.#feed(coordinatorId, { type: "begin", participants: [first, second] });
@@ -82,7 +85,10 @@ export class ProtocolRun {
     }
   }
 
-  /** What was written is durable, and what was said on its way, unless it dies here. */
+  /**
+   * Makes the process's pending writes durable and sends its messages. If the process is due to crash in this phase,
+   * the messages are dropped.
+   */
   #settle(id: string, first: Process, outgoing: readonly Envelope[]): void {
     const host = this.#hosts.get(id);
     if (host === undefined) return;

@@ -1,4 +1,4 @@
-/** Keys and values as participants: what transactions see of each other, in one store and over two. */
+/** Tests key-value stores as transaction participants: isolation between transactions, in one store and across two. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
@@ -14,7 +14,7 @@ import { VirtualProcess } from "../../src/simulator/virtual/process.ts";
 import { streamFrom, VirtualRandom } from "../../src/simulator/virtual/random.ts";
 import { TransactionWorld } from "./world.ts";
 
-/** Programs on one store that coordinates, with another one beside. */
+/** Creates a coordinating store and a second store, `far`, with a factory for clients that use both. */
 function twoStores() {
   const world = new TransactionWorld();
   const clockOf = () =>
@@ -31,7 +31,7 @@ function twoStores() {
   return { world, createClient };
 }
 
-/** Lets time pass until a transaction has promised. */
+/** Advances time until a transaction has written a lock key under `prefix`. */
 async function waitForLock(world: TransactionWorld, prefix: string): Promise<void> {
   for (let i = 0; i < 1_000 && world.keys(prefix).length === 0; i++) await world.advance(0.5);
   assert.notDeepEqual(world.keys(prefix), []);
@@ -44,7 +44,7 @@ function causeOf(error: unknown): string {
 
 const isConflict = (error: unknown): boolean => causeOf(error) === "TRANSACTION_ABORTED: CONFLICT";
 
-test("what was read must still be so at the end; done again, it is", async () => {
+test("a transaction conflicts if a key that it read has changed, and succeeds on retry", async () => {
   const world = new TransactionWorld();
   const { q } = world.startProcess();
   const numbers = q.kv.namespace("n/").of(json<number>());
@@ -67,7 +67,7 @@ test("what was read must still be so at the end; done again, it is", async () =>
   assert.equal((await world.runUntil(numbers.get("a")))?.value, 202);
 });
 
-test("a key that came into a range that was read, or left it, is a conflict; over two stores, too", async () => {
+test("adding or deleting a key in a range that was read causes a conflict, in either store", async () => {
   for (const change of ["put", "delete"] as const) {
     for (const isFar of [false, true]) {
       const { world, createClient } = twoStores();
@@ -86,7 +86,7 @@ test("a key that came into a range that was read, or left it, is a conflict; ove
   }
 });
 
-test("a transaction sees what it has written itself", async () => {
+test("a transaction reads its own writes", async () => {
   const world = new TransactionWorld();
   const { q } = world.startProcess();
   await world.runUntil(q.kv.put("s/1", "old"));
@@ -101,11 +101,11 @@ test("a transaction sees what it has written itself", async () => {
   assert.deepEqual(seen, [null, "new", ["2"]]);
 });
 
-test("what another is about to commit is waited for; programs without a transaction see what was committed last", async () => {
+test("a transactional read waits for a prepared write, while a plain read returns the last committed value", async () => {
   const { world, createClient } = twoStores();
   const [one, two] = [createClient(), createClient()];
   await world.runUntil(one.q.kv.put("a", "old"));
-  // The decision takes long: its store is slow after both have promised.
+  // Delays the decision: the coordinator's store becomes slow once the transaction has prepared.
   const writing = one.q.transaction(async (tx) => {
     await tx.on(one.q.kv).put("a", "new");
     await tx.on(one.far).put("a", "new");
@@ -120,7 +120,7 @@ test("what another is about to commit is waited for; programs without a transact
   world.assertClean();
 });
 
-test("totals over two stores are right in every transaction that only reads, whoever writes", async () => {
+test("read-only transactions see a consistent total across two stores during concurrent transfers", async () => {
   for (const locking of ["optimistic", "pessimistic"] as const) {
     const { world, createClient } = twoStores();
     const writers = [createClient(), createClient(), createClient()];
@@ -186,7 +186,7 @@ test("totals over two stores are right in every transaction that only reads, who
   }
 });
 
-test("who only reads one store sees one moment of it: keys one by one, at once, and ranges of any size", async () => {
+test("a read-only transaction on one store sees a consistent snapshot, with sequential or concurrent reads and ranges of any size", async () => {
   for (const keys of [1, 150]) {
     for (const isConcurrent of [false, true]) {
       const world = new TransactionWorld();
@@ -219,7 +219,7 @@ test("who only reads one store sees one moment of it: keys one by one, at once, 
   }
 });
 
-test("who only reads one store does not see a later transaction without an earlier one that is half carried out", async () => {
+test("a read-only transaction on one store cannot see a later transaction while missing an earlier, partly committed one", async () => {
   const { world, createClient } = twoStores();
   const [one, two, three] = [createClient(), createClient(), createClient()];
   const isCommit = ({ success }: TxnRequest): boolean =>
@@ -238,7 +238,7 @@ test("who only reads one store does not see a later transaction without an earli
       await writing.on(one.far).put("first", "1");
     });
     while ((await three.far.get("first")) === null) await three.far.get("first");
-    // It has read the first one's word in the other store, so that it comes after it.
+    // The second transaction reads the first one's write in the other store, so it is ordered after the first.
     await two.q.transaction(async (writing) => {
       await writing.on(two.q.kv).put("second", `after ${(await writing.on(two.far).get("first"))?.value}`);
     });
@@ -252,7 +252,7 @@ test("who only reads one store does not see a later transaction without an earli
   world.assertClean();
 });
 
-test("work that goes on when its transaction has failed takes no lock any more", async () => {
+test("a callback that keeps running after its transaction has failed acquires no more locks", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const pause = (ms: number) => new Promise<void>((resolve) => void one.store.clock.after(ms, resolve));
@@ -271,7 +271,7 @@ test("work that goes on when its transaction has failed takes no lock any more",
   world.assertClean();
 });
 
-test("two that each read what the other writes can't both commit, over two stores", async () => {
+test("write skew across two stores is prevented", async () => {
   for (let delayMs = 0; delayMs < 12; delayMs += 0.5) {
     const { world, createClient } = twoStores();
     const [one, two] = [createClient(), createClient()];
@@ -305,7 +305,7 @@ test("two that each read what the other writes can't both commit, over two store
   }
 });
 
-test("a range that was read stays as it is until its reader has committed", async () => {
+test("other transactions cannot write to a range that a prepared transaction has read", async () => {
   const { world, createClient } = twoStores();
   const [one, two] = [createClient(), createClient()];
   const counting = one.q.transaction(async (tx) => {
@@ -319,7 +319,7 @@ test("a range that was read stays as it is until its reader has committed", asyn
     await tx.on(two.far).put("seat/1", "taken");
   });
   await assert.rejects(world.runUntil(seat), isConflict);
-  // Another key is no part of it.
+  // A key outside the range does not conflict.
   const unrelated = two.q.transaction(async (tx) => {
     await tx.on(two.q.kv).put("table/1", "taken");
     await tx.on(two.far).put("table/1", "taken");
@@ -329,7 +329,7 @@ test("a range that was read stays as it is until its reader has committed", asyn
   world.assertClean();
 });
 
-test("pessimistic: others wait, and a deadlock ends with a conflict", async () => {
+test("a deadlock between pessimistic transactions ends in a conflict without losing updates", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const add = ({ q }: typeof one, keys: readonly string[], lockTimeoutMs: number) =>
@@ -352,7 +352,7 @@ test("pessimistic: others wait, and a deadlock ends with a conflict", async () =
   world.assertClean();
 });
 
-test("what a pessimistic transaction holds is free when its process is gone", async () => {
+test("the locks of a pessimistic transaction are released when its process dies", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const stuck = one.q.transaction(
@@ -378,7 +378,7 @@ test("what a pessimistic transaction holds is free when its process is gone", as
   world.assertClean();
 });
 
-test("a key whose lease ends between promise and decision is gone, and the transaction commits", async () => {
+test("if a key's lease is revoked between prepare and decision, the transaction commits without that key", async () => {
   const { world, createClient } = twoStores();
   const one = createClient();
   const lease = await world.runUntil(one.store.grantLease(3_600));
@@ -395,7 +395,7 @@ test("a key whose lease ends between promise and decision is gone, and the trans
   world.assertClean();
 });
 
-test("keys of transactions, work that goes on too long, stores that take no part: each is told", async () => {
+test("reserved keys, unregistered or duplicate stores, invalid names and calls after the transaction ends are rejected", async () => {
   const { world, createClient } = twoStores();
   const one = createClient();
   const reserved = one.q.transaction(async (tx) => await tx.on(one.q.kv).put("txn/realm", "x"));

@@ -251,7 +251,7 @@ test('a client of another cluster does not take its own store for the "kv" of a 
   assert.equal((await world.runUntil(home.q.transactions.use(home.a).recover())).committed, 1);
 });
 
-test("a client of another cluster recovers with a majority, but not with a namesake of a participant", async () => {
+test("a client of another cluster recovers with a majority, but not with a different participant of the same name", async () => {
   const { world } = setUp();
   await world.orphan(["b", "c"]);
   const abroad = setUp();

@@ -23,7 +23,7 @@ function setUp() {
   return { world, client, orders, stock };
 }
 
-test("all participants change, or none", async () => {
+test("a transaction commits at every participant and returns the callback's result", async () => {
   const { world, client, orders, stock } = setUp();
   const one = client();
   const result = await world.runUntil(
@@ -41,7 +41,7 @@ test("all participants change, or none", async () => {
   await world.runUntil(one.q.close());
 });
 
-test("work that does not wait for all that it asks for changes nothing", async () => {
+test("a transaction aborts if its callback returns while calls are still pending", async () => {
   const { world, client, orders } = setUp();
   const one = client();
   const late: Promise<string>[] = [];
@@ -52,7 +52,7 @@ test("work that does not wait for all that it asks for changes nothing", async (
       await tx.on(kv).get(user);
       await tx.on(kv).put(user, "paid");
     };
-    // Nobody waits for it, as with `forEach`.
+    // The calls are not awaited, as happens with `forEach`.
     for (const user of ["ada", "bob"]) late.push(pay(user).then(String, ({ code }: QuorateError) => code));
   });
   await assert.rejects(world.runUntil(run), (error: QuorateError) => {
@@ -66,7 +66,7 @@ test("work that does not wait for all that it asks for changes nothing", async (
   assert.equal(await world.runUntil(one.q.kv.get("ada")), null);
 });
 
-test("a participant of one's own that can't roll back changes nothing about how it is told", async () => {
+test("a failed rollback in a custom participant does not change the reported error", async () => {
   const { world, client } = setUp();
   const one = client();
   const begin = one.orders.begin.bind(one.orders);

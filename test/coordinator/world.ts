@@ -1,4 +1,7 @@
-/** Programs that run transactions over the same places, in virtual time, each a process that can be paused and killed. */
+/**
+ * A fixture in virtual time: clients that run transactions on shared databases. Each client is a simulated process that
+ * can be paused and killed.
+ */
 import assert from "node:assert/strict";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import type { MemoryStore } from "../../src/client/connection/testing/memory-store.ts";
@@ -7,13 +10,13 @@ import { prefixRange, rangeRequest } from "../../src/client/kv/requests.ts";
 import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
 import type { GlobalTransactionOptions } from "../../src/client/transactions/transactions.ts";
 
-/** A process with its own way to everything. */
+/** A client process with its own connections to the store and the databases. */
 export interface ClientProcess extends MemoryClient {
   readonly q: Quorate;
   readonly store: MemoryStore;
   readonly orders: MemoryParticipant;
   readonly stock: MemoryParticipant;
-  /** The process is gone, as by `kill -9`. */
+  /** Kills the process, like `kill -9`. */
   die(): void;
 }
 
@@ -48,13 +51,13 @@ export class TransactionWorld extends MemoryWorld {
     return this.server.keyspace.range(rangeRequest(key)).kvs[0]?.value ?? null;
   }
 
-  /** Where the transaction of this number has left its mark. */
+  /** Returns whether transaction `number` is visible in the orders database, the stock database and the store. */
   visibility(number: number): readonly boolean[] {
     const key = String(number);
     return [this.orders.values.has(key), this.stock.values.has(key), this.value(`order/${key}`) !== null];
   }
 
-  /** Nothing is in doubt, and no lock is left. */
+  /** Asserts that no branch is in doubt and no lock remains. */
   assertClean(): void {
     assert.deepEqual(this.orders.inDoubt, []);
     assert.deepEqual(this.stock.inDoubt, []);
@@ -62,7 +65,7 @@ export class TransactionWorld extends MemoryWorld {
     assert.deepEqual(this.keys("txn/range/"), []);
   }
 
-  /** All or nothing. Returns whether it is all. */
+  /** Asserts that transaction `number` is visible at all participants or at none. Returns true if it is visible. */
   assertAtomic(number: number): boolean {
     const [first, ...others] = this.visibility(number);
     for (const other of others)
@@ -71,7 +74,7 @@ export class TransactionWorld extends MemoryWorld {
   }
 }
 
-/** A transaction that leaves its number in two databases and the store. */
+/** Runs a transaction that writes `number` to both databases and the store. */
 export function placeOrder(
   { q, orders, stock }: ClientProcess,
   number: number,

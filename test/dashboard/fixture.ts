@@ -13,7 +13,7 @@ export type Call = <Name extends RouteName>(name: Name, input: Input<Name>) => P
 
 export interface DashboardUnderTest extends AsyncDisposable {
   readonly q: Quorate;
-  /** Ends with a slash. */
+  /** The dashboard's base URL, with a trailing slash. */
   readonly url: string;
   readonly endpoints: readonly string[];
   readonly call: Call;
@@ -50,7 +50,7 @@ export function post(url: string, input: unknown, headers: Record<string, string
   });
 }
 
-/** One visitor, with a cookie of their own. */
+/** Returns a function that calls routes as one visitor, with its own session cookie. */
 export function caller(url: string): Call {
   let cookie = "";
   return async (name, input) => {

@@ -12,7 +12,7 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
   after(() => d.close());
 
   for (const count of [1, 32]) {
-    it(`replays binary dead letters of a queue with ${count} lanes`, async () => {
+    it(`replays binary dead letters of a queue with ${count} partitions`, async () => {
       const name = `lanes/${count}`;
       const queue = d.q.queue(name, { lanes: count, codec: bytes });
       await queue.send(Uint8Array.of(0, 255), { key: "customer" });

@@ -9,7 +9,7 @@ import { SharedSession } from "../../src/client/session/shared-session.ts";
 const refused = (): Error => Object.assign(new Error("connect"), { code: "ECONNREFUSED", syscall: "connect" });
 const reset = (): Error => Object.assign(new Error("reset"), { code: "ECONNRESET", syscall: "read" });
 
-/** Services in which `ids` are registered, and a caller that knows them. */
+/** Registers an instance of the service "shop" for each of `ids`, and creates a caller that has discovered them. */
 async function setUpShop(ids: readonly string[], options: CallerOptions = {}) {
   const world = new MemoryWorld();
   const { store, process } = world.client();
@@ -22,8 +22,8 @@ async function setUpShop(ids: readonly string[], options: CallerOptions = {}) {
   return { world, store, process, services, registered, caller, open };
 }
 
-describe("calls", () => {
-  test("go to instances in turn, and to no one that drains", async () => {
+describe("service calls", () => {
+  test("are distributed round-robin and skip draining instances", async () => {
     const { world, caller, registered } = await setUpShop(["a", "b", "c"]);
     const callOnce = () => world.runUntil(caller.call(async ({ id }) => id));
     assert.deepEqual([await callOnce(), await callOnce(), await callOnce(), await callOnce()], ["a", "b", "c", "a"]);
@@ -32,7 +32,7 @@ describe("calls", () => {
     assert.deepEqual([await callOnce(), await callOnce()], ["c", "a"]);
   });
 
-  test("that did not arrive are made elsewhere; others only if they may be made twice", async () => {
+  test("are retried on another instance if they were never delivered or are idempotent", async () => {
     const { world, caller } = await setUpShop(["a", "b", "c"]);
     const run = async (error: () => Error, idempotent: boolean) => {
       const calledIds: string[] = [];
@@ -52,7 +52,7 @@ describe("calls", () => {
     assert.deepEqual(await run(reset, true), { result: 3, instances: 3 });
   });
 
-  test("are made as often as there are attempts, also at the only instance", async () => {
+  test("are tried `attempts` times, even with a single instance", async () => {
     const { world, caller } = await setUpShop(["a"], { attempts: 4 });
     let attemptCount = 0;
     const call = caller.call(async () => {
@@ -64,7 +64,7 @@ describe("calls", () => {
     await assert.rejects(async () => (await setUpShop([], { attempts: 0 })).caller, /attempts is 0/);
   });
 
-  test("leave an instance alone that fails again and again", async () => {
+  test("skip an instance that fails repeatedly", async () => {
     const { world, caller } = await setUpShop(["a", "b"], { outliers: { failures: 2 } });
     const calledIds: string[] = [];
     for (let i = 0; i < 20; i++) {
@@ -77,7 +77,7 @@ describe("calls", () => {
     assert.equal(calledIds.filter((id) => id === "b").length, 2);
   });
 
-  test("wait for an instance, and end in time if none comes", async () => {
+  test("wait for an instance to register, and time out if none does", async () => {
     const { world, caller, open } = await setUpShop([]);
     const waiting = caller.call(async ({ id }) => id);
     await world.advance(1_000);
@@ -90,7 +90,7 @@ describe("calls", () => {
     });
   });
 
-  test("go on with the instances seen last while the store cannot be reached", async () => {
+  test("use the last known instances while the store is unreachable", async () => {
     const { world, caller, store } = await setUpShop(["a"]);
     store.faults.refuse(60_000);
     store.faults.cutWatches();
@@ -98,7 +98,7 @@ describe("calls", () => {
     assert.equal(await world.runUntil(caller.call(async ({ id }) => id)), "a");
   });
 
-  test("that are given up end at once, and do not speak against the instance", async () => {
+  test("reject when they are cancelled or time out", async () => {
     const { world, caller } = await setUpShop(["a"]);
     const { signal, abort } = ((it) => ({ signal: it.signal, abort: () => it.abort() }))(new AbortController());
     const call = caller.call(() => new Promise(() => undefined), { signal });
@@ -111,7 +111,7 @@ describe("calls", () => {
     });
   });
 
-  test("an instance picked by hand counts until it has ended; a closed caller picks none", async () => {
+  test("a manually picked instance counts as loaded until its call ends, and a closed caller refuses to pick", async () => {
     const { world, caller } = await setUpShop(["a", "b"], { policy: "leastLoaded" });
     const first = await world.runUntil(caller.pick());
     const second = await world.runUntil(caller.pick());
@@ -123,7 +123,7 @@ describe("calls", () => {
   });
 });
 
-test("what certainly did not arrive", () => {
+test("only errors from connecting count as definitely not delivered", () => {
   const cases: readonly (readonly [unknown, boolean])[] = [
     [refused(), true],
     [new TypeError("fetch failed", { cause: refused() }), true],

@@ -1,4 +1,4 @@
-/** Health checks before servers that are well, ill, silent and gone. */
+/** Tests health checks against healthy, unhealthy, unresponsive and absent servers. */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
@@ -21,7 +21,7 @@ async function listen(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** Why it fails; null: it passes. */
+/** Runs the probe. Returns its error message, or null if it passes. */
 async function runProbe(check: HealthCheck, signal = new AbortController().signal): Promise<string | null> {
   return check.probe({ signal }).then(
     () => null,
@@ -29,7 +29,7 @@ async function runProbe(check: HealthCheck, signal = new AbortController().signa
   );
 }
 
-/** A probe that nobody answers ends when it is given up. */
+/** Asserts that a probe of an unresponsive target fails once it is aborted. */
 async function assertAbortable(check: HealthCheck): Promise<void> {
   const controller = new AbortController();
   const result = runProbe(check, controller.signal);
@@ -67,7 +67,7 @@ describe("health checks", { timeout: 60_000 }, () => {
     await assertAbortable(commandCheck(["sleep", "1000"]));
   });
 
-  test("a command that is given up leaves nothing behind that it has started", async () => {
+  test("aborting a command also kills its child processes", async () => {
     const folder = mkdtempSync(join(tmpdir(), "quorate-check-"));
     after(() => rmSync(folder, { recursive: true }));
     const file = join(folder, "pid");

@@ -1,4 +1,4 @@
-/** DNS responses against the RFCs, and packets that must not end the process. */
+/** Checks DNS responses against the RFCs, and that malformed packets do not crash the process. */
 import assert from "node:assert/strict";
 import { Socket } from "node:dgram";
 import { Resolver } from "node:dns/promises";

@@ -1,4 +1,4 @@
-/** DNS answers, asked for by Node's own resolver and by hand. */
+/** Tests the DNS server with Node's resolver and with raw queries. */
 import assert from "node:assert/strict";
 import crypto from "node:crypto";
 import { createSocket } from "node:dgram";
@@ -13,7 +13,7 @@ import type { Services } from "../../src/client/discovery/registry/services.ts";
 import { eventually as within } from "../support/eventually.ts";
 import { realServices } from "./real-time.ts";
 
-/** Load may make it slow; nothing here measures time. */
+/** The timeout is generous because the machine may be busy. These tests do not measure time. */
 const eventually = (description: string, check: () => Promise<void>): Promise<void> =>
   within(description, check, { withinMs: 20_000 });
 
@@ -29,7 +29,7 @@ async function setUp(options: DnsOptions = {}): Promise<Fixture> {
   after(() => dns.close());
   const resolver = new Resolver({ timeout: 5_000, tries: 2 });
   resolver.setServers([`${dns.address.host}:${dns.address.port}`]);
-  // Until it has heard of services.
+  // Waits until the server has loaded the services.
   await eventually("the server responds", async () =>
     assert.equal((await sendQuery(dns, "quorate", "SOA")).rcode, "NOERROR"),
   );
@@ -94,7 +94,7 @@ describe("DNS", { timeout: 60_000 }, () => {
     assert.deepEqual(await resolver.resolve6("fd000000000000000000000000010002.addr.quorate"), ["fd00::1:2"]);
   });
 
-  test("what does not exist is told from what has no such record, and both may be believed as long", async () => {
+  test("distinguishes NXDOMAIN from NODATA, and gives both the same negative TTL", async () => {
     const { services, dns } = await setUp({ ttlSeconds: 3 });
     await services.register(instanceAt("a", "10.0.0.7"));
     const noData = async (name: string, type: string) => {
@@ -113,12 +113,12 @@ describe("DNS", { timeout: 60_000 }, () => {
     assert.equal((await sendQuery(dns, "notquorate", "A")).rcode, "REFUSED");
   });
 
-  test("what is too long for UDP says so, and is whole over TCP, as is what a client takes by EDNS", async () => {
+  test("truncates a response that is too long for UDP, sends more with EDNS, and sends all of it over TCP", async () => {
     const { services, dns, resolver } = await setUp();
     const addresses = Array.from({ length: 60 }, (_, i) => `10.0.1.${i}`);
     for (const address of addresses) await services.register(instanceAt(address, address));
     const name = "shop.service.quorate";
-    // A resolver asks again over TCP by itself.
+    // The resolver retries over TCP automatically.
     await eventually("all instances resolve", async () => assert.equal((await resolver.resolve4(name)).length, 60));
     const short = await sendQuery(dns, name, "A");
     assert.notEqual((short.flags ?? 0) & TRUNCATED, 0);
@@ -126,7 +126,7 @@ describe("DNS", { timeout: 60_000 }, () => {
     const opt = { name: ".", type: "OPT", udpPayloadSize: 4_096, flags: 0, data: [] };
     const longer = await sendQuery(dns, name, "A", { additionals: [opt] });
     assert.ok((longer.answers?.length ?? 0) > (short.answers?.length ?? 0));
-    // Two questions at once, in pieces, over one connection.
+    // Sends two pipelined queries over one connection, split across writes.
     const socket = connect(dns.address.port, dns.address.host);
     const message = Buffer.concat([Buffer.from([0, query(name, "A").length]), query(name, "A")]);
     socket.write(Buffer.concat([message, message.subarray(0, 5)]));
@@ -145,7 +145,7 @@ describe("DNS", { timeout: 60_000 }, () => {
     assert.deepEqual(got, [60, 60]);
   });
 
-  test("an address that DNS cannot say spoils no answer", async () => {
+  test("omits addresses that DNS cannot encode, and returns the others", async () => {
     const { services, dns, resolver } = await setUp();
     await services.register(instanceAt("a", "10.0.0.7"));
     for (const address of ["fe80::1%eth0", `${"a".repeat(64)}.example.com`, "a..b"]) {
@@ -161,14 +161,14 @@ describe("DNS", { timeout: 60_000 }, () => {
     assert.deepEqual((await sendQuery(dns, name, "AAAA")).answers, []);
   });
 
-  test("who asks without reading the answers is answered no further until it does", async () => {
+  test("applies backpressure to a TCP client that does not read its responses", async () => {
     const { services, dns, resolver } = await setUp();
     const label = "a".repeat(60);
     for (let i = 0; i < 10; i++)
       await services.register(instanceAt(`${i}`, `${i}.${label}.${label}.${label}.${label}`));
     const name = "shop.service.quorate";
     await eventually("all instances resolve", async () => assert.equal((await resolver.resolveSrv(name)).length, 10));
-    // Their order is drawn anew for each answer.
+    // Each response shuffles its records, so the number of random draws shows how many responses were built.
     const draw = crypto.randomInt;
     let drawn = 0;
     crypto.randomInt = (bound: number) => {
@@ -201,7 +201,7 @@ describe("DNS", { timeout: 60_000 }, () => {
     }
   });
 
-  test("what is no question is refused or left alone, and the server goes on", async () => {
+  test("rejects or ignores invalid packets and keeps running, and refuses invalid options", async () => {
     const { dns } = await setUp();
     assert.equal(
       (await exchange(dns, Buffer.concat([query("quorate", "A").subarray(0, 12), Buffer.from([63])]))).rcode,

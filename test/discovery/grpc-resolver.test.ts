@@ -1,4 +1,4 @@
-/** Clients of grpc-js that know nothing but the name of a service. */
+/** Tests grpc-js clients that connect by service name. */
 import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
 import * as grpc from "@grpc/grpc-js";
@@ -27,7 +27,7 @@ const definition = {
 interface Instance {
   readonly registration: Registration;
   readonly server: grpc.Server;
-  /** Answers those who wait. */
+  /** Responds to all pending "wait" requests. */
   readonly respond: () => void;
 }
 
@@ -76,8 +76,8 @@ const collectResponders = async (ask: () => Promise<string>): Promise<string[]> 
   return [...ids].sort();
 };
 
-describe("grpc-js by a service's name", { timeout: 600_000 }, () => {
-  test("calls instances in turn as they come and go, and lets calls end that are under way", async () => {
+describe("grpc-js resolver for service names", { timeout: 600_000 }, () => {
+  test("balances calls across instances as they join and leave, and lets in-flight calls finish", async () => {
     const services = realServices();
     registerQuorateResolver(grpc, services);
     const ask = clientOf("quorate:shop");
@@ -99,7 +99,7 @@ describe("grpc-js by a service's name", { timeout: 600_000 }, () => {
     for (const call of long) call.catch(() => undefined);
   });
 
-  test("fails at once when nobody is there, unless it may wait", async () => {
+  test("fails immediately when no instance is up, unless waitForReady is set", async () => {
     const services = realServices();
     registerQuorateResolver(grpc, services, { scheme: "empty" });
     const ask = clientOf("empty:///shop");
@@ -118,7 +118,7 @@ describe("grpc-js by a service's name", { timeout: 600_000 }, () => {
     assert.equal(await ask(), "a");
   });
 
-  test("sees those that the filter lets through, spread as the channel says", async () => {
+  test("uses only instances that match the filter, with the channel's load balancing policy", async () => {
     const services = realServices();
     registerQuorateResolver(grpc, services, { scheme: "filtered", filter: { tags: ["v2"] } });
     await startInstance(services, "a", { tags: ["v1"] });
@@ -129,7 +129,7 @@ describe("grpc-js by a service's name", { timeout: 600_000 }, () => {
     assert.equal((await collectResponders(clientOf("filtered:shop", { "grpc.service_config": config }))).length, 1);
   });
 
-  test("what cannot be used is refused by name", () => {
+  test("rejects an invalid scheme or service name, and names it in the error", () => {
     const services = realServices();
     assert.throws(() => registerQuorateResolver(grpc, services, { scheme: "a b" }), /Resolver: scheme is "a b"/);
     registerQuorateResolver(grpc, services, { scheme: "refusing" });

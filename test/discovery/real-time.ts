@@ -1,4 +1,4 @@
-/** Services on a keyspace in memory, in real time, for tests that need sockets. */
+/** Returns a `Services` on an in-memory store with the real clock, for tests that use sockets. */
 
 import { MemoryServer } from "../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../src/client/connection/testing/memory-store.ts";

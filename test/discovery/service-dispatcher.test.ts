@@ -1,4 +1,7 @@
-/** Requests of undici, as Node has it in it: through `fetch`, and with handlers of both of its forms. */
+/**
+ * Tests the dispatcher with Node's built-in undici: through `fetch`, and with both versions of undici's handler
+ * interface.
+ */
 import assert from "node:assert/strict";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo, createServer as createTcpServer } from "node:net";
@@ -33,7 +36,7 @@ async function startInstance(
   return await services.register({ service: "shop", id, address: "127.0.0.1", port: await listen(server) });
 }
 
-/** An address where nobody listens. */
+/** Registers an instance on a port that refuses connections. */
 async function registerDeadInstance(services: Services, id: string): Promise<void> {
   const server = createTcpServer();
   const port = await listen(server);
@@ -60,8 +63,8 @@ function setUp(options: ServiceDispatchOptions = {}) {
   return { services, dispatcher, call };
 }
 
-describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
-  test("goes to instances as they come and go", async () => {
+describe("fetch with a service dispatcher", { timeout: 600_000 }, () => {
+  test("routes requests to instances as they join and leave", async () => {
     const { services, call } = setUp();
     const a = await startInstance(services, "a");
     assert.equal(await call("http://shop/x?y=1"), "a: GET /x?y=1 ");
@@ -81,7 +84,7 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
     );
   });
 
-  test("passes instances over where nobody listens, also with a body that can be read once", async () => {
+  test("skips instances that refuse connections, even with a body that can be read only once", async () => {
     const { services, call } = setUp();
     await registerDeadInstance(services, "a");
     await registerDeadInstance(services, "b");
@@ -91,7 +94,7 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
     }
   });
 
-  test("asks elsewhere when a connection breaks, if the request may be made twice", async () => {
+  test("retries on another instance after a broken connection, if the request is idempotent", async () => {
     const { services, call } = setUp({ outliers: { failures: 1_000 } });
     await startInstance(services, "a", dropConnection);
     await startInstance(services, "b");
@@ -103,7 +106,7 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
     assert.deepEqual(outcomes.map(({ status }) => status).sort(), ["fulfilled", "rejected"]);
   });
 
-  test("ends when it is given up, or nobody answers in time", async () => {
+  test("rejects when the request is aborted or times out", async () => {
     const { services, dispatcher } = setUp();
     let requestCount = 0;
     await startInstance(services, "a", () => void requestCount++);
@@ -128,11 +131,11 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
         withinMs: 60_000,
       },
     );
-    // It is one request, given up: nothing asks again in its place.
+    // The aborted request was not retried.
     assert.equal(requestCount, 1);
   });
 
-  test("leaves other hosts alone when services have a domain", async () => {
+  test("with a service domain, passes requests for other hosts through", async () => {
     const { services, call } = setUp({ domain: "service.quorate." });
     await startInstance(services, "a");
     const other = createServer(echo("other"));
@@ -143,7 +146,7 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
     assert.throws(() => setUp({ domain: "." }), { code: "INVALID_ARGUMENT" });
   });
 
-  test("a large body comes whole, also when it is read slowly", async () => {
+  test("delivers a large body completely to a slow reader", async () => {
     const { services, dispatcher } = setUp();
     const bytes = Buffer.alloc(4 << 20, "x");
     await startInstance(services, "a", (_request, response) => void response.end(bytes));
@@ -157,7 +160,7 @@ describe("fetch with a dispatcher for services", { timeout: 600_000 }, () => {
   });
 });
 
-/** A handler of undici's newer form, and all that it is told. */
+/** Dispatches a request with undici's controller-based handler interface, and records the callbacks in `events`. */
 function dispatchWithController(dispatcher: ServiceDispatcher, request: object) {
   const events: string[] = [];
   const { promise: ended, resolve } = Promise.withResolvers<unknown>();
@@ -183,8 +186,8 @@ function dispatchWithController(dispatcher: ServiceDispatcher, request: object) 
   return { events, ended, abort: (reason: unknown) => controller?.abort(reason) };
 }
 
-describe("handlers of the newer form", { timeout: 600_000 }, () => {
-  test("are told of one request, whatever becomes of its attempts", async () => {
+describe("controller-based handlers", { timeout: 600_000 }, () => {
+  test("see a single request, even if it is retried", async () => {
     const { services, dispatcher } = setUp({ outliers: { failures: 1_000 } });
     await startInstance(services, "a", dropConnection);
     await startInstance(services, "b");
@@ -195,7 +198,7 @@ describe("handlers of the newer form", { timeout: 600_000 }, () => {
     }
   });
 
-  test("are told when none succeeded, and can give it up", async () => {
+  test("can abort the request, and receive the error if every attempt fails", async () => {
     const { services, dispatcher } = setUp();
     let requestCount = 0;
     await startInstance(services, "a", () => void requestCount++);

@@ -21,7 +21,7 @@ async function startInstance(services: Services, id: string, handler: RequestHan
   return server;
 }
 
-/** An address where nobody listens. */
+/** Registers an instance on a port that refuses connections. */
 async function registerDeadInstance(services: Services, id: string): Promise<void> {
   const port = await freePort();
   await services.register({ service: "shop", id, address: "127.0.0.1", port });
@@ -35,8 +35,8 @@ const echo: RequestHandler = (request, response) => {
   request.on("end", () => response.end(`${request.method} ${request.url} ${body}`));
 };
 
-describe("fetch by a service's name", { timeout: 60_000 }, () => {
-  test("goes to an instance, whatever form the request has", async () => {
+describe("fetch by service name", { timeout: 60_000 }, () => {
+  test("accepts a string, a URL or a Request", async () => {
     const services = realServices();
     await startInstance(services, "a", echo);
     await using call = serviceFetch(services);
@@ -46,7 +46,7 @@ describe("fetch by a service's name", { timeout: 60_000 }, () => {
     assert.equal(await text(call(new Request("http://shop/x", { method: "PUT", body: "b" }))), "PUT /x b");
   });
 
-  test("is closed for all services, also those that were not called before", async () => {
+  test("after close, rejects calls to every service, including those never called", async () => {
     const services = realServices();
     await startInstance(services, "a", echo);
     const call = serviceFetch(services);
@@ -55,7 +55,7 @@ describe("fetch by a service's name", { timeout: 60_000 }, () => {
     for (const url of ["http://shop/", "http://other/"]) await assert.rejects(call(url), { code: "CLOSED" });
   });
 
-  test("passes instances over where nobody listens, also for methods that may be made once only", async () => {
+  test("skips instances that refuse connections, even for non-idempotent methods", async () => {
     const services = realServices();
     await registerDeadInstance(services, "a");
     await registerDeadInstance(services, "b");
@@ -67,7 +67,7 @@ describe("fetch by a service's name", { timeout: 60_000 }, () => {
     }
   });
 
-  test("asks elsewhere after a 503 or a broken connection, if the method may be made twice", async () => {
+  test("retries on another instance after a 503 or a broken connection, if the method is idempotent", async () => {
     const services = realServices();
     let failures = 0;
     await startInstance(services, "a", (request) => {
@@ -87,7 +87,7 @@ describe("fetch by a service's name", { timeout: 60_000 }, () => {
     assert.deepEqual([full.status, await full.text()], [503, "full"]);
   });
 
-  test("gives the last answer when all refuse, and the program's reason when it gives up", async () => {
+  test("returns the last 503 if every attempt fails, and rejects on abort or when no instance exists", async () => {
     const services = realServices();
     await startInstance(services, "a", (_request, response) => void response.writeHead(503).end("full"));
     await using call = serviceFetch(services);

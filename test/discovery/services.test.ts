@@ -37,7 +37,7 @@ const instanceSpec = (id: string, more: object = {}) => ({
 const formatStates = (instances: readonly Instance[]): string =>
   instances.map(({ id, state }) => `${id}=${state}`).join(" ");
 
-/** What a watch says from now on. */
+/** Starts a watch and records each view that it yields in `seen`. */
 function recordWatch(watch: (signal: AbortSignal) => AsyncIterable<ServiceView>) {
   const seen: string[] = [];
   const end = new AbortController();
@@ -48,7 +48,7 @@ function recordWatch(watch: (signal: AbortSignal) => AsyncIterable<ServiceView>)
 }
 
 describe("registration", () => {
-  test("instances come, drain, go and die, and who watches sees it", async () => {
+  test("a watcher sees instances register, drain, resume, expire and deregister", async () => {
     const world = new DiscoveryWorld();
     const [one, two, watcher] = [world.startProcess(), world.startProcess(), world.startProcess()];
     const all = recordWatch((signal) => watcher.services.watch("shop", { states: "all" }, { signal }));
@@ -77,7 +77,7 @@ describe("registration", () => {
     assert.deepEqual(world.keys(), []);
   });
 
-  test("an id is one instance's at most, and a bad description is refused by name", async () => {
+  test("rejects a duplicate ID, and names the invalid field of an instance", async () => {
     const world = new DiscoveryWorld();
     const [one, two] = [world.startProcess(), world.startProcess()];
     await world.runUntil(one.services.register(instanceSpec("a")));
@@ -103,16 +103,16 @@ describe("registration", () => {
     assert.notEqual(first.id, second.id);
   });
 
-  test("it is registered anew after its session was lost, and takes over what it left", async () => {
+  test("an instance registers again after losing its session or its key", async () => {
     const world = new DiscoveryWorld();
     const [one, watcher] = [world.startProcess(), world.startProcess()];
     const a = await world.runUntil(one.services.register(instanceSpec("a")));
     const { id } = await world.runUntil(one.sessions.current());
-    // The store ends the lease: the key is gone.
+    // The store expires the lease, which deletes the key.
     world.server.expire(id);
     await world.advance(10_000);
     assert.equal(formatStates(await world.runUntil(watcher.services.instances("shop"))), "a=up");
-    // This side cannot renew it: it gives the session up before the store does.
+    // The client cannot renew the lease, and abandons the session before it expires in the store.
     one.store.faults.refuse(5_950);
     await world.advance(30_000);
     assert.equal(formatStates(await world.runUntil(watcher.services.instances("shop"))), "a=up");
@@ -122,31 +122,31 @@ describe("registration", () => {
       formatStates(await world.runUntil(watcher.services.instances("shop", { states: "all" }))),
       "a=draining",
     );
-    // Somebody deletes its key: it comes back with the next thing that it has to say.
+    // Another client deletes the key. The instance recreates it on its next state change.
     const key = byteStringOfText("service/shop//instance/a");
     await world.runUntil(watcher.store.deleteRange({ key, rangeEnd: "", prevKv: false }));
     await world.runUntil(a.resume());
     assert.equal(formatStates(await world.runUntil(watcher.services.instances("shop"))), "a=up");
   });
 
-  test("one that is released while it takes over what it left is gone, whenever that is", async () => {
+  test("an instance that is released at any point of its re-registration leaves no key", async () => {
     for (let delayMs = 0; delayMs < 30; delayMs++) {
       const world = new DiscoveryWorld();
       const { services, sessions, store } = world.startProcess();
       const a = await world.runUntil(services.register(instanceSpec("a")));
       const first = await world.runUntil(sessions.current());
-      // The store has its lease still.
+      // The client loses its session while the lease still exists in the store.
       store.faults.refuse(first.heldUntil - world.timeline.now + 1);
       await world.advance(first.heldUntil - world.timeline.now + delayMs);
       assert.equal(first.check(), false);
       await world.runUntil(a.release());
-      // The first lease ends by itself.
+      // The first lease expires.
       await world.advance(500);
       assert.deepEqual(world.keys(), [], `released after ${delayMs} ms`);
     }
   });
 
-  test("it ends with a session of its own", async () => {
+  test("a registration with an explicit session ends when that session closes", async () => {
     const world = new DiscoveryWorld();
     const one = world.startProcess();
     const session = await world.runUntil(Session.open(one.store, { ttlMs: 3_000 }));
@@ -157,7 +157,7 @@ describe("registration", () => {
     assert.deepEqual(world.keys(), []);
   });
 
-  test("a registration and a change whose answers are lost are there once", async () => {
+  test("a registration and a state change succeed although their writes have unknown outcomes", async () => {
     for (const outcome of ["applied", "lost", { lateMs: 300 }] as const) {
       const world = new DiscoveryWorld();
       const one = world.startProcess();
@@ -176,7 +176,7 @@ describe("registration", () => {
     }
   });
 
-  test("a registration whose answer is lost does not take another's id, however alike they are", async () => {
+  test("a registration with an unknown outcome does not take over an identical instance of another client", async () => {
     const world = new DiscoveryWorld();
     const [one, two] = [world.startProcess(), world.startProcess()];
     await world.runUntil(two.sessions.current());
@@ -185,11 +185,11 @@ describe("registration", () => {
     await assert.rejects(world.runUntil(two.services.register(instanceSpec("a"))), { code: "TAKEN" });
   });
 
-  test("a registration that is given up leaves nothing behind", async () => {
+  test("a registration that times out leaves no key", async () => {
     const world = new DiscoveryWorld();
     const one = world.startProcess();
     await world.runUntil(one.sessions.current());
-    // Goes on being tried until it is known what became of it.
+    // The client keeps retrying in the background until the write's outcome is known.
     one.store.faults.refuse(300);
     await assert.rejects(world.runUntil(one.services.register(instanceSpec("a"), { timeoutMs: 100 })), {
       code: "TIMEOUT",
@@ -199,8 +199,8 @@ describe("registration", () => {
   });
 });
 
-describe("orders of others", () => {
-  test("a drain ends with the registration, maintenance does not", async () => {
+describe("operator overrides", () => {
+  test("a drain ends with the registration, but maintenance persists", async () => {
     const world = new DiscoveryWorld();
     const [one, operator] = [world.startProcess(), world.startProcess()];
     const all = () => world.runUntil(operator.services.instances("shop", { states: "all" }));
@@ -214,7 +214,7 @@ describe("orders of others", () => {
     const again = await world.runUntil(one.services.register(instanceSpec("a")));
     assert.equal(formatStates(await all()), "a=up");
     await world.runUntil(operator.services.maintenance("shop", "a", "disk"));
-    // Says less, and changes nothing.
+    // Maintenance takes precedence, so this drain has no effect.
     await world.runUntil(operator.services.drain("shop", "a"));
     await world.runUntil(again.release());
     await world.runUntil(one.services.register(instanceSpec("a")));
@@ -226,7 +226,7 @@ describe("orders of others", () => {
 });
 
 describe("watching", () => {
-  test("filters by tag, zone and state, and passes foreign keys over", async () => {
+  test("filters by tag, zone and state, and ignores unrelated or malformed keys", async () => {
     const world = new DiscoveryWorld();
     const { services, store } = world.startProcess();
     await world.runUntil(services.register(instanceSpec("a", { tags: ["v1", "eu"], zone: "x" })));
@@ -244,7 +244,7 @@ describe("watching", () => {
     assert.deepEqual([...(await world.runUntil(services.list())).keys()].sort(), ["shop", "shop/cart"]);
   });
 
-  test("it goes on through an outage and a compaction, and tells nothing twice", async () => {
+  test("continues after an outage and a compaction without repeating a view", async () => {
     const world = new DiscoveryWorld();
     const [one, watcher] = [world.startProcess(), world.startProcess()];
     const recording = recordWatch((signal) => watcher.services.watch("shop", {}, { signal }));
@@ -263,7 +263,7 @@ describe("watching", () => {
 });
 
 describe("health checks", () => {
-  test("an instance is up when all have passed, and down after several failures in a row", async () => {
+  test("an instance is up once all checks pass, and down after several consecutive failures", async () => {
     const world = new DiscoveryWorld();
     const [one, watcher] = [world.startProcess(), world.startProcess()];
     const recording = recordWatch((signal) => watcher.services.watch("shop", { states: "all" }, { signal }));
@@ -295,7 +295,7 @@ describe("health checks", () => {
     assert.deepEqual([recording.seen.at(0), recording.seen.at(1), recording.seen.at(-1)], ["", "a=down", "a=up"]);
   });
 
-  test("one that fails with a whole page, or without a word, is down, and comes back", async () => {
+  test("a check that throws a huge or empty message marks the instance down until it passes again", async () => {
     const world = new DiscoveryWorld();
     const one = world.startProcess();
     const errors: unknown[] = ["<p>".repeat(1_000_000), ""];

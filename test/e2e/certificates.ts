@@ -1,4 +1,4 @@
-/** Certificates for tests, made with openssl: an authority, and what it signs. */
+/** Creates a test CA and the certificates that it signs, using openssl. */
 import { execFile } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -28,15 +28,15 @@ export class CertificateAuthority implements AsyncDisposable {
     return authority;
   }
 
-  /** Whom to trust: a PEM file. */
+  /** The path of the CA certificate, in PEM format. */
   get cacert(): string {
     return this.#files("authority").cert;
   }
 
   /**
-   * For a server and for a client.
-   * @param name what the certificate says of its owner
-   * @param hosts what it is good for as a server, in openssl's words
+   * Issues a certificate for both server and client authentication.
+   * @param name the subject's common name (CN)
+   * @param hosts the subject alternative names, in openssl's `subjectAltName` syntax
    */
   async sign(name: string, hosts = "IP:127.0.0.1"): Promise<Certificate> {
     const { cert, key } = this.#files(name);

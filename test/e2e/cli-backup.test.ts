@@ -1,4 +1,4 @@
-/** `quorate backup` of one cluster, `quorate restore` into another. */
+/** Tests `quorate backup` on one cluster and `quorate restore` into another. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -35,7 +35,7 @@ async function runCli(
   return code === 0 ? stdout : `${code} ${stderr}`;
 }
 
-test("all keys come into an empty cluster, byte for byte", async () => {
+test("restores every key byte for byte, and requires --merge if the cluster is not empty", async () => {
   const value = Uint8Array.from({ length: 600_000 }, (_, index) => index);
   for (const key of ["a", "b", "c"]) await runCli(old, ["put", key], value);
   const lease = /^lease ([0-9a-f]+)/.exec(await runCli(old, ["lease", "grant", "600"]))?.[1] ?? "";
@@ -59,7 +59,7 @@ test("all keys come into an empty cluster, byte for byte", async () => {
   assert.equal((await runCli(fresh, ["get", "a", "--print-value-only"])).length, value.length + 1);
 });
 
-test("when most members are lost for good, the disk of another has all that was acknowledged", async () => {
+test("after every member is killed, a backup of the leader's data directory has all acknowledged writes", async () => {
   const three = await ClusterUnderTest.start({ size: 3 });
   try {
     for (const key of ["a", "b"]) await runCli(three, ["put", key, key]);
@@ -77,7 +77,7 @@ test("when most members are lost for good, the disk of another has all that was 
   }
 });
 
-test("nothing is restored while a member may still come with the data of an older cluster", async () => {
+test("refuses to restore while a member has not started, since it could join with an older cluster's data", async () => {
   const cluster = await ClusterUnderTest.start({ size: 1 });
   try {
     const { peerUrl, start } = await cluster.planMember();
@@ -94,7 +94,7 @@ test("nothing is restored while a member may still come with the data of an olde
   }
 });
 
-test("of a damaged backup nothing is written, and none is left half done", async () => {
+test("refuses a damaged or missing backup, and an unusable output path", async () => {
   const cut = join(folder, "cut.jsonl");
   writeFileSync(cut, readFileSync(file).subarray(0, -100));
   assert.match(await runCli(fresh, ["restore", cut, "--merge"]), /^2 quorate: .*cut\.jsonl is (truncated|damaged)/);
@@ -109,7 +109,7 @@ test("of a damaged backup nothing is written, and none is left half done", async
   );
 });
 
-test("what etcd had goes on here, and back", { skip: missing(ETCD) }, async () => {
+test("restores a backup of etcd into Quorate, and the reverse", { skip: missing(ETCD) }, async () => {
   const etcd = await ClusterUnderTest.start({ size: 1, target: "etcd" });
   try {
     await runCli(etcd, ["put", "from/etcd", "1"]);

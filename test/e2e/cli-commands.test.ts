@@ -1,4 +1,7 @@
-/** Every client verb as a user types it, against a cluster of one (of etcd, too: `QUORATE_TEST_TARGET=etcd`). */
+/**
+ * Runs the client subcommands against a single-member cluster. With `QUORATE_TEST_TARGET=etcd`, the member is a real
+ * etcd.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { ClusterClient } from "../../src/cli/client/client.ts";
@@ -21,14 +24,14 @@ async function cli(args: readonly string[], options: CommandOptions = {}): Promi
   return quorate(args, { ...options, env: { ...env, ...options.env } });
 }
 
-/** The output of a command that must succeed. */
+/** Runs a command that must succeed, and returns its standard output. */
 async function expectSuccess(args: readonly string[], input?: string | Uint8Array): Promise<string> {
   const { code, stdout, stderr } = await cli(args, input === undefined ? {} : { input });
   assert.equal(code, 0, `quorate ${args.join(" ")}: ${stderr}`);
   return stdout;
 }
 
-/** What a command that must fail says. */
+/** Runs a command that must exit with `code` and a one-line error, and returns that line. */
 async function expectFailure(args: readonly string[], code: number, input?: string): Promise<string> {
   const outcome = await cli(args, input === undefined ? {} : { input });
   assert.equal(outcome.code, code, `quorate ${args.join(" ")}: ${outcome.stdout}${outcome.stderr}`);
@@ -36,7 +39,7 @@ async function expectFailure(args: readonly string[], code: number, input?: stri
   return outcome.stderr;
 }
 
-/** What a screen would show. */
+/** Decodes captured output, which has one character per byte, as UTF-8. */
 function decodeUtf8(stdout: string): string {
   return Buffer.from(stdout, "latin1").toString("utf8");
 }
@@ -46,7 +49,7 @@ function json(text: string): Record<string, unknown> {
 }
 
 describe("put, get, del", () => {
-  test("a key is written, read, read as it was, and deleted", async () => {
+  test("a key can be written, read, read at an earlier revision, and deleted", async () => {
     assert.equal(await expectSuccess(["put", "kv/a", "one"]), "OK\n");
     assert.equal(await expectSuccess(["put", "kv/a", "two", "--prev-kv"]), "OK\nkv/a\none\n");
     assert.equal(await expectSuccess(["get", "kv/a"]), "kv/a\ntwo\n");
@@ -64,14 +67,14 @@ describe("put, get, del", () => {
     assert.equal(await expectSuccess(["del", "kv/a"]), "0\n");
   });
 
-  test("any bytes come from standard input and go out as they were", async () => {
+  test("a binary value from standard input is returned unchanged", async () => {
     const value = Uint8Array.from({ length: 256 }, (_, index) => index);
     await expectSuccess(["put", "kv/bytes"], value);
     const out = await expectSuccess(["get", "kv/bytes", "--print-value-only"]);
     assert.equal(out, `${Buffer.from(value).toString("latin1")}\n`);
   });
 
-  test("ranges: prefix, end, order, limit, count, keys", async () => {
+  test("range reads support a prefix, range end, sort order, limit, count-only and keys-only", async () => {
     for (const [key, value] of ["c", "a", "b"].entries()) await expectSuccess(["put", `range/${value}`, String(key)]);
     assert.equal(await expectSuccess(["get", "range/", "--prefix", "--keys-only"]), "range/a\nrange/b\nrange/c\n");
     assert.equal(await expectSuccess(["get", "range/a", "range/c", "--print-value-only"]), "1\n2\n");
@@ -85,13 +88,13 @@ describe("put, get, del", () => {
     assert.equal(await expectSuccess(["del", "range/", "--prefix"]), "3\n");
   });
 
-  test("options may stand before the verb, and a value that begins with a dash behind --", async () => {
+  test("options may precede the subcommand, and a value that starts with a dash may follow --", async () => {
     const { code } = await quorate(["--endpoints", env["QUORATE_ENDPOINTS"] ?? "", "put", "kv/dash", "--", "-v"]);
     assert.equal(code, 0);
     assert.equal(await expectSuccess(["get", "kv/dash", "--print-value-only", "--hex"]), "\\x2d\\x76\n");
   });
 
-  test("the server's refusals are one line and exit code 1", async () => {
+  test("a server error prints one line and exits with code 1", async () => {
     assert.equal(await expectFailure(["put", "", "x"], 1), "Error: etcdserver: key is not provided\n");
     assert.equal(
       await expectFailure(["get", "x", "--rev", "99999999"], 1),
@@ -103,7 +106,7 @@ describe("put, get, del", () => {
     );
   });
 
-  test("wrong use is one line and exit code 2, before anything is sent", async () => {
+  test("a usage error prints one line and exits with code 2", async () => {
     assert.match(
       await expectFailure(["get"], 2),
       /^quorate: missing required argument 'key' \(see quorate get --help\)$/m,
@@ -140,7 +143,7 @@ describe("put, get, del", () => {
   });
 });
 
-test("a member that is down is passed over; if all are, each is named", async () => {
+test("an unreachable endpoint is skipped; if all are unreachable, the error lists each one", async () => {
   assert.equal((await cli(["put", "down", "x", "--endpoints", `127.0.0.1:1,${env["QUORATE_ENDPOINTS"]}`])).code, 0);
   const line = await expectFailure(["get", "down", "--endpoints", "127.0.0.1:1,127.0.0.1:2"], 1);
   assert.match(
@@ -150,7 +153,7 @@ test("a member that is down is passed over; if all are, each is named", async ()
 });
 
 describe("txn", () => {
-  test("does what its compares say, and shows each result", async () => {
+  test("runs the branch that the comparisons select, and prints each result", async () => {
     const text = 'ver("txn/k") = "0"\n\nput txn/k "first \\x41"\nget txn/k\n\nget txn/k --print-value-only\n';
     assert.equal(await expectSuccess(["txn"], text), "SUCCESS\n\nOK\n\ntxn/k\nfirst A\n");
     assert.equal(await expectSuccess(["txn"], text), "FAILURE\n\nfirst A\n");
@@ -159,14 +162,14 @@ describe("txn", () => {
     assert.match(JSON.stringify(reply), /"response_delete_range":\{.*"deleted":1/);
   });
 
-  test("a line that cannot be read is named, and nothing is done", async () => {
+  test("a malformed line is reported with its line number, and nothing is written", async () => {
     assert.match(await expectFailure(["txn"], 2, "\nput txn/x\n"), /^quorate: line 2: put requires a value/);
     assert.equal(await expectSuccess(["get", "txn/x"]), "");
   });
 });
 
 describe("watch", () => {
-  test("replays the past, then goes on with what happens", async () => {
+  test("replays past events, then streams new ones", async () => {
     await expectSuccess(["put", "w/a", "1"]);
     const [kv] = json(await expectSuccess(["get", "w/a", "-w", "json"]))["kvs"] as { mod_revision: number }[];
     await expectSuccess(["put", "w/a", "2"]);
@@ -180,7 +183,7 @@ describe("watch", () => {
     assert.equal((await watch.ended()).stderr, "");
   });
 
-  test("goes on when its member was killed and is back, without losing or repeating an event", async () => {
+  test("resumes after its member is killed and restarted, without losing or repeating an event", async () => {
     await expectSuccess(["put", "w/resume", "1"]);
     const [kv] = json(await expectSuccess(["get", "w/resume", "-w", "json"]))["kvs"] as { mod_revision: number }[];
     const watch = new RunningCommand(["watch", "w/resume", "--rev", String(kv?.mod_revision)], { env });
@@ -196,7 +199,7 @@ describe("watch", () => {
     assert.equal((await watch.ended()).stdout, "PUT\nw/resume\n1\nPUT\nw/resume\n2\n");
   });
 
-  test("of history that is gone says from where on there is some", async () => {
+  test("fails on a compacted revision, and reports the oldest available revision", async () => {
     const { revision } = json(await expectSuccess(["put", "w/compacted", "1", "-w", "json"]))["header"] as {
       revision: number;
     };
@@ -209,7 +212,7 @@ describe("watch", () => {
   });
 });
 
-test("lease: grant, bind, ask, keep alive, list, revoke", async () => {
+test("lease: grant, attach a key, timetolive, keep-alive, list, revoke", async () => {
   assert.equal(
     await expectSuccess(["lease", "grant", "500", "--id", "abc"]),
     "lease 0000000000000abc granted with TTL(500s)\n",
@@ -234,7 +237,7 @@ test("lease: grant, bind, ask, keep alive, list, revoke", async () => {
   assert.equal(await expectFailure(["lease", "revoke", "abc"], 1), "Error: etcdserver: requested lease not found\n");
 });
 
-describe("the cluster", () => {
+describe("cluster administration", () => {
   test("endpoint status, health and hashkv", async () => {
     const address = env["QUORATE_ENDPOINTS"] ?? "";
     const [endpoint, , version, , leader] = (await expectSuccess(["endpoint", "status"])).split(", ");
@@ -306,7 +309,7 @@ describe("the cluster", () => {
       tls: null,
       user: null,
     });
-    // NOSPACE would be taken back by the leader, because there is room.
+    // Raise CORRUPT, because the leader would clear a NOSPACE alarm while there is free space.
     const raised = { action: AlarmRequest_AlarmAction.ACTIVATE, memberID: 7n, alarm: AlarmType.CORRUPT };
     await client.call(alarm, raised);
     client.close();
@@ -317,7 +320,7 @@ describe("the cluster", () => {
     assert.equal(await expectSuccess(["put", "a", "1"]), "OK\n");
   });
 
-  test("move-leader to who cannot lead, and versions", async () => {
+  test("move-leader rejects an unknown member, and version prints the client and server versions", async () => {
     assert.equal(await expectFailure(["move-leader", "123"], 1), "Error: etcdserver: bad leader transferee\n");
     const clientVersion = (await quorate(["version"])).stdout;
     assert.match(clientVersion, /^quorate \d+\.\d+\.\d+\n$/);

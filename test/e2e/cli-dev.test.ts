@@ -1,4 +1,4 @@
-/** `quorate dev`: what a new user sees. */
+/** End-to-end tests of `quorate dev`, which runs a local development cluster. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,7 +23,9 @@ function dev(args: readonly string[]): RunningCommand {
   return running;
 }
 
-/** Processes whose command line names our folder, by the member they run. */
+/**
+ * Returns the PIDs of the members whose data directory is in the test folder, optionally only the member called `name`.
+ */
 function memberPids(name = ""): number[] {
   return readdirSync("/proc")
     .filter((entry) => /^\d+$/.test(entry))
@@ -49,7 +51,7 @@ function freeBasePort(): Promise<number> {
 
 const READY = /Ready after [\d.]+ s: (m\d) leads (\d members|alone)\./;
 
-test("three members, one killed, stopped and started again with their data", async () => {
+test("a three-member cluster restarts a killed member, and keeps its data across a stop and start", async () => {
   const base = await freeBasePort();
   const data = join(folder, "three");
   const args = ["--base-port", String(base), "--data-dir", data];
@@ -63,7 +65,7 @@ test("three members, one killed, stopped and started again with their data", asy
   const put = await quorate(["put", "greeting", "hello", "--endpoints", endpoints]);
   assert.equal(put.code, 0, put.stderr);
 
-  // The leader, so that leadership moves too.
+  // Kill the leader, so that the test also covers a leader change.
   const leader = [...first.stdout.matchAll(/(m\d) leads/g)].at(-1)?.[1] ?? "";
   const [pid] = memberPids(leader);
   assert.ok(pid !== undefined);
@@ -79,7 +81,7 @@ test("three members, one killed, stopped and started again with their data", asy
   assert.equal(stopped.code, 0, stopped.stderr);
   assert.match(stopped.stdout, /\nStopping .*\nStopped\.\n$/);
   assert.deepEqual(memberPids(), []);
-  // All at once: nobody looked for a successor among those that stop as well.
+  // All members stop together, so the leader must not try to transfer leadership to another stopping member.
   for (const name of ["m1", "m2", "m3"]) {
     const log = readFileSync(join(data, `${name}.log`), "utf8");
     assert.match(log, /stopping on shutdown of quorate dev/);
@@ -92,7 +94,7 @@ test("three members, one killed, stopped and started again with their data", asy
   const duplicate = await quorate(["dev", ...args], { cwd: folder });
   assertUsageError(duplicate, new RegExp(`port ${base} \\(client port of m1\\) is in use`));
 
-  // When it is killed itself, its members do not stay behind.
+  // The members must exit even if `quorate dev` itself is killed.
   second.signal("SIGKILL");
   await second.ended();
   await eventually("its members have stopped", () => assert.deepEqual(memberPids(), []), { withinMs: 20_000 });
@@ -100,7 +102,7 @@ test("three members, one killed, stopped and started again with their data", asy
   assertUsageError(five, /--members 5 does not match the cluster in .* created with --members 3/);
 });
 
-test("one member is enough", async () => {
+test("a single-member cluster starts and stops cleanly", async () => {
   const base = await freeBasePort();
   const single = dev(["--members", "1", "--base-port", String(base), "--data-dir", join(folder, "one")]);
   await single.waitForOutput(/Ready after [\d.]+ s: m1 leads alone\./);
@@ -108,7 +110,7 @@ test("one member is enough", async () => {
   assert.equal((await single.ended()).code, 0);
 });
 
-test("what cannot work is one line and exit code 2", async () => {
+test("invalid options print one line and exit with code 2", async () => {
   const cases: readonly (readonly [readonly string[], RegExp])[] = [
     [["--members", "0"], /'--members <number>' argument '0' is invalid\. It must be a whole number from 1 to 9\./],
     [["--members", "three"], /argument 'three' is invalid/],

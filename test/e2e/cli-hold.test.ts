@@ -1,4 +1,7 @@
-/** `lock`, `semaphore` and `elect` around commands that end, fork, and do not want to end, with real processes. */
+/**
+ * Tests how `lock` supervises real child processes that exit, fork or ignore SIGTERM. `semaphore` and `elect` work the
+ * same way.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { ClusterUnderTest } from "../support/cluster.ts";
@@ -11,7 +14,7 @@ let env: Record<string, string>;
 
 before(async () => {
   cluster = await ClusterUnderTest.start({ size: 1 });
-  // A busy machine may take its time.
+  // Long timeouts allow for a busy machine.
   env = { QUORATE_ENDPOINTS: cluster.member(0).endpoint, QUORATE_DIAL_TIMEOUT: "20s", QUORATE_COMMAND_TIMEOUT: "20s" };
 });
 after(async () => {
@@ -27,7 +30,10 @@ function start(...args: readonly string[]): RunningCommand {
   return new RunningCommand(args, { env });
 }
 
-/** A shell that says its process id and that of a child in the background; both ignore SIGTERM, and say the time. */
+/**
+ * A shell script that prints its PID and that of a background child, then keeps printing the time. Both processes
+ * ignore SIGTERM.
+ */
 const IGNORES_SIGTERM = `trap "" TERM; (while :; do sleep 0.1; done) & echo pids $$ $!; while :; do date +%s%N; sleep 0.05; done`;
 
 async function pidsOf(command: RunningCommand): Promise<number[]> {
@@ -35,7 +41,7 @@ async function pidsOf(command: RunningCommand): Promise<number[]> {
   return [Number(first), Number(second)];
 }
 
-/** When a stubborn command last said that it runs, nanoseconds. */
+/** Returns the last timestamp in the output, in nanoseconds, or 0 if there is none. */
 function lastTimestamp(stdout: string): bigint {
   const [, last = "0"] = [...stdout.matchAll(/^(\d{19})$/gm)].at(-1) ?? [];
   return BigInt(last);
@@ -51,7 +57,7 @@ async function listContenders(...args: readonly string[]): Promise<ListOutput["l
   return (JSON.parse(stdout) as ListOutput).listContenders;
 }
 
-/** Waits until so many hold or wait. */
+/** Waits until the number of holders plus waiters equals `count`. */
 async function waitForContenders(count: number, ...args: readonly string[]): Promise<void> {
   await eventually(
     `${count} clients hold or wait for the lock`,
@@ -63,7 +69,7 @@ async function waitForContenders(count: number, ...args: readonly string[]): Pro
 }
 
 describe("exit codes", { timeout: 240_000 }, () => {
-  test("are the command's own, 128 + its signal, or those of the help", async () => {
+  test("are the command's own code, 128 + its signal number, or the documented code if it cannot be run", async () => {
     assert.equal((await cli("lock", "codes", "--", "sh", "-c", "exit 7")).code, 7);
     assert.equal((await cli("lock", "codes", "--", "sh", "-c", "kill -USR2 $$")).code, 128 + 12);
     assert.deepEqual(await cli("lock", "codes", "--", "no-such-command"), {
@@ -87,7 +93,7 @@ describe("exit codes", { timeout: 240_000 }, () => {
     assert.match(unreachable.stderr, /^Error: .*127\.0\.0\.1:1: connection refused\n$/);
   });
 
-  test("are 2 for what cannot be used", async () => {
+  test("are 2 for invalid arguments", async () => {
     for (const [args, message] of [
       [["lock", "a", "--ttl", "soon"], /'--ttl <duration>' argument 'soon' is invalid/],
       [["lock", "a", "--grace", "9s"], /--grace 9s is more than half of --ttl 10s/],
@@ -106,14 +112,16 @@ describe("exit codes", { timeout: 240_000 }, () => {
   });
 });
 
-test("a command has standard input and what it holds in its environment", { timeout: 60_000 }, async () => {
+test("the command inherits standard input, and gets the lock's details in environment variables", {
+  timeout: 60_000,
+}, async () => {
   const script = 'cat; echo "$QUORATE_LOCK_NAME $QUORATE_LOCK_KEY $QUORATE_FENCE $QUORATE_LEASE"';
   const { stdout, code } = await quorate(["lock", "env", "--", "sh", "-c", script], { env, input: "in\n" });
   assert.equal(code, 0);
   assert.match(stdout, /^in\nenv lock\/env\/\/([0-9a-f]+)\.1 \d+ \1\n$/);
 });
 
-test("one after the other, in their order, with growing fences", { timeout: 120_000 }, async () => {
+test("waiters acquire the lock in FIFO order, with increasing fencing tokens", { timeout: 120_000 }, async () => {
   const first = start(
     "lock",
     "order",
@@ -139,7 +147,7 @@ test("one after the other, in their order, with growing fences", { timeout: 120_
   assert.deepEqual((await cli("lock", "order", "--timeout", "0", "--", "true")).code, 75);
   const timedOut = await cli("lock", "order", "--timeout", "300ms", "--", "true");
   assert.deepEqual([timedOut.code, timedOut.stderr], [75, 'quorate: "order" was not acquired within 300ms\n']);
-  // Who waits leaves the line when it is asked to end.
+  // A waiter leaves the wait queue on SIGTERM.
   third.signal("SIGTERM");
   assert.equal((await third.ended()).code, 143);
   assert.equal((await listContenders("lock", "order")).length, 2);
@@ -149,7 +157,7 @@ test("one after the other, in their order, with growing fences", { timeout: 120_
   assert.ok(Number(next) > Number(fence));
 });
 
-test("signals are handed on to the command, which decides", { timeout: 60_000 }, async () => {
+test("signals are forwarded to the command, which determines the exit code", { timeout: 60_000 }, async () => {
   for (const [signal, name] of [
     ["SIGINT", "INT"],
     ["SIGHUP", "HUP"],
@@ -162,12 +170,12 @@ test("signals are handed on to the command, which decides", { timeout: 60_000 },
   }
 });
 
-test("Ctrl-Z stops the command and who watches over it; both go on together", { timeout: 60_000 }, async () => {
+test("Ctrl-Z suspends both the command and its supervisor, and SIGCONT resumes both", { timeout: 60_000 }, async () => {
   const command = start("lock", "stopped", "--ttl", "60s", "--", "sh", "-c", IGNORES_SIGTERM);
   const [pid = 0] = await pidsOf(command);
   const both = (): string => stateOf(command.pid) + stateOf(pid);
   command.signal("SIGTSTP");
-  // D: a shell that starts a command waits within vfork for a child that was stopped before it could begin.
+  // The shell may be in state D: it blocks in vfork if its child was suspended before calling exec.
   await eventually("both are stopped", () => assert.match(both(), /^T[TD]$/), { withinMs: 30_000 });
   command.signal("SIGCONT");
   await eventually("both have resumed", () => assert.doesNotMatch(both(), /T/), { withinMs: 30_000 });
@@ -175,7 +183,9 @@ test("Ctrl-Z stops the command and who watches over it; both go on together", { 
   assert.equal((await command.ended()).code, 137);
 });
 
-test("what a command leaves behind is ended before the lock is released", { timeout: 60_000 }, async () => {
+test("background processes left by the command are terminated before the lock is released", {
+  timeout: 60_000,
+}, async () => {
   const script = `trap "" TERM; (while :; do sleep 0.1; done) & echo pids $$ $!`;
   const command = start("lock", "leftover", "--grace", "200ms", "--", "sh", "-c", script);
   const [, backgroundPid] = await pidsOf(command);
@@ -183,7 +193,7 @@ test("what a command leaves behind is ended before the lock is released", { time
   assert.equal(isRunning(backgroundPid ?? 0), false);
 });
 
-test("without a command it is held until Ctrl-C", { timeout: 60_000 }, async () => {
+test("without a command, the lock is held until Ctrl-C", { timeout: 60_000 }, async () => {
   const command = start("lock", "bare", "-w", "json");
   await command.waitForOutput(/\{"name":"bare","fence":\d+,"lease":\d+,"key":"lock\/bare\/\/[0-9a-f]+\.1"\}\n/);
   assert.equal((await listContenders("lock", "bare")).length, 1);
@@ -192,8 +202,8 @@ test("without a command it is held until Ctrl-C", { timeout: 60_000 }, async () 
   assert.equal((await listContenders("lock", "bare")).length, 0);
 });
 
-describe("when it is lost, the whole group is ended", { timeout: 240_000 }, () => {
-  test("at once when its lease is revoked or its key deleted", async () => {
+describe("losing the lock terminates the command's process group", { timeout: 240_000 }, () => {
+  test("immediately, if the lease is revoked or the key is deleted", async () => {
     for (const cause of ["revoked", "deleted"]) {
       const command = start("lock", cause, "--", "sh", "-c", IGNORES_SIGTERM);
       const pids = await pidsOf(command);
@@ -209,7 +219,7 @@ describe("when it is lost, the whole group is ended", { timeout: 240_000 }, () =
     }
   });
 
-  test("before another can hold it, when this process is stopped or killed", async () => {
+  test("before the next waiter acquires the lock, if the quorate process is suspended or killed", async () => {
     for (const signal of ["SIGSTOP", "SIGKILL"] as const) {
       const name = `unable-${signal}`;
       const command = start("lock", name, "--ttl", "4s", "--", "sh", "-c", IGNORES_SIGTERM);
@@ -229,7 +239,7 @@ describe("when it is lost, the whole group is ended", { timeout: 240_000 }, () =
     }
   });
 
-  test("with SIGTERM and time to end when the cluster is gone, with SIGKILL after that", async () => {
+  test("with SIGTERM, then SIGKILL after the grace period, if the cluster is unreachable", async () => {
     const handlesSigterm = start(
       "lock",
       "polite",
@@ -268,7 +278,7 @@ describe("when it is lost, the whole group is ended", { timeout: 240_000 }, () =
     }
   });
 
-  test("but not while it is renewed: an outage shorter than the lease ends nothing", async () => {
+  test("an outage shorter than the lease TTL does not lose the lock or terminate the command", async () => {
     const command = start(
       "lock",
       "outage",

@@ -12,7 +12,7 @@ const script = fileURLToPath(new URL("../../bin/quorate", import.meta.url));
 const root = mkdtempSync(join(tmpdir(), "quorate-output-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
-/** Files are cut off at 512 bytes, as by a disk that fills up. */
+/** Runs a command with files limited to 512 bytes, to simulate a full disk, and returns its exit code. */
 function withSmallFiles(line: string): number | null {
   const env = { ...process.env, NODE_DISABLE_COMPILE_CACHE: "1" };
   return spawnSync("sh", ["-c", `ulimit -f 1; exec "$0" "$1" ${line}`, process.execPath, script], { cwd: root, env })

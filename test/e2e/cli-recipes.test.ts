@@ -1,4 +1,4 @@
-/** `semaphore`, `elect`, `counter` and read-write locks as a user types them. */
+/** End-to-end tests of `semaphore`, `elect`, `counter` and read-write locks. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { ClusterUnderTest } from "../support/cluster.ts";
@@ -10,7 +10,7 @@ let env: Record<string, string>;
 
 before(async () => {
   cluster = await ClusterUnderTest.start({ size: 1 });
-  // A busy machine may take its time.
+  // Long timeouts allow for a busy machine.
   env = { QUORATE_ENDPOINTS: cluster.member(0).endpoint, QUORATE_DIAL_TIMEOUT: "20s", QUORATE_COMMAND_TIMEOUT: "20s" };
 });
 after(async () => {
@@ -26,7 +26,7 @@ function start(...args: readonly string[]): RunningCommand {
   return new RunningCommand(args, { env });
 }
 
-/** A command that runs until it is told to end, once it runs. */
+/** Starts a subcommand with a long-running child process, and waits until the child prints its fencing token. */
 async function startHolder(...args: readonly string[]): Promise<RunningCommand> {
   const command = start(...args, "--", "sh", "-c", 'echo "fence $QUORATE_FENCE"; exec sleep 1000');
   await command.waitForOutput(/fence \d+\n/);
@@ -40,7 +40,7 @@ function fenceOf({ stdout }: { readonly stdout: string }): number {
 async function listContenders(...args: readonly string[]): Promise<string[]> {
   const { code, stdout, stderr } = await cli(...args, "--list");
   assert.equal(code, 0, stderr);
-  // State, and what comes behind the fence and the lease.
+  // Remove the fencing token and lease columns, which vary between runs.
   return stdout
     .trim()
     .split("\n")
@@ -52,7 +52,7 @@ async function terminate(...commands: readonly RunningCommand[]): Promise<void> 
   for (const command of commands) assert.equal((await command.ended()).code, 143);
 }
 
-test("a semaphore lets in as many as it has permits for", { timeout: 180_000 }, async () => {
+test("a semaphore admits holders up to its number of permits", { timeout: 180_000 }, async () => {
   const semaphore = ["semaphore", "s", "--permits", "3"];
   const one = await startHolder(...semaphore, "--label", "one");
   const two = await startHolder(...semaphore, "--label", "two", "--take", "2");
@@ -65,7 +65,7 @@ test("a semaphore lets in as many as it has permits for", { timeout: 180_000 }, 
   await terminate(one);
 });
 
-test("readers hold a lock together, a writer alone", { timeout: 180_000 }, async () => {
+test("readers share a lock and exclude a writer", { timeout: 180_000 }, async () => {
   const one = await startHolder("lock", "rw", "--read", "--label", "one");
   const two = await startHolder("lock", "rw", "--read", "--label", "two");
   assert.equal((await cli("lock", "rw", "--write", "--timeout", "0", "--", "true")).code, 75);
@@ -74,7 +74,7 @@ test("readers hold a lock together, a writer alone", { timeout: 180_000 }, async
   assert.equal((await cli("lock", "rw", "--write", "--timeout", "0", "--", "true")).code, 0);
 });
 
-test("who came first leads, and all who observe are told", { timeout: 180_000 }, async () => {
+test("the first candidate becomes leader, and an observer sees each leader change", { timeout: 180_000 }, async () => {
   const observer = start("elect", "first", "--observe");
   await observer.waitForOutput(/^nobody leads\n/);
   const one = await startHolder("elect", "first", "--value", "one", "--label", "the first");
@@ -97,7 +97,9 @@ test("who came first leads, and all who observe are told", { timeout: 180_000 },
   await observer.ended();
 });
 
-test("the highest number leads, and the leader before is asked to end first", { timeout: 180_000 }, async () => {
+test("the highest-ranked candidate becomes leader, and the previous leader's command gets SIGTERM", {
+  timeout: 180_000,
+}, async () => {
   const observer = start("elect", "ranked", "--observe", "--highest", "-w", "json");
   const script = 'trap "echo bye; exit 0" TERM; echo "fence $QUORATE_FENCE"; while :; do sleep 0.1; done';
   const low = start("elect", "ranked", "--number", "-1", "--value", "low", "--", "sh", "-c", script);
@@ -114,7 +116,9 @@ test("the highest number leads, and the leader before is asked to end first", { 
   await terminate(high);
 });
 
-test("a counter counts, in any size", { timeout: 120_000 }, async () => {
+test("a counter supports get, add and set, values beyond 64 bits, and concurrent additions", {
+  timeout: 120_000,
+}, async () => {
   assert.equal((await cli("counter", "get", "n")).stdout, "0\n");
   assert.equal((await cli("counter", "add", "n")).stdout, "1\n");
   assert.equal((await cli("counter", "add", "n", "-12345678901234567890")).stdout, "-12345678901234567889\n");

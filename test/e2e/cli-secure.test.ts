@@ -1,4 +1,4 @@
-/** Verbs against a real etcd that wants TLS, certificates of clients, and users. */
+/** Runs subcommands against a real etcd that requires TLS, client certificates or authentication. */
 import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { after, before, describe, test } from "node:test";
@@ -8,7 +8,7 @@ import { quorate } from "./command.ts";
 import { SecureEtcd } from "./secure-etcd.ts";
 
 const skip = missing(ETCD) || missing(ETCDCTL);
-// A busy machine may take its time.
+// Long timeouts allow for a busy machine.
 const LONG_TIMEOUTS = { QUORATE_DIAL_TIMEOUT: "20s", QUORATE_COMMAND_TIMEOUT: "20s" };
 
 describe("a cluster with TLS and users", { skip, timeout: 240_000 }, () => {
@@ -38,7 +38,7 @@ describe("a cluster with TLS and users", { skip, timeout: 240_000 }, () => {
     await ca?.[Symbol.asyncDispose]();
   });
 
-  test("takes a user's calls, and refuses what the user may not do", async () => {
+  test("accepts a user's permitted requests and denies the others", async () => {
     const ann = [...secure, "--user", "ann:se:cret"];
     assert.deepEqual(await quorate([...ann, "put", "mine", "1"], { env: LONG_TIMEOUTS }), {
       code: 0,
@@ -53,7 +53,7 @@ describe("a cluster with TLS and users", { skip, timeout: 240_000 }, () => {
     assert.match(lock.stderr, /^Error: .*permission denied/);
   });
 
-  test("says who is not let in", async () => {
+  test("reports missing or wrong credentials", async () => {
     const anonymous = await quorate([...secure, "get", "mine"], { env: LONG_TIMEOUTS });
     assert.deepEqual([anonymous.code, anonymous.stdout], [1, ""]);
     assert.match(anonymous.stderr, /^Error: .*provide a username and password/);
@@ -62,7 +62,7 @@ describe("a cluster with TLS and users", { skip, timeout: 240_000 }, () => {
     assert.match(wrong.stderr, /^Error: user "ann": /);
   });
 
-  test("is reached with variables alone; locks, members and watches work as elsewhere", async () => {
+  test("can be configured by environment variables alone, for lock, endpoint status and counter", async () => {
     const env = {
       ...LONG_TIMEOUTS,
       QUORATE_ENDPOINTS: `https://${etcd.address}`,
@@ -78,7 +78,7 @@ describe("a cluster with TLS and users", { skip, timeout: 240_000 }, () => {
     assert.equal((await quorate(["counter", "add", "n", "5"], { env })).stdout, "5\n");
   });
 
-  test("is encrypted without a scheme when an authority is given, and refused without", async () => {
+  test("an endpoint without a scheme uses TLS if a TLS option is set, and an untrusted certificate is rejected", async () => {
     const bare = ["--endpoints", etcd.address, "--user", "root:top", "get", "mine"];
     assert.equal((await quorate([...bare, "--cacert", ca.cacert], { env: LONG_TIMEOUTS })).code, 0);
     const skipped = await quorate([...bare, "--insecure-skip-tls-verify"], { env: LONG_TIMEOUTS });
@@ -89,7 +89,10 @@ describe("a cluster with TLS and users", { skip, timeout: 240_000 }, () => {
   });
 });
 
-test("a cluster that asks clients for certificates", { skip, timeout: 120_000 }, async () => {
+test("a cluster that requires client certificates accepts only a client that presents one", {
+  skip,
+  timeout: 120_000,
+}, async () => {
   await using ca = await CertificateAuthority.create();
   await using etcd = await SecureEtcd.start(await ca.sign("server"), ca);
   const clientCert: Certificate = await ca.sign("client");
@@ -101,7 +104,7 @@ test("a cluster that asks clients for certificates", { skip, timeout: 120_000 },
   assert.equal(withoutCert.code, 1);
 });
 
-test("a server whose certificate is another's is refused", { skip, timeout: 120_000 }, async () => {
+test("a server certificate issued for another address is rejected", { skip, timeout: 120_000 }, async () => {
   await using ca = await CertificateAuthority.create();
   await using etcd = await SecureEtcd.start(await ca.sign("elsewhere", "IP:127.0.0.2"));
   const args = ["--endpoints", `https://${etcd.address}`, "--cacert", ca.cacert, "get", "a"];
@@ -110,7 +113,7 @@ test("a server whose certificate is another's is refused", { skip, timeout: 120_
   assert.match(stderr, /IP: 127\.0\.0\.1 is not in the cert's list: 127\.0\.0\.2/);
 });
 
-test("what cannot be used is refused by name, before anything is sent", { skip, timeout: 120_000 }, async () => {
+test("invalid TLS and user options exit with code 2 and a specific error", { skip, timeout: 120_000 }, async () => {
   await using ca = await CertificateAuthority.create();
   const { cert, key } = await ca.sign("client");
   const other = await ca.sign("other");

@@ -1,4 +1,4 @@
-/** `quorate serve` as a process: what it refuses, how it starts, how it ends. */
+/** Runs `quorate serve` as a process, and tests its startup, shutdown and configuration errors. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
@@ -21,7 +21,7 @@ interface MemberSetup {
   readonly client: string;
 }
 
-/** A member of its own on free ports. */
+/** Returns the arguments and client address for a single-member cluster on free ports. */
 async function planMember(name: string): Promise<MemberSetup> {
   const [client, peer] = await freePorts(2);
   return {
@@ -55,7 +55,7 @@ test("starts, serves, stops on SIGTERM with code 0, and has its data when starte
   }
 });
 
-test("who adds a second member that may never run is told so, and the way out works", async () => {
+test("adding a second member that never starts warns about quorum loss, and backup and restore recover the data", async () => {
   const [alone, next] = [await planMember("alone"), await planMember("next")];
   const member = serve(alone.args);
   await member.waitForOutput(/member alone is ready for clients/);
@@ -124,7 +124,7 @@ test("uses one malloc arena, unless the user chose a number", async () => {
   }
 });
 
-test("may use most of the machine's memory, unless the user chose a limit", async () => {
+test("raises the heap limit, unless the user chose a limit", async () => {
   const commandLineOf = async (name: string, env: Readonly<Record<string, string>>): Promise<string> => {
     const { args } = await planMember(name);
     const member = serve(args, env);
@@ -141,7 +141,7 @@ test("may use most of the machine's memory, unless the user chose a limit", asyn
   );
 });
 
-describe("what it cannot do is refused on one line with code 2, before it starts", () => {
+describe("an invalid configuration prints one line and exits with code 2", () => {
   async function expectUsageError(
     args: readonly string[],
     env: Readonly<Record<string, string>> = {},
@@ -153,7 +153,7 @@ describe("what it cannot do is refused on one line with code 2, before it starts
     return stderr;
   }
 
-  test("flags", async () => {
+  test("invalid flags", async () => {
     assert.match(await expectUsageError(["serve", "--nmae", "x"]), /--nmae "x" is unknown: did you mean name\?/);
     assert.match(
       await expectUsageError(["serve", "--peer-cert-file=a"]),
@@ -167,7 +167,7 @@ describe("what it cannot do is refused on one line with code 2, before it starts
     );
   });
 
-  test("environment and file", async () => {
+  test("invalid environment variables and config files", async () => {
     assert.match(
       await expectUsageError(["serve"], { QUORATE_DATADIR: "x" }),
       /environment variable QUORATE_DATADIR is unknown: did you mean data-dir\?/,
@@ -197,7 +197,7 @@ describe("what it cannot do is refused on one line with code 2, before it starts
     }
   });
 
-  test("a data directory that is a file, and one that another member uses", async () => {
+  test("a data directory that is a file, or is in use by another member", async () => {
     writeFileSync(join(folder, "file"), "x");
     const { args } = await planMember("unlucky");
     const outcome = await quorate(

@@ -1,4 +1,4 @@
-/** `services` with real processes on a real member. */
+/** Runs the `services` subcommands as real processes against a real member. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { ClusterUnderTest } from "../support/cluster.ts";
@@ -28,7 +28,7 @@ async function waitForListing(line: RegExp, ...args: readonly string[]): Promise
 const ADDRESS_ARGS = ["--address", "127.0.0.1", "--port", "8080"];
 
 describe("services", { timeout: 600_000 }, () => {
-  test("an instance is found while its command runs, and drains before that is told to end", async () => {
+  test("an instance is listed while its command runs, and drains on SIGTERM", async () => {
     const watch = new RunningCommand(["services", "watch", "shop"], { env });
     const args = ["--id", "a", ...ADDRESS_ARGS, "--tag", "v1", "--zone", "x", "--weight", "2", "--linger", "100ms"];
     const script = 'trap "echo told; exit 7" TERM; echo runs; while :; do sleep 0.1; done';
@@ -52,7 +52,7 @@ describe("services", { timeout: 600_000 }, () => {
     assert.equal((await watch.ended()).code, 0);
   });
 
-  test("checks decide whether it takes calls", async () => {
+  test("a failing health check marks the instance as down", async () => {
     const check = ["--check-command", "echo no disk >&2; false"];
     const command = new RunningCommand(["services", "register", "ill", "--id", "a", ...ADDRESS_ARGS, ...check], {
       env,
@@ -63,7 +63,7 @@ describe("services", { timeout: 600_000 }, () => {
     assert.equal((await services("list", "ill")).stdout, "");
   });
 
-  test("one that was killed is followed by another with its id", async () => {
+  test("the ID of a killed instance can be registered again", async () => {
     const args = ["services", "register", "again", "--id", "a", "--ttl", "3s", ...ADDRESS_ARGS];
     const first = new RunningCommand(args, { env });
     await first.waitForOutput(/^a\n/);
@@ -75,7 +75,7 @@ describe("services", { timeout: 600_000 }, () => {
     assert.equal((await second.ended()).code, 0);
   });
 
-  test("what cannot be done is said on one line", async () => {
+  test("each error prints one line and exits with the matching code", async () => {
     const cases: readonly (readonly [readonly string[], number, RegExp])[] = [
       [["drain", "shop", "nobody"], 1, /has no instance "nobody"/],
       [["list", "a//b"], 2, /"a\/\/b" cannot name a service/],

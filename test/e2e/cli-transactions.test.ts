@@ -1,4 +1,7 @@
-/** `txn list|show|resolve` with real processes on a real member; `txn` on standard input goes on working beside. */
+/**
+ * Runs `txn list|show|resolve` as real processes against a real member, and checks that plain `txn` still reads
+ * standard input.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { connect } from "../../src/client/api/connect.ts";
@@ -25,7 +28,7 @@ after(async () => {
 const txn = (...args: readonly string[]): Promise<CommandOutcome> => quorate(["txn", ...args], { env });
 
 describe("txn", { timeout: 600_000 }, () => {
-  test("what waits for a participant is listed, and settled by hand; nothing recorded is contradicted", async () => {
+  test("a transaction that waits for a participant is listed and can be resolved manually, but not against its recorded decision", async () => {
     assert.deepEqual(await txn("list"), { code: 0, signal: null, stdout: "", stderr: "" });
     const database = new MemoryDatabase("stock");
     const stock = new MemoryParticipant(database, q.store.clock);
@@ -58,7 +61,7 @@ describe("txn", { timeout: 600_000 }, () => {
     assert.equal((await txn("list")).stdout, "");
   });
 
-  test("wrong words are told, and etcdctl's verb works beside", async () => {
+  test("invalid arguments are reported, and the etcdctl-style txn command still works", async () => {
     for (const [args, expectedError] of [
       [["resolve", "quorate-1"], /requires exactly one of --commit and --abort/],
       [["resolve", "x", "--abort", "--without", "stock"], /requires --commit/],

@@ -1,4 +1,4 @@
-/** `queue`, `task`, `schedule` and `worker` with real processes on a real member. */
+/** Runs `queue`, `task`, `schedule` and `worker` as real processes against a real member. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -122,7 +122,7 @@ describe("queue", { timeout: 600_000 }, () => {
     assert.equal(await expectSuccess("queue", "receive", "pipe", "--timeout", "60s"), "two\n");
   });
 
-  test("dead letters are looked at, replayed and dropped", async () => {
+  test("a dead letter can be listed and replayed, after which drop no longer finds it", async () => {
     const queue = q.queue("dead/letters");
     await queue.send("bad \u0007 one");
     const consumer = queue.consumer();
@@ -140,7 +140,7 @@ describe("queue", { timeout: 600_000 }, () => {
 });
 
 describe("task, schedule and worker", { timeout: 900_000 }, () => {
-  test("tasks are done by a worker's file, and their results come back", async () => {
+  test("a worker runs tasks with the handlers in a file, and the results are returned", async () => {
     const running = await startWorker("--concurrency", "4");
     assert.equal(await expectSuccess("task", "submit", "shout", '"hello"', "--wait"), '"HELLO"\n');
     for (const id of ["1", "2", "3"]) assert.equal(await expectSuccess("task", "submit", "one", "--id", id), `${id}\n`);
@@ -164,13 +164,16 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
 
   const slow = () => q.tasks.type<number, number>("slow");
 
-  // What one test leaves when it fails would do the work of the next.
+  // A worker left over from a failed test would take the next test's tasks.
   afterEach(async () => {
     RunningCommand.killAll();
     await q.kv.delete("go");
   });
 
-  /** A worker on a busy machine may lose its session, and get its task again: the number of attempts is not fixed. */
+  /**
+   * Waits until the task is running with an attempt number above `after`, and returns that number. The number is not
+   * fixed, because a worker on a busy machine may lose its session and receive the task again.
+   */
   async function waitForAttempt(id: string, { after: before }: { readonly after: number }): Promise<number> {
     return await eventually(
       `${id} is in an attempt after ${before}`,
@@ -183,7 +186,7 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
     );
   }
 
-  test("a worker that is killed is followed by another from the checkpoint; SIGTERM lets tasks end", async () => {
+  test("another worker takes over the task of a killed worker, and SIGTERM lets running tasks finish", async () => {
     const first = await startWorker("--ttl", "5s");
     assert.equal(await expectSuccess("task", "submit", "slow", "1000000", "--id", "long"), "long\n");
     await waitForAttempt("long", { after: 0 });
@@ -209,7 +212,7 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
     assert.ok(Number(await expectSuccess("task", "result", "slow", "long")) > attempts);
   });
 
-  test("what does not end in time goes to others, and what waits is cancelled", async () => {
+  test("a task that exceeds the drain timeout is requeued, and waiting tasks can be cancelled", async () => {
     const running = await startWorker("--drain-timeout", "200ms");
     for (const id of ["endless", "behind"]) await slow().submit(1_000_000, { id });
     await waitForAttempt("endless", { after: 0 });
@@ -262,7 +265,7 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
     assert.equal((await cli("schedule", "trigger", "often")).code, 1);
   });
 
-  test("what cannot be done is said on one line", async () => {
+  test("each usage error prints one line and exits with code 2", async () => {
     const file = (name: string, text: string): string => {
       writeFileSync(join(folder, name), text);
       return join(folder, name);

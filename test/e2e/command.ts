@@ -1,4 +1,4 @@
-/** Runs the `quorate` command as a user does: its own process, its own environment. */
+/** Runs the `quorate` command as a user would, in a separate process with its own environment. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
@@ -13,7 +13,7 @@ export interface CommandOutcome {
 }
 
 export interface CommandOptions {
-  /** Variables beside the system's; no QUORATE_* one is inherited. */
+  /** Variables added to the inherited environment. `QUORATE_*` variables are not inherited. */
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
   /** Path of the `quorate` script. Default: the one in this checkout. */
@@ -22,11 +22,14 @@ export interface CommandOptions {
   readonly input?: string | Uint8Array;
 }
 
-/** A command that runs, and what it has written so far. */
+/** A running `quorate` process and its output so far. */
 export class RunningCommand {
   static readonly #all = new Set<RunningCommand>();
 
-  /** For the end of a suite: one that a failed test has left would keep the suite from ending. */
+  /**
+   * Kills every command that is still running. Call it after a suite: a process left by a failed test would keep the
+   * suite from exiting.
+   */
   static killAll(): void {
     for (const command of RunningCommand.#all) command.signal("SIGKILL");
   }
@@ -62,7 +65,7 @@ export class RunningCommand {
     return this.#child.pid ?? -1;
   }
 
-  /** One character for each byte. */
+  /** Standard output so far, decoded as Latin-1 (one character per byte). */
   get stdout(): string {
     return this.#stdout;
   }
@@ -75,7 +78,7 @@ export class RunningCommand {
     this.#child.kill(signal);
   }
 
-  /** Reads no more of what it writes, as `head` does that has had enough. */
+  /** Closes the read end of the standard output pipe, as `head` does when it exits. */
   closeStdout(): void {
     this.#child.stdout.destroy();
   }
@@ -86,7 +89,7 @@ export class RunningCommand {
     return { code: exitCode, signal: signalCode, stdout: this.#stdout, stderr: this.#stderr };
   }
 
-  /** Waits until both streams together match; fails with all of them if the command ends before. */
+  /** Waits until stdout followed by stderr matches `pattern`. Rejects with the output if the command exits first. */
   async waitForOutput(pattern: RegExp): Promise<RegExpExecArray> {
     for (;;) {
       const found = pattern.exec(this.#stdout + this.#stderr);
@@ -109,7 +112,7 @@ export class RunningCommand {
   }
 }
 
-/** Runs a command to its end. */
+/** Runs a command and waits for it to exit. */
 export function quorate(args: readonly string[], options?: CommandOptions): Promise<CommandOutcome> {
   return new RunningCommand(args, options).ended();
 }

@@ -1,4 +1,4 @@
-/** Three members that encrypt everything, and who can use them. */
+/** A three-member cluster with mTLS for both peer and client connections. */
 import assert from "node:assert/strict";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { request } from "node:https";
@@ -18,7 +18,7 @@ interface Member {
   process: RunningCommand;
 }
 
-describe("members that encrypt everything", { timeout: 300_000 }, () => {
+describe("a cluster with peer and client TLS", { timeout: 300_000 }, () => {
   let folder: string;
   let clientCa: CertificateAuthority;
   let peerCa: CertificateAuthority;
@@ -66,7 +66,7 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
   const endpoints = (): string => members.map(({ client }) => client).join(",");
   const tlsArgs = (): string[] => ["--cacert", clientCa.cacert, "--cert", ann.cert, "--key", ann.key];
 
-  test("the command line uses them, also when the leader dies and comes back", async () => {
+  test("the CLI can read and write, also when the leader is killed and restarted", async () => {
     const all = ["--endpoints", endpoints(), ...tlsArgs()];
     const put = async (value: string): Promise<void> => {
       const { code, stderr } = await quorate(["put", "k", value, ...all]);
@@ -101,7 +101,7 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
     );
   });
 
-  test("so do programs, etcd's own client, and HTTP", { skip: missing(ETCDCTL) }, async () => {
+  test("the client library, etcdctl and HTTPS clients can connect", { skip: missing(ETCDCTL) }, async () => {
     const [ca, cert, key] = await Promise.all(
       [clientCa.cacert, ann.cert, ann.key].map((path) => readFile(path, "utf8")),
     );
@@ -123,7 +123,7 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
     assert.equal(health, 200);
   });
 
-  test("so can a member within a program", async () => {
+  test("an embedded member can serve clients over TLS", async () => {
     const [port] = await freePorts(1);
     const url = `https://127.0.0.1:${port}`;
     const { cert: certFile, key: keyFile } = await clientCa.sign("embedded");
@@ -138,7 +138,7 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
     assert.equal((await other.kv.get("from"))?.value, "within");
   });
 
-  test("who shows no certificate, or one for members, is refused", async () => {
+  test("a client without a certificate, or with one from the peer CA, is rejected", async () => {
     const peerCert = await peerCa.sign("stranger");
     for (const certArgs of [[], ["--cert", peerCert.cert, "--key", peerCert.key]]) {
       const args = ["get", "k", "--endpoints", endpoints(), "--cacert", clientCa.cacert, ...certArgs];
@@ -149,7 +149,7 @@ describe("members that encrypt everything", { timeout: 300_000 }, () => {
     assert.match(plain.stderr, /https/);
   });
 
-  test("what does not fit together is refused before it starts", async () => {
+  test("incomplete TLS options are rejected at startup", async () => {
     const [, ...args] = members[0]?.args ?? [];
     const without = (flag: string): string[] => args.filter((arg) => !arg.startsWith(`--${flag}`));
     const cases: readonly (readonly [readonly string[], RegExp])[] = [

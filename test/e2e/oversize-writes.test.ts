@@ -10,7 +10,7 @@ import { CURRENT_ETCD } from "../support/current-etcd.ts";
 import { missing } from "../support/programs.ts";
 import { quorate } from "./command.ts";
 
-/** Refused by the KV service, the gRPC server and the client. */
+/** Value sizes that the KV service, the gRPC server and the client reject, respectively. */
 const SIZES = [1_600_000, 3_000_000, 17_000_000];
 
 function messageFor(size: number): RegExp {

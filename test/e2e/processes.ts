@@ -1,9 +1,12 @@
 import { readFileSync } from "node:fs";
 
-/** The state that Linux shows of a process: `R`, `S`, `T` (stopped), `Z` (ended, but not fetched yet), …; "" if there is none. */
+/**
+ * Returns the Linux state of a process, such as `R`, `S`, `T` (stopped) or `Z` (zombie), or "" if the process does not
+ * exist.
+ */
 export function stateOf(pid: number): string {
   try {
-    // Behind the name, which may have spaces.
+    // The state follows the command name, which is in parentheses and may contain spaces.
     const [state = ""] = (readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1) ?? "").split(" ");
     return state;
   } catch {
@@ -11,7 +14,7 @@ export function stateOf(pid: number): string {
   }
 }
 
-/** Whether a process runs: one that has ended, and that nobody has fetched yet, does not. */
+/** Returns true if the process exists and has not exited. A zombie counts as exited. */
 export function isRunning(pid: number): boolean {
   return !/^[ZXx]?$/.test(stateOf(pid));
 }

@@ -1,4 +1,7 @@
-/** What holds across `quorate backup` and `quorate restore`: fencing tokens, the state of each primitive, and users. */
+/**
+ * Checks that `quorate backup` and `quorate restore` preserve fencing token order, the state of each primitive, and
+ * users.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -79,7 +82,7 @@ test("fencing tokens grow across repeated restores of one format 1 backup, a res
 
 type Check = (restored: Quorate) => Promise<void>;
 
-/** Each prepares state and returns the check for the restored cluster. */
+/** Each function prepares the state of one primitive, and returns a check to run on the restored cluster. */
 const primitives: Record<string, (q: Quorate) => Promise<Check>> = {
   async "keys with a TTL"(q) {
     const lease = await q.store.grantLease(3_600);

@@ -8,9 +8,9 @@ import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/ports.ts";
 import type { Certificate } from "./certificates.ts";
 
-/** A real etcd of one member that takes encrypted connections only. */
+/** A real single-member etcd that accepts only TLS connections from clients. */
 export class SecureEtcd implements AsyncDisposable {
-  /** `127.0.0.1:2379`. */
+  /** The client address as `host:port`, such as `127.0.0.1:2379`. */
   readonly address: string;
   readonly #child: ChildProcess;
   readonly #folder: string;
@@ -21,7 +21,7 @@ export class SecureEtcd implements AsyncDisposable {
     this.#folder = folder;
   }
 
-  /** @param clients asks clients for a certificate of this authority; undefined: asks for none */
+  /** @param clientCa if given, clients must present a certificate signed by this CA */
   static async start(certificate: Certificate, clientCa?: { readonly cacert: string }): Promise<SecureEtcd> {
     const folder = await mkdtemp(join(tmpdir(), "quorate-etcd-"));
     const [port = 0, peer = 0] = await freePorts(2);

@@ -1,4 +1,4 @@
-/** A cluster that knows its users: set up with the command, used by programs. */
+/** A cluster with authentication enabled, configured through the CLI and used through the client library. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { connect } from "../../src/index.ts";
@@ -8,7 +8,7 @@ import { quorate } from "./command.ts";
 
 const RETRY_OPTIONS = { withinMs: 20_000 };
 
-describe("a cluster that knows its users", { timeout: 600_000 }, () => {
+describe("a cluster with authentication enabled", { timeout: 600_000 }, () => {
   let cluster: ClusterUnderTest;
 
   const runAs = (user: string | null, ...args: readonly string[]): ReturnType<typeof quorate> =>
@@ -41,7 +41,7 @@ describe("a cluster that knows its users", { timeout: 600_000 }, () => {
   });
   after(() => cluster?.stop());
 
-  test("the command says what there is", async () => {
+  test("the CLI shows users, roles and the authentication status, and rejects an unknown permission", async () => {
     assert.equal(await expectSuccess("root:r", "user", "list"), "ann\nroot\n");
     assert.match(await expectSuccess("root:r", "auth", "status"), /^Authentication Status: true\n/);
     assert.match(
@@ -53,7 +53,7 @@ describe("a cluster that knows its users", { timeout: 600_000 }, () => {
     assert.match(stderr, /"all" is not a permission: use read, write or readwrite/);
   });
 
-  test("programs may do what their role allows, at every member, and nothing else", async () => {
+  test("a client can do only what its role allows, and every member requires a login", async () => {
     await using q = await connect(cluster.endpoints, { user: { name: "ann", password: "a" } });
     await using lock = await q.lock("job").acquire();
     assert.ok(lock.held);
@@ -73,7 +73,7 @@ describe("a cluster that knows its users", { timeout: 600_000 }, () => {
     }
   });
 
-  test("leases end as without users, and all is known after a restart", async () => {
+  test("leases expire as usual, and users and permissions survive a restart", async () => {
     // On a slow machine, a short lease expires before the next command starts.
     for (let ttl = 1; ; ttl *= 2) {
       const [, lease = ""] =
@@ -96,7 +96,7 @@ describe("a cluster that knows its users", { timeout: 600_000 }, () => {
     assert.match((await runAs(null, "get", "secret")).stderr, /user name is empty/);
   });
 
-  test("a new password ends what the old one began", async () => {
+  test("a password change locks out a client that logged in with the old password", async () => {
     await using q = await connect(cluster.endpoints, { user: { name: "ann", password: "a" } });
     await q.kv.put("jobs/2", "");
     await expectSuccess("root:r", "user", "passwd", "ann:new");

@@ -1,6 +1,6 @@
 /**
- * Three processes of a user's program, each with a member in a thread, are a cluster. The event loop of the one whose
- * member leads stands still for 10 s.
+ * Three application processes, each with an embedded member in a worker thread, form a cluster. One test blocks the
+ * main event loop of the leader's process for 10 s.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -14,9 +14,9 @@ import { engineFromEnvironment } from "../support/target.ts";
 import { ProgramProcess } from "./program-process.ts";
 
 const BLOCKED_MS = 10_000;
-/** Long enough for busy machines, and much shorter than the loop is blocked. */
+/** Long enough for a busy machine, and much shorter than `BLOCKED_MS`. */
 const ELECTION_MS = 3_000;
-/** The least there is at these elections, and shorter than the loop is blocked. */
+/** The minimum lease TTL for this election timeout. It is shorter than `BLOCKED_MS`. */
 const TTL_SECONDS = 5;
 const NAMES = ["a", "b", "c"] as const;
 
@@ -26,7 +26,7 @@ interface Node {
   readonly client: MemberClient;
 }
 
-describe("a cluster of programs", { timeout: 600_000 }, () => {
+describe("a cluster of embedded members", { timeout: 600_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-embedded-"));
   const nodes: Node[] = [];
 
@@ -77,14 +77,14 @@ describe("a cluster of programs", { timeout: 600_000 }, () => {
     );
   }
 
-  test("agrees, and each program reads what the others wrote", async () => {
+  test("replicates writes, so each process reads what the others wrote", async () => {
     for (const { name, program } of nodes) await program.send({ is: "put", key: `from/${name}`, value: name });
     for (const { program } of nodes) {
       for (const name of NAMES) assert.equal(await program.send({ is: "get", key: `from/${name}` }), name);
     }
   });
 
-  test("keeps its leader and its leases while that program's event loop is blocked", async () => {
+  test("keeps its leader and its leases while the main event loop of the leader's process is blocked", async () => {
     const { node: leader, term } = await findLeader();
     const [other] = nodes.filter((node) => node !== leader);
     assert.ok(other !== undefined);
@@ -92,7 +92,7 @@ describe("a cluster of programs", { timeout: 600_000 }, () => {
     const lease = (await other.program.send({ is: "lease", ttlSeconds: TTL_SECONDS })) as bigint;
 
     let isBlocked = true;
-    // The program stays blocked until the others have completed four rounds of writes.
+    // The process stays blocked until the others have completed four rounds of writes.
     const untilFile = join(folder, "unblock");
     const blocked = leader.program.send({ is: "block", ms: BLOCKED_MS, untilFile, key: "begun" }).finally(() => {
       isBlocked = false;
@@ -101,7 +101,7 @@ describe("a cluster of programs", { timeout: 600_000 }, () => {
     while (isBlocked) {
       const key = `meanwhile/${writes}`;
       await other.program.send({ is: "put", key, value: "1" });
-      // The member in the blocked program answers others, too.
+      // The member in the blocked process still serves remote clients.
       await leader.client.put(key, "2");
       const ttl = await other.program.send({ is: "renew", lease });
       assert.equal(ttl, TTL_SECONDS, "another process can renew its lease");
@@ -117,13 +117,13 @@ describe("a cluster of programs", { timeout: 600_000 }, () => {
     assert.equal(await leader.program.send({ is: "held" }), true);
   });
 
-  test("goes on under another leader at once when the program of the leader closes its store", async () => {
+  test("transfers leadership when the leader's process closes its store", async () => {
     const { node: leader, term } = await findLeader();
     await within("close() resolves", 30_000, leader.program.send({ is: "close" }));
     assert.equal(await within("the process exits on its own", 30_000, leader.program.ended), 0);
     const others = nodes.filter((node) => node !== leader);
     const statuses = await Promise.all(others.map(({ client }) => client.status()));
-    // The third member may not have heard from the new leader yet.
+    // The third member may not have received a message from the new leader yet.
     assert.ok(
       statuses.some(({ raftTerm, leader: next }) => raftTerm > term && next !== 0n),
       "leadership was transferred before the process exited",

@@ -67,7 +67,7 @@ async function overQuota(): Promise<unknown> {
   return { kept, put: await outcome(again.kv.put("a", "1")), delete: await outcome(again.kv.delete({ prefix: "" })) };
 }
 
-/** Nothing but the pending calls keeps this process alive. */
+/** Makes the member run out of heap while calls are pending. Only those calls keep this process alive. */
 async function dies(shared: boolean): Promise<unknown> {
   const q = await open({ shared, quotaBackendBytes: 2 ** 32 });
   const held = await q.lock("job").acquire();

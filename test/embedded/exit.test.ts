@@ -1,4 +1,7 @@
-/** A program with a member in a thread ends by itself: after close, or when it is idle; not while it waits for a call. */
+/**
+ * A process with an embedded member exits on its own after `close()` or when it is idle, but not while a call is
+ * pending.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -10,7 +13,10 @@ import { freePorts } from "../support/ports.ts";
 const start = new URL("../../src/client/api/start.ts", import.meta.url).href;
 const folder = mkdtempSync(join(tmpdir(), "quorate-embedded-"));
 
-/** Runs a program that has `start` and `dataDir`; what it printed, and whether it ended by itself. */
+/**
+ * Runs a script with `start` and `dataDir` in scope. Returns its output lines and its exit code, which is null if it
+ * had to be killed.
+ */
 function run(name: string, program: string): Promise<{ lines: string[]; code: number | null }> {
   const prelude = `
     import { start } from ${JSON.stringify(start)};
@@ -28,10 +34,10 @@ function run(name: string, program: string): Promise<{ lines: string[]; code: nu
   );
 }
 
-describe("a program with a member of its own", { timeout: 300_000 }, () => {
+describe("a process with an embedded member", { timeout: 300_000 }, () => {
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  test("ends after close, whatever was open", async () => {
+  test("exits after close(), even with an open watch, status stream and lock", async () => {
     const { lines, code } = await run(
       "closed",
       `
@@ -54,7 +60,7 @@ describe("a program with a member of its own", { timeout: 300_000 }, () => {
     assert.deepEqual([lines, code], [["connected", "a1", "closed", "CLOSED", "done"], 0]);
   });
 
-  test("ends when it has nothing to do, though it closed nothing, and loses nothing", async () => {
+  test("exits when idle without calling close(), and loses no data", async () => {
     const idle = await run(
       "idle",
       `
@@ -74,7 +80,7 @@ describe("a program with a member of its own", { timeout: 300_000 }, () => {
     assert.deepEqual(again, { lines: ["kept"], code: 0 });
   });
 
-  test("does not end while a recipe pauses before it tries again", async () => {
+  test("does not exit while a transaction backs off before a retry", async () => {
     const { lines, code } = await run(
       "contended",
       `
@@ -92,7 +98,7 @@ describe("a program with a member of its own", { timeout: 300_000 }, () => {
     assert.deepEqual([lines, code], [["done in 4"], 0]);
   });
 
-  test("does not end while a call waits for the rest of its cluster", async () => {
+  test("does not exit while a call waits for the other members of its cluster", async () => {
     const ports = await freePorts(2);
     const cluster = JSON.stringify(
       ["a", "b"].map((name, at) => ({ name, peerUrls: [`http://127.0.0.1:${ports[at]}`] })),
@@ -111,7 +117,7 @@ describe("a program with a member of its own", { timeout: 300_000 }, () => {
     assert.deepEqual([lines, code], [["started", "NO_LEADER", "leaderless", "done"], 0]);
   });
 
-  test("ends after a start that was refused or given up", async () => {
+  test("exits after start() fails or is aborted", async () => {
     const { lines, code } = await run(
       "refused",
       `

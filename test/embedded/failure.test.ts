@@ -1,4 +1,7 @@
-/** What a program hears when its own member cannot begin, or cannot go on. The program itself goes on. */
+/**
+ * The errors that an application gets when its embedded member cannot start or fails later. The application itself
+ * keeps running.
+ */
 import assert from "node:assert/strict";
 import { closeSync, mkdirSync, mkdtempSync, openSync, readdirSync, readlinkSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -16,7 +19,10 @@ import { freePort, freePorts } from "../support/ports.ts";
 const folder = mkdtempSync(join(tmpdir(), "quorate-embedded-"));
 const CALL_OPTIONS = { timeoutMs: 30_000 };
 
-/** The descriptors that this process has for files in a directory lead nowhere from now on: its disk is gone. */
+/**
+ * Simulates a disk failure by replacing this process's descriptors for files in `directory`, except lock files, with
+ * unwritable ones. Returns the number replaced.
+ */
 function simulateDiskFailure(directory: string): number {
   let replaced = 0;
   for (const name of readdirSync("/proc/self/fd")) {
@@ -24,21 +30,22 @@ function simulateDiskFailure(directory: string): number {
     try {
       path = readlinkSync(`/proc/self/fd/${name}`);
     } catch {
-      // It was the descriptor by which the folder was read.
+      // This was the descriptor that `readdirSync` used, and it is already closed.
     }
     if (!path.startsWith(`${directory}/`) || path.includes("lock-")) continue;
     closeSync(Number(name));
-    // The lowest that is free, hence the same: nobody else gets it, and nothing can be written to it.
+    // `open` returns the lowest free descriptor, which is the one just closed. This prevents its reuse, and makes
+    // writes to it fail.
     assert.equal(openSync("/dev/null", "r"), Number(name));
     replaced++;
   }
   return replaced;
 }
 
-describe("a member of one's own", { timeout: 300_000 }, () => {
+describe("an embedded member", { timeout: 300_000 }, () => {
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  test("has its directory for itself: a second one is refused, and the first goes on", async () => {
+  test("locks its data directory: a second start() is rejected, and the first member keeps working", async () => {
     const dataDir = join(folder, "taken");
     await using first = await start({ dataDir });
     await assert.rejects(start({ dataDir }), (error: QuorateError) => {
@@ -49,7 +56,7 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
     await first.kv.put("a", "1", CALL_OPTIONS);
   });
 
-  test("says what is wrong with what it was told, before it has made anything", async () => {
+  test("reports invalid options before creating its data directory, and reports startup errors", async () => {
     const dataDir = join(folder, "wrong");
     await assert.rejects(start({ dataDir, engine: "chubby" }), { code: "INVALID_ARGUMENT" });
     await assert.rejects(start({ dataDir, timeoutMs: -1 }), {
@@ -81,7 +88,7 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
     await assert.rejects(start({ dataDir: join(folder, "file") }), { code: "DATA_DIR" });
   });
 
-  test("tells a logger what it does", async () => {
+  test("writes log messages to the given logger", async () => {
     const dataDir = join(folder, "logged");
     mkdirSync(dataDir);
     const lines: string[] = [];
@@ -110,7 +117,7 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
     assert.ok(lines.includes(expected), lines.join("\n"));
   });
 
-  test("whose disk fails ends alone: its store is closed, with the reason", {
+  test("stops when its disk fails, and closes its store with the reason, without ending the process", {
     skip: process.platform !== "linux",
   }, async () => {
     const dataDir = join(folder, "broken");
@@ -159,7 +166,7 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
     assert.equal((await again.kv.get("a", CALL_OPTIONS))?.value, "1");
   });
 
-  test("that others remove says so, and one that they must reach cannot hide", async () => {
+  test("reports its removal from the cluster, and cannot restart in a multi-member cluster without peer URLs", async () => {
     const ports = await freePorts(4);
     const names = ["a", "b", "c"];
     const initialCluster = names.map((name, at) => ({ name, peerUrls: [`http://127.0.0.1:${ports[at]}`] }));
@@ -178,7 +185,7 @@ describe("a member of one's own", { timeout: 300_000 }, () => {
     try {
       await Promise.all(instances.map((q) => q.kv.put("here", "1", CALL_OPTIONS)));
       const { members } = await client.call(Cluster.method.memberList, {}, CALL_OPTIONS);
-      // A member's peer address is known from the start, its name only when it has told the others.
+      // Search by peer URL, which is known from the start. The name is known only after the member has published it.
       const removed = members.find(({ peerURLs }) => peerURLs.includes(`http://127.0.0.1:${ports[2]}`));
       assert.ok(removed !== undefined);
       await eventually(

@@ -1,4 +1,4 @@
-/** `program.ts` as a process, and what it is told. */
+/** Runs `program.ts` as a child process and sends it instructions. */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
@@ -27,7 +27,7 @@ export class ProgramProcess {
     this.#child.on("message", (outcome: Outcome) => this.#waiting.shift()?.(outcome));
   }
 
-  /** Resolves with its exit code once it has ended; null: by a signal. */
+  /** Resolves with the exit code when the process exits, or with null if a signal killed it. */
   get ended(): Promise<number | null> {
     return this.#ended;
   }

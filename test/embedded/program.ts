@@ -1,6 +1,6 @@
 /**
- * A program with a member of its own, as a user writes one, that does what its parent tells it: started by the tests as a
- * process. One instruction after the other; each is answered.
+ * A minimal application with an embedded member, which the tests run as a child process. It executes the parent's
+ * instructions one at a time, and replies to each with an `Outcome`.
  */
 
 import { existsSync } from "node:fs";
@@ -17,7 +17,7 @@ export type Instruction =
   | { readonly is: "lease"; readonly ttlSeconds: number }
   | { readonly is: "renew"; readonly lease: bigint }
   | { readonly is: "lock"; readonly name: string }
-  /** Begins a put, blocks for `ms` and until `untilFile` exists, and then waits for the put. */
+  /** Starts a put, blocks the event loop for `ms` and until `untilFile` exists, and then waits for the put. */
   | { readonly is: "block"; readonly ms: number; readonly untilFile: string; readonly key: string }
   | { readonly is: "held" }
   | { readonly is: "close" };
@@ -26,7 +26,7 @@ export type Outcome =
   | { readonly is: "done"; readonly value: unknown }
   | { readonly is: "failed"; readonly code: string; readonly message: string };
 
-/** Longer than the loop is blocked, so that the session needs no renewal meanwhile. */
+/** Longer than the event loop is blocked, so that the session needs no renewal during that time. */
 const SESSION_TTL_MS = 60_000;
 const CALL_OPTIONS = { timeoutMs: 30_000 };
 
@@ -54,7 +54,7 @@ async function execute(instruction: Instruction): Promise<unknown> {
       return held.fence;
     case "block": {
       const put = kv.put(instruction.key, "begun before", { timeoutMs: instruction.ms / 2 });
-      // The request is out; now the loop stands still, longer than the request may take.
+      // Let the request be sent, then block the event loop for longer than the request's timeout.
       await new Promise((resolve) => setImmediate(resolve));
       const cell = new Int32Array(new SharedArrayBuffer(4));
       Atomics.wait(cell, 0, 0, instruction.ms);
@@ -65,7 +65,7 @@ async function execute(instruction: Instruction): Promise<unknown> {
       return held?.signal.aborted === false;
     case "close":
       await client.close();
-      // Nothing else is open: the process ends by itself.
+      // The IPC channel is the last open handle, so the process exits once it is closed.
       setImmediate(() => process.disconnect());
       return null;
   }

@@ -30,7 +30,9 @@ function cli(...args: string[]): Promise<string> {
   });
 }
 
-/** Counts through a takeover, and checks that each addition was applied once. */
+/**
+ * Increments a counter until this process becomes the host, and checks that each increment was applied exactly once.
+ */
 async function writeUntilHost(q: Quorate): Promise<void> {
   let writes = 0;
   do assert.equal(Number(await q.counter("writes").add()), ++writes);

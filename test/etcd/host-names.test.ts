@@ -38,7 +38,7 @@ test("clients reach the working address, and verify the certificate against the 
   await using q = await connect(`cluster.test:${port}`, { tls, connectTimeoutMs: 60_000, timeoutMs: 60_000 });
   assert.equal(await q.kv.get("key"), null);
 
-  // The CLI dials without a store.
+  // The CLI connects directly, without a `Store`.
   const [right, wrong] = parseEndpoints(`cluster.test:${port},other.test:${port}`).map((endpoint) =>
     grpcDialler(endpoint, { tls }),
   );

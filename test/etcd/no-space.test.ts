@@ -1,4 +1,4 @@
-/** What each primitive reports when the store runs out of space, compared with what the store then contains. */
+/** Checks that the error that each primitive reports when the store is full matches the store's contents afterwards. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { connect, QuorateError } from "../../src/index.ts";
@@ -41,7 +41,7 @@ for (const target of ETCD_TARGETS) {
     }
     for (const { error } of [...adds, ...sends]) assert.equal(error.code, "NO_SPACE");
 
-    // No call retries for ever, with or without a session.
+    // No call retries forever, with or without a session.
     await using late = await connect(cluster.endpoints, patient);
     for (const client of [q, late]) {
       for (const call of [

@@ -105,7 +105,7 @@ describe("a restored etcd", { skip: missingTarget("etcd") || missing(ETCDCTL), t
     });
   }
 
-  test("gets a new login, although it neither accepts nor refuses the old token", async (t) => {
+  test("makes the client log in again, although etcd neither accepts nor rejects the old token", async (t) => {
     const member = await startMember(t, "etcd");
     for (let round = 0; round < 30; round++) await member.client.put("key", "v");
     await enableAuth(member);

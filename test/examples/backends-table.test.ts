@@ -1,4 +1,7 @@
-/** The tables of docs/backends.md equal the capabilities, which the conformance suites check on real servers. */
+/**
+ * Checks that the tables in docs/backends.md match the declared capabilities, which the conformance suites verify on
+ * real servers.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { consulCapabilities } from "../../src/client/backends/consul/capabilities.ts";

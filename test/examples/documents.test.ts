@@ -1,11 +1,11 @@
-/** What the documentation refers to is there: the tests of each guarantee, and where links lead. */
+/** Checks that the documentation's references exist: the tests cited for each guarantee, and the targets of links. */
 import assert from "node:assert/strict";
 import { existsSync, globSync, statSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import { test } from "node:test";
 import { read, root } from "./page.ts";
 
-test("every guarantee names tests that are there", () => {
+test("every guarantee cites test files that exist", () => {
   const page = read("docs/guarantees.md");
   const paths = [...page.matchAll(/`((?:src|test|docs)\/[^`]+)`/g)].map(([, path]) => path ?? "");
   assert.ok(paths.length > 50, `only ${paths.length} files are named`);
@@ -21,7 +21,7 @@ test("every guarantee names tests that are there", () => {
   }
 });
 
-test("links lead somewhere", () => {
+test("every relative link points to an existing file and anchor", () => {
   const pages = globSync(["*.md", "docs/**/*.md", "bench/*.md", "test/mutation/*.md"], { cwd: root });
   assert.ok(pages.length > 20, `only ${pages.length} pages were found`);
   const broken: string[] = [];
@@ -40,7 +40,7 @@ test("links lead somewhere", () => {
   assert.deepEqual(broken, []);
 });
 
-test("every primitive has a page that the guide's index names", () => {
+test("the guide's index links to every page, and every primitive appears in the guide", () => {
   const index = read("docs/guide/README.md");
   const pages = globSync("docs/guide/*.md", { cwd: root }).map((page) => page.slice("docs/guide/".length));
   assert.deepEqual(
@@ -59,7 +59,7 @@ function withoutCode(page: string): string {
   return page.replace(/```[\s\S]*?```/g, "").replace(/`[^`\n]*`/g, "");
 }
 
-/** As GitHub makes them of headings. */
+/** Returns the anchors that GitHub generates from the page's headings. */
 function anchorsOf(page: string): Set<string> {
   const headings = page.replace(/```[\s\S]*?```/g, "").matchAll(/^#+ (.*)$/gm);
   return new Set(

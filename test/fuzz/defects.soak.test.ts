@@ -9,7 +9,7 @@ import { missingTools } from "./engine/tools.ts";
 
 /** For each target: a file, the text that the defect is inserted before, and the condition that triggers it. */
 const SITES = {
-  // Inputs that coverage does not guide would almost never match four bytes.
+  // Without coverage guidance, the fuzzer would almost never match four specific bytes.
   hpack: [
     "hpack/decoder.ts",
     "const fields:",

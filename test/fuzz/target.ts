@@ -1,4 +1,4 @@
-/** What the fuzzer needs to know about a parser. See docs/internals/fuzzing.md. */
+/** The interface between the fuzzer and a parser. See docs/internals/fuzzing.md. */
 import { QuorateError } from "../../src/errors.ts";
 
 export interface Parser {

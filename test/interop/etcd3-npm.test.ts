@@ -1,4 +1,4 @@
-/** The npm client `etcd3` against the cluster: what a Node program of today does. */
+/** Tests compatibility with the npm client `etcd3`. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
@@ -19,7 +19,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
   after(async () => {
     client?.close();
     await cluster?.stop();
-    // Where a test failed midway, a watcher of this client is left that would look for its server for ever.
+    // A test that fails midway can leave a watcher that reconnects forever and keeps the process alive.
     setTimeout(() => process.exit(), 5_000).unref();
   });
 
@@ -35,7 +35,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     assert.equal(await client.get("text").exists(), true);
   });
 
-  test("binary keys and values come back as they were", async () => {
+  test("binary keys and values are returned unchanged", async () => {
     const key = Buffer.from([0, 255, 1, 0, 128]);
     const value = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
     await client.put(key).value(value);
@@ -71,7 +71,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     );
   });
 
-  test("delete by key and by prefix answers what it took", async () => {
+  test("delete by key returns the previous value, and delete by prefix returns the count", async () => {
     await client.put("gone/a").value("1");
     await client.put("gone/b").value("2");
     await client.put("gone/c").value("3");
@@ -81,7 +81,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     assert.equal((await client.delete().prefix("gone/")).deleted, "0");
   });
 
-  test("a transaction takes one branch", async () => {
+  test("a transaction runs the branch that its comparisons select", async () => {
     await client.put("balance").value("100");
     const spend = () =>
       client
@@ -116,7 +116,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     assert.equal(await client.get("tally").number(), increments * contenders);
   });
 
-  test("watch replays from a revision, then tells what happens, with previous values", async () => {
+  test("a watch replays from a revision, then streams new events, with previous values", async () => {
     const { header } = await client.put("watched/a").value("1");
     await client.put("watched/a").value("2");
     await client.delete().key("watched/a");
@@ -165,7 +165,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     await onlyDeletes.cancel();
   });
 
-  test("a lease that nobody keeps alive ends and takes its keys along", async () => {
+  test("a lease that is not renewed expires, and its keys are deleted", async () => {
     const lease = client.lease(2, { autoKeepAlive: false });
     const { header } = await lease.put("leased").value("for a while");
     assert.equal(await client.get("leased").revision(header.revision).string(), "for a while");
@@ -175,7 +175,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     });
   });
 
-  test("a lease that is kept alive outlives its time to live; revoked, it is gone", async () => {
+  test("a renewed lease outlives its TTL, and revoking it deletes its keys", async () => {
     const ttlSeconds = 2;
     const lease = client.lease(ttlSeconds);
     await lease.put("kept").value("alive");
@@ -207,7 +207,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
           }
           holders++;
           assert.equal(holders, 1, "two clients hold the lock");
-          // Read, wait, write: an update is lost if another comes between.
+          // This read-modify-write is not atomic, so it loses updates unless the lock excludes other clients.
           const value = await contender.get("guarded").number();
           await contender.put("guarded").value((value ?? 0) + 1);
           holders--;
@@ -224,7 +224,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     }
   });
 
-  test("an election has one leader; when it resigns, the next in line leads", async () => {
+  test("an election has one leader; when it resigns, the next candidate becomes leader", async () => {
     const election = client.election("boss", 10);
     const first = election.campaign("first");
     await within("the first is elected", 10_000, once(first, "elected"));
@@ -240,7 +240,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     assert.equal(await election.leader(), undefined);
   });
 
-  test("errors name etcd's reason", async () => {
+  test("errors contain etcd's error messages", async () => {
     await assert.rejects(async () => client.put("").value("x"), /etcdserver: key is not provided/);
     const { header } = await client.put("compacted").value("1");
     const newest = await client.put("compacted").value("2");

@@ -1,4 +1,4 @@
-/** Debian's etcdctl against the cluster: what an operator types. */
+/** Tests compatibility with Debian's etcdctl. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { after, before, describe, test } from "node:test";
@@ -25,20 +25,20 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
 
   after(() => cluster?.stop());
 
-  test("put answers OK, get prints key and value", async () => {
+  test("put prints OK, and get prints the key and value", async () => {
     assert.equal(await ctl.run(["put", "greeting", "hello world"]), "OK");
     assert.equal(await ctl.run(["get", "greeting"]), "greeting\nhello world");
     assert.equal(await ctl.run(["get", "greeting", "--print-value-only"]), "hello world");
     assert.equal(await ctl.run(["get", "nothing here"]), "");
   });
 
-  test("put takes a value from standard input and returns the one before", async () => {
+  test("put reads a value from standard input, and --prev-kv prints the previous value", async () => {
     await ctl.run(["put", "stdin"], { input: "first" });
     assert.equal(await ctl.run(["put", "stdin", "--prev-kv"], { input: "line 1\nline 2" }), "OK\nstdin\nfirst");
     assert.equal(await ctl.run(["get", "stdin", "--print-value-only"]), "line 1\nline 2");
   });
 
-  test("put with --ignore-value needs the key", async () => {
+  test("put --ignore-value fails if the key does not exist", async () => {
     const outcome = await ctl.try(["put", "never-put", "--ignore-value"]);
     assert.notEqual(outcome.code, 0);
     assert.match(outcome.stderr, /etcdserver: key not found/);
@@ -98,7 +98,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.equal(again.kvs?.[0]?.create_revision, kv.mod_revision + 2);
   });
 
-  test("del answers how many, by key, range and prefix", async () => {
+  test("del prints the number of deleted keys, for a key, a range and a prefix", async () => {
     for (const name of ["a", "b", "c", "d"]) await ctl.run(["put", `gone/${name}`, name]);
     assert.equal(await ctl.run(["del", "gone/a"]), "1");
     assert.equal(await ctl.run(["del", "gone/a"]), "0");
@@ -109,7 +109,8 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
 
   test("txn runs one branch, all or nothing", async () => {
     await ctl.run(["put", "account", "100"]);
-    // Three paragraphs: compares, then, else. Each ends with an empty line.
+    // The input has three sections: comparisons, success operations and failure operations. Each ends with an empty
+    // line.
     const transaction = 'value("account") = "100"\n\nput account 90\nput log spent\nget account\n\nget account\n\n';
     assert.deepEqual(await ctl.run(["txn"], { input: transaction }).then((text) => text.split(/\n+/)), [
       "SUCCESS",
@@ -136,7 +137,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.match(outcome.stderr, /etcdserver: duplicate key given in txn request/);
   });
 
-  test("watch replays from a revision and goes on with what happens", async () => {
+  test("watch replays from a revision, then streams new events", async () => {
     await ctl.run(["put", "watched/a", "1"]);
     const { revision } = (await ctl.json<RangeJson>(["get", "watched/a"])).header;
     await ctl.run(["put", "watched/a", "2"]);
@@ -159,7 +160,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     }
   });
 
-  test("a lease ends and takes its keys along", async () => {
+  test("an expired lease deletes its keys", async () => {
     const attachKey = async (): Promise<string> => {
       const granted = await ctl.run(["lease", "grant", "2"]);
       const id = /^lease ([0-9a-f]+) granted with TTL\(2s\)$/.exec(granted)?.[1];
@@ -175,7 +176,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.match(await ctl.run(["lease", "timetolive", id]), /already expired/);
   });
 
-  test("a lease that is revoked takes its keys along at once; one kept alive lives", async () => {
+  test("a lease can be inspected and renewed, and revoking it deletes its keys immediately", async () => {
     const id = (await ctl.run(["lease", "grant", "600"])).split(" ")[1] as string;
     await ctl.run(["put", "revoked/a", "1", `--lease=${id}`]);
     assert.match(
@@ -193,7 +194,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.match(again.stderr, /etcdserver: requested lease not found/);
   });
 
-  test("endpoint health and status tell of all members", async () => {
+  test("endpoint health and endpoint status report every member", async () => {
     const health = await ctl.try(["endpoint", "health"]);
     assert.equal(health.code, 0, health.stderr);
     for (const endpoint of cluster.endpoints) {
@@ -229,7 +230,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     );
   });
 
-  test("move-leader hands leadership to the member it names", async () => {
+  test("move-leader transfers leadership to the given member", async () => {
     const leader = await cluster.leader();
     const transferee = cluster.others(leader)[0];
     assert.ok(transferee !== undefined);
@@ -247,7 +248,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.equal(await ctl.run(["put", "after the transfer", "works"]), "OK");
   });
 
-  test("lock excludes a second holder until the first is gone", async () => {
+  test("lock blocks a second client until the holder exits", async () => {
     const first = spawn("etcdctl", ctl.arguments(["lock", "the-lock"]), {
       env: { ...process.env, ETCDCTL_API: "3" },
       stdio: ["ignore", "pipe", "inherit"],
@@ -276,7 +277,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     }
   });
 
-  test("compaction forgets the past and says so", async () => {
+  test("compaction discards older revisions, and requests for them fail", async () => {
     await ctl.run(["put", "compacted", "1"]);
     const { revision } = (await ctl.json<RangeJson>(["get", "compacted"])).header;
     await ctl.run(["put", "compacted", "2"]);
@@ -304,7 +305,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.match(future.stderr, /etcdserver: mvcc: required revision is a future revision/);
   });
 
-  test("alarm list is empty, member list has a line for each", async () => {
+  test("alarm list is empty, and member list prints one line per member", async () => {
     assert.equal(await ctl.run(["alarm", "list"]), "");
     assert.equal((await ctl.run(["member", "list"])).split("\n").length, 3);
   });

@@ -1,4 +1,4 @@
-/** Debian's etcdctl, as a function. */
+/** A wrapper that runs Debian's etcdctl. */
 import { type Outcome, output, type RunOptions, run } from "../support/programs.ts";
 
 export interface KeyValue {
@@ -23,7 +23,7 @@ export class Etcdctl {
     this.#endpoints = endpoints.join(",");
   }
 
-  /** Runs a command that must succeed; its output without the newline at the end. */
+  /** Runs a command that must succeed, and returns its output without trailing whitespace. */
   async run(args: readonly string[], options: RunOptions = {}): Promise<string> {
     return (await output("etcdctl", this.arguments(args), withApi(options))).trimEnd();
   }
@@ -33,7 +33,7 @@ export class Etcdctl {
     return run("etcdctl", this.arguments(args), withApi(options));
   }
 
-  /** Runs a command and reads its JSON. Ids above 2^53 lose digits in it: do not compare them. */
+  /** Runs a command and parses its JSON output. IDs above 2^53 lose precision, so do not compare them. */
   async json<T>(args: readonly string[]): Promise<T> {
     const text = await this.run([...args, "--write-out=json"]);
     return JSON.parse(text) as T;
@@ -44,12 +44,12 @@ export class Etcdctl {
   }
 }
 
-/** What etcdctl's JSON holds in base64, as text. */
+/** Decodes a base64 key or value from etcdctl's JSON output. */
 export function decode(base64: string): string {
   return Buffer.from(base64, "base64").toString("utf8");
 }
 
-/** etcdctl of Debian 12 is 3.4, where the v3 API is the default; older ones need to be told. */
+/** Selects the v3 API. It is the default in etcdctl 3.4 (Debian 12), but not in older versions. */
 function withApi(options: RunOptions): RunOptions {
   return { ...options, env: { ...options.env, ETCDCTL_API: "3" } };
 }

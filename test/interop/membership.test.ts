@@ -1,4 +1,4 @@
-/** Growing and shrinking a running cluster with etcdctl: a learner joins, is promoted, a member leaves. */
+/** Grows and shrinks a running cluster with etcdctl: a learner joins and is promoted, and members are removed. */
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
 import { ClusterUnderTest } from "../support/cluster.ts";
@@ -57,7 +57,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     }
   });
 
-  test("a member that is there already is refused", async () => {
+  test("adding a member with an existing peer URL is rejected", async () => {
     const outcome = await changeMembership(ctl, [
       "member",
       "add",
@@ -98,7 +98,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     );
   });
 
-  test("a learner answers serializable reads and refuses the rest", async () => {
+  test("a learner serves status requests, but rejects linearizable reads and writes", async () => {
     await assert.rejects(fourth.client.get("before"), /etcdserver: rpc not supported for learner/);
     await assert.rejects(fourth.client.put("via learner", "x"), /etcdserver: rpc not supported for learner/);
     assert.equal((await fourth.client.status()).isLearner, true);
@@ -116,7 +116,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.match(outcome.stderr, /etcdserver: too many learner members in cluster/);
   });
 
-  test("promoted, it votes and serves everything", async () => {
+  test("a promoted learner accepts writes, and cannot be promoted again", async () => {
     const id = (await listMembers(ctl)).find((member) => member.name === fourth.name)?.id;
     assert.ok(id !== undefined);
     await eventually("it is promoted", () => ctl.run(["member", "promote", id]), { withinMs: 20_000, everyMs: 250 });
@@ -129,7 +129,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.match(again.stderr, /etcdserver: can only promote a learner member/);
   });
 
-  test("with four members, two may not be missing: it counts", async () => {
+  test("the promoted member counts towards the quorum: three of four members can commit, two cannot", async () => {
     const [one, two] = [cluster.member(1), cluster.member(2)];
     await one.end("SIGKILL");
     await eventually("three of four members can commit", () => cluster.member(0).client.put("three of four", "yes"), {
@@ -142,7 +142,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     await cluster.ready();
   });
 
-  test("a removed member is gone from the list, and the rest goes on", async () => {
+  test("a removed member disappears from the list, and the remaining members keep working", async () => {
     const leader = await cluster.leader();
     const leaving = cluster.others(leader).find((member) => member !== fourth);
     assert.ok(leaving !== undefined);
@@ -183,13 +183,13 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   });
 });
 
-test("a member that is alone gets a second one", { skip: missing(ETCDCTL), timeout: 600_000 }, async () => {
+test("a single-member cluster can add a second member", { skip: missing(ETCDCTL), timeout: 600_000 }, async () => {
   const cluster = await ClusterUnderTest.start({ size: 1 });
   try {
     const plan = await cluster.planMember();
     const ctl = new Etcdctl(cluster.endpoints);
     const added = await changeMembership(ctl, ["member", "add", plan.name, `--peer-urls=${plan.peerUrl}`]);
-    // Until it runs nothing can be written, so this is all that tells the operator to start it.
+    // The cluster has no quorum until the new member starts, so `member add` must print its settings without one.
     assert.match(added.stdout, new RegExp(`ETCD_INITIAL_CLUSTER=".*${plan.name}=${plan.peerUrl}`), added.stderr);
     const second = plan.start();
     await cluster.ready();
@@ -207,8 +207,8 @@ test("a member that is alone gets a second one", { skip: missing(ETCDCTL), timeo
 });
 
 /**
- * One command that changes the members. etcd refuses them until all members have been connected for five seconds; this
- * tries until it gets another answer.
+ * Runs a membership change, and retries while it fails with "unhealthy cluster". etcd returns that error until all
+ * members have been connected for five seconds.
  */
 function changeMembership(ctl: Etcdctl, args: readonly string[]): Promise<Outcome> {
   return eventually(

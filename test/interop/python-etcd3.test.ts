@@ -1,4 +1,4 @@
-/** Debian's python3-etcd3 against the cluster: each script under python/ is one scenario, with asserts of its own. */
+/** Tests compatibility with Debian's python3-etcd3. Each script in python/ is one scenario with its own assertions. */
 import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";

@@ -67,7 +67,7 @@ function closed(socket: Socket): Promise<void> {
   return eventually("the connection closes", () => assert.ok(socket.destroyed), { withinMs: 60_000 });
 }
 
-suite("ended certificates", { timeout: 600_000 }, () => {
+suite("certificates that are no longer valid", { timeout: 600_000 }, () => {
   for (const [ending, reason] of [
     ["expiry", /expired at/],
     ["expiry of the CA", /has expired or is no longer trusted/],

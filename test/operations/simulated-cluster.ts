@@ -22,7 +22,7 @@ export class Member {
   readonly #options: Options;
   #running: RunningMember | null = null;
   methods: readonly Method[] = [];
-  /** Warnings and errors of all its starts. */
+  /** Warnings and errors logged by the member, across restarts. */
   readonly log: string[] = [];
 
   constructor(sim: MachineFixture, name: string, options: Options) {

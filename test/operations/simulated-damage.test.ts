@@ -18,7 +18,7 @@ const keyOf = (n) => `v${String(n).padStart(2, "0")}`;
 const marker = (n) => `<value ${n}>`;
 const ALL_KEYS = [...KEYS, ...Array.from({ length: WRITES }, (_, n) => keyOf(n))];
 
-/** Three stopped members whose logs fill several segments. */
+/** Creates three stopped members whose logs fill several segments. */
 async function createStoppedCluster(options = {}, valueBytes = 400) {
   const { sim, a, b, c } = await cluster(options);
   for (let n = 0; n < WRITES; n++) await a.put(keyOf(n), marker(n).padEnd(valueBytes, "."));
@@ -46,7 +46,7 @@ function flip({ machine }, { path, at }) {
   });
 }
 
-/** Starts all members, whether they refuse or not, and cuts the power later. */
+/** Starts all members, ignoring startup failures, and later simulates a power loss. */
 async function restartAll(sim, members) {
   await sim.until(Promise.allSettled(members.map((member) => member.boot())));
   await sim.timeline.run(12_000);
@@ -290,7 +290,10 @@ test("one flipped bit anywhere in a single member's log loses at most the entry 
   assert.deepEqual(outcomes, new Set([true, false]));
 });
 
-/** Version 0.1.0 does not store the answer in the tail file, so the log and the snapshot decide. */
+/**
+ * Removes `isRepairable` from the tail file, as in version 0.1.0. Recovery must then infer it from the log and the
+ * snapshot.
+ */
 function asReleased({ machine: { disk } }) {
   disk.alter("/data/tail", (content) => {
     for (const slot of [0, 1]) {

@@ -50,7 +50,7 @@ for (const options of [
         await sim.timeline.run(10_000, () => writes >= step || hasBooted);
         isStarted = hasBooted;
 
-        // Without the flag, the directory is a whole member of either the old cluster or the new one.
+        // Without the flag, the member must start with a consistent state of either the old cluster or the new one.
         if (step % 3 === 0) {
           await a.restart();
           outcomes.add(a.replica.status().engine.membership.voters.length);
@@ -69,7 +69,7 @@ for (const options of [
     const { sim, a, b, c } = await cluster({ ...options, strictReconfigCheck: false });
     a.machine.kill();
     await sim.timeline.run(4_000);
-    // The old cluster continues in higher epochs, under a leader that `a` has never heard of.
+    // The old cluster continues in higher epochs, under a leader that is unknown to `a`.
     const d = await b.add("d", true, { priority: 9 });
     await b.run(() => b.replica.changeMembership({ type: "promote", id: d.replica.memberId }));
     for (let i = 0; i < 20; i++) await d.put("old");
@@ -91,7 +91,7 @@ for (const options of [
     assert.deepEqual(c.keys, [...KEYS, "new", "z"]);
   });
 
-  test(`${engine}: a learner can be forced`, async () => {
+  test(`${engine}: --force-new-cluster works on a learner`, async () => {
     const { a } = await cluster(options);
     const learner = await a.add("d", true);
     await learner.restart(FORCE);
@@ -115,7 +115,7 @@ for (const options of [
   });
 }
 
-test("a damaged directory is not forced, and stays as it is", async () => {
+test("--force-new-cluster refuses a damaged directory and leaves it unchanged", async () => {
   const { sim, a } = await cluster({});
   await sim.timeline.run(2_000);
   a.machine.kill();
@@ -135,7 +135,7 @@ test("maxLearners limits the learners", async () => {
   await assert.rejects(a.add("f", true), /too many learner members/);
 });
 
-test("a download sends the next piece only when the client has read the previous one", async () => {
+test("a snapshot download sends the next chunk only after the client has read the previous one", async () => {
   const { sim, a } = await cluster({});
   await a.put("large", "x".repeat(1 << 20));
   const { blobs, drain } = await download(a);
@@ -146,7 +146,7 @@ test("a download sends the next piece only when the client has read the previous
   }
 });
 
-/** A client whose window is full after every message. */
+/** Starts a snapshot download with a client whose flow-control window is full after every message. */
 async function download(member: Member): Promise<{ blobs: Buffer[]; drain: () => void }> {
   const blobs: Buffer[] = [];
   let drain = (): void => undefined;

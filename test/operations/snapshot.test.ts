@@ -17,7 +17,7 @@ async function snapshot(...words: string[]): Promise<string> {
   return stdout;
 }
 
-/** For setup writes, which an election may interrupt. */
+/** Writes setup data, and retries if an election interrupts the write. */
 function put(cluster: ClusterUnderTest, key: string, value: string): Promise<unknown> {
   return eventually(`${key} is written`, () => cluster.member(0).client.put(key, value), { withinMs: 60_000 });
 }

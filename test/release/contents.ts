@@ -1,4 +1,4 @@
-/** What a fixture holds, as the release itself read it back. */
+/** The contents of a fixture, as read back by the release that wrote it. */
 import { createHash } from "node:crypto";
 import type { KeyValue, Quorate } from "../../src/index.ts";
 import { coordination } from "./scenarios/coordination.ts";
@@ -8,7 +8,7 @@ import { work } from "./scenarios/work.ts";
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = { ...coordination, ...transactions, ...work };
 export const ROOT = { name: "root", password: "root password" };
-/** May only read keys under `public/`. */
+/** A user that may only read keys under `public/`. */
 export const READER = { name: "reader", password: "pässword" };
 
 export interface Run {

@@ -1,4 +1,7 @@
-/** Today's code opens the data directories, backup and snapshot file of each release, and continues the work they hold. */
+/**
+ * The current code opens the data directories, backup and snapshot file of each release, and resumes the work stored in
+ * them.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
@@ -11,7 +14,7 @@ import { Server } from "./server.ts";
 const CLIENT = { sessionTtlMs: 60_000 };
 /** Scenarios run concurrently, because several wait for the same leases to expire. */
 const OPTIONS = { concurrency: true, timeout: 600_000 };
-/** Its backups leave out users and all keys that are attached to a lease, and it has no snapshot files. */
+/** This release has no snapshot files, and its backups omit users and all keys that are attached to a lease. */
 const FIRST_RELEASE = "e0cf9c7";
 
 async function assertWhole(q: api.Quorate, { keys, history, compactedAt, revision }: Contents): Promise<void> {

@@ -1,4 +1,4 @@
-/** Generates TypeScript that compiles only if today's declarations are compatible with a release's. */
+/** Generates TypeScript that compiles only if the current declarations are compatible with a release's. */
 import assert from "node:assert/strict";
 import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -26,7 +26,7 @@ type Calls<T> = { [K in keyof T]: Call<T[K]> };
 `;
 
 /**
- * Rewrites the release's .d.ts files so that each exported declaration refers to today's version of the other exported
+ * Rewrites the release's .d.ts files so that each exported declaration refers to the current version of the other exported
  * types. Each is then compared on its own, and a new method on one class does not fail every type that mentions it.
  *
  * @param entries import specifier to the release's .d.ts file for it
@@ -100,7 +100,7 @@ function declarationOf(name: string): RegExp {
   );
 }
 
-/** @param local a name for it that is unique among the checks */
+/** @param local a name for the export that is unique among the checks */
 function checksOf({ name, file }: Exported, specifier: string, oneWay: OneWayTypes, local: string): string[] {
   const source = readFileSync(file, "utf8");
   const declaration = declarationOf(name);

@@ -1,4 +1,4 @@
-/** As differential.test.ts, with every edge case of every call. */
+/** Like differential.test.ts, but with every edge case of every call. */
 import { compareWithReleases } from "./differential/compare.ts";
 
 await compareWithReleases(Infinity);

@@ -1,4 +1,4 @@
-/** A release's example programs run unchanged on today's library, CLI and server, and print what its guides show. */
+/** A release's example programs run unchanged on the current library, CLI and server, and print what its guides show. */
 import assert from "node:assert/strict";
 import { globSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { Server } from "./server.ts";
 for (const release of releases()) {
   test(`the examples of ${release}`, { skip: missingHistory(release), timeout: 900_000 }, async (t) => {
     const project = checkOut(release, ["examples", "docs", "README.md", "test/examples"]);
-    // Node resolves "quorate" through the enclosing package.json, whose sources are today's.
+    // Node resolves "quorate" through the enclosing package.json, so link the current sources next to it.
     for (const name of ["src", "bin"]) symlinkSync(join(CURRENT, name), join(project, name));
     const manifest = { name: "quorate", type: "module", exports: entryPoints(CURRENT) };
     writeFileSync(join(project, "package.json"), JSON.stringify(manifest));

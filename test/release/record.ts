@@ -42,7 +42,10 @@ cpSync(output, join(FIXTURES, commit), { recursive: true });
 // The scenarios' hanging handlers would keep the process alive.
 process.exit(0);
 
-/** A killed member that holds every scenario twice: once in a snapshot, once only in the log. */
+/**
+ * Records the data directory of a killed member that holds every scenario twice: once in a snapshot, once only in the
+ * log.
+ */
 async function recordMember(engine: string): Promise<void> {
   const directory = temporaryDirectory();
   await using server = await Server.create(join(directory, "data"));

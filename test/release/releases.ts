@@ -1,11 +1,11 @@
-/** The releases that today's code must stay compatible with: one directory of fixtures/ each, named after its commit. */
+/** The releases that the current code must stay compatible with: one directory of fixtures/ each, named after its commit. */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { missing } from "../support/programs.ts";
 
-/** Today's checkout. */
+/** The root of the current checkout. */
 export const CURRENT: string = join(import.meta.dirname, "..", "..");
 export const FIXTURES: string = join(import.meta.dirname, "fixtures");
 export const ENGINES = ["raft", "paxos", "zab"] as const;
@@ -36,7 +36,7 @@ export function missingHistory(release: string): string | false {
   });
 }
 
-/** Extracts `paths` (default: everything) of a release from git. It runs on today's node_modules. */
+/** Extracts `paths` (default: everything) of a release from git. It runs on the current node_modules. */
 export function checkOut(release: string, paths: readonly string[] = []): string {
   const archive = join(temporaryDirectory(), "source.tar");
   execFileSync("git", ["-C", CURRENT, "archive", "--output", archive, release, ...paths]);

@@ -1,4 +1,4 @@
-/** Members of a release and of today's code work in one cluster, whichever of them is the leader. */
+/** Members of a release and of the current code work in one cluster, whichever of them is the leader. */
 import assert from "node:assert/strict";
 import { before, describe, type TestContext, test } from "node:test";
 import { pathToFileURL } from "node:url";
@@ -45,7 +45,7 @@ class MixedCluster {
     return server.start(checkout, [`--name=m${this.servers.indexOf(server)}`, ...this.#flags]);
   }
 
-  /** Restarts a member after so many writes that it needs a snapshot from the other two. */
+  /** Restarts a member after enough writes that it needs a snapshot from the other two. */
   async restartFromSnapshot(server: Server, checkout: string, via: Server): Promise<void> {
     // Snapshots are written in the background, so the leader may still have the entries at first.
     await retry("the member installs a snapshot", async () => {
@@ -56,7 +56,7 @@ class MixedCluster {
     });
   }
 
-  /** Every member serves writes, linearizable reads and lease renewals within one term of `leader`. */
+  /** Asserts that every member serves writes, linearizable reads and lease renewals within one term of `leader`. */
   async assertWorksUnder(leader: Server): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       const { raftTerm } = await this.#elect(leader);

@@ -6,7 +6,7 @@ import { eventually } from "../support/eventually.ts";
 import { freeUrl } from "../support/ports.ts";
 import { CURRENT, temporaryDirectory } from "./releases.ts";
 
-/** The compile cache is keyed by path, so temporary checkouts would fill the project's. */
+/** A separate compile cache. Entries are keyed by path, so temporary checkouts would fill the project's own cache. */
 const compileCache = temporaryDirectory();
 
 process.prependOnceListener("exit", () => RunningCommand.killAll());

@@ -1,4 +1,6 @@
-/** The names that users depend on, one per line. A release's lines must all be among today's. */
+/**
+ * Lists the names that users depend on, one per line. Every line of a release must still exist for the current code.
+ */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Client, credentials, status } from "@grpc/grpc-js";
@@ -65,7 +67,7 @@ export async function metricsOf(server: Server): Promise<string[]> {
   return [...(await server.metrics()).matchAll(/^# TYPE (.+)$/gm)].map(([, metric]) => `metric ${metric}`);
 }
 
-/** Those of `routes` ("route GET /health") that the server implements. */
+/** Returns the entries of `routes`, such as "route GET /health", that the server implements. */
 export async function servedRoutes({ url }: Server, routes: readonly string[]): Promise<string[]> {
   const client = new Client(new URL(url).host, credentials.createInsecure());
   const isServed = async (method: string, path: string): Promise<boolean> => {

@@ -1,4 +1,4 @@
-/** Programs that compiled against a release's declarations compile against today's. */
+/** Checks that programs that compiled against a release's type declarations also compile against the current ones. */
 import assert from "node:assert/strict";
 import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +9,10 @@ import { CURRENT, checkOut, entryPoints, missingHistory, releases } from "./rele
 
 const TSC = join(CURRENT, "node_modules/.bin/tsc");
 const LIMIT = { timeoutMs: 300_000 };
-/** Never list an interface that users implement, or a type that such an interface returns. */
+/**
+ * Types that only flow into or out of the library. Never list an interface that users implement, or a type that such an
+ * interface returns.
+ */
 const ONE_WAY: OneWayTypes = { inputs: /Options$/, outputs: /^(RunningMember|TransactionStats|QueueLength)$/ };
 
 /**

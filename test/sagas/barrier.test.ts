@@ -1,4 +1,7 @@
-/** The three faults of calls that undo each other, in each order: empty cancels, hanging tries, duplicates. */
+/**
+ * Tests the barrier against the three anomalies of compensated calls, in every order: a cancel without a try, a try
+ * after its cancel, and duplicates.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
@@ -8,7 +11,7 @@ import { prefixRange, rangeRequest } from "../../src/client/kv/requests.ts";
 import { storeBarrier } from "../../src/client/transactions/tcc/store-barrier.ts";
 import { checkEveryOrder, type Service } from "./barriers/orders.ts";
 
-test("in every order of tries, confirmations and cancellations each takes effect once, and none for ever", async () => {
+test("in every order of try, confirm and cancel, each call takes effect at most once, and a try never follows its cancel", async () => {
   const world = new MemoryWorld();
   const { q, store } = (() => {
     const client = world.client();
@@ -28,7 +31,7 @@ test("in every order of tries, confirmations and cancellations each takes effect
   assert.equal(store.state.is, "connected");
 });
 
-test("a call whose answer was lost is known again, and two at once take effect once", async () => {
+test("concurrent retries of a completed call are duplicates, invalid keys are rejected, and a failed call can be retried", async () => {
   const world = new MemoryWorld();
   const [one, two] = [world.client(), world.client()];
   const add = (store: typeof one.store) => {
@@ -39,7 +42,7 @@ test("a call whose answer was lost is known again, and two at once take effect o
       return sum;
     });
   };
-  // Its lease, then the transaction.
+  // The first call grants the barrier's lease and then commits the transaction.
   await world.runUntil(add(one.store));
   const both = await world.runUntil(Promise.all([add(one.store), add(two.store)]));
   assert.deepEqual(both, [
@@ -63,14 +66,14 @@ test("a call whose answer was lost is known again, and two at once take effect o
     ),
     { message: "no" },
   );
-  // What failed was not done.
+  // The failed call was not recorded, so the retry runs.
   assert.deepEqual(await world.runUntil(barrier.once("saga/order/1/b/run", () => "yes")), {
     did: "done",
     result: "yes",
   });
 });
 
-test("a call with a long key has its barrier, which is no other one's", async () => {
+test("long keys that differ only near the end have separate barrier records", async () => {
   const world = new MemoryWorld();
   const barrier = storeBarrier(new Quorate(world.client().store).kv, "stock");
   const id = encodeURIComponent("訂單".repeat(256));
@@ -79,7 +82,7 @@ test("a call with a long key has its barrier, which is no other one's", async ()
     let call: Promise<unknown> | null = barrier.once(key, () => key.length);
     call = call.finally(() => (call = null));
     call.then((each) => outcomes.push((each as { did: string }).did)).catch(() => undefined);
-    // Its hash is made in real time.
+    // The key is hashed in real time, so the real event loop must run too.
     while (call !== null) {
       await setImmediate();
       await world.advance(1);
@@ -88,7 +91,7 @@ test("a call with a long key has its barrier, which is no other one's", async ()
   assert.deepEqual(outcomes, ["done", "done", "duplicate"]);
 });
 
-test("calls come through also when the lease of their rows has gone before its time", async () => {
+test("a call succeeds after the lease of the barrier's records was revoked early", async () => {
   const world = new MemoryWorld();
   const { kv } = new Quorate(world.client().store);
   const barrier = storeBarrier(kv, "stock");

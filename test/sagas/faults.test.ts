@@ -1,6 +1,6 @@
 /**
- * A process dies, stands still, or loses an answer, at each message between it and its store, and at each call of a step: in
- * the end all services have done their share, or none, and each once.
+ * Injects a crash, a pause or a lost response at every message between a process and its store, and at every step call.
+ * In the end, either all services have applied their step exactly once, or none of the steps remains in effect.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -10,14 +10,14 @@ import { type MemoryClient, MemoryWorld } from "../../src/client/connection/test
 import { refused } from "../../src/client/transactions/saga/errors.ts";
 import { type SagaPlan, type StepContext, saga } from "../../src/client/transactions/saga/plan.ts";
 
-/** Services that know a step again by its branch: what was undone is not done later. */
+/** Idempotent services that identify a step by its branch. A step that was already compensated is refused. */
 class Services {
   readonly stepStates = new Map<string, "done" | "undone">();
   readonly fences = new Map<string, bigint>();
   readonly applyCounts = new Map<string, number>();
 
   do({ branch, fence }: StepContext<unknown>): void {
-    // A call of a former owner that comes late.
+    // Refuses a delayed call from a previous owner of the saga.
     if (fence < (this.fences.get(branch) ?? 0n)) throw refused("another process owns the saga");
     this.fences.set(branch, fence);
     const state = this.stepStates.get(branch);
@@ -31,20 +31,20 @@ class Services {
   }
 }
 
-/** What befalls a process at a moment. */
+/** A fault that is injected into a process. */
 type Fault = "dies" | "pauses" | "is cancelled" | UnknownOutcome;
 
 const RETRY = { baseMs: 5, mostMs: 10, attempts: 4 };
 
 interface Outcome {
-  /** Moments that there were. */
+  /** The number of fault injection points that the run passed. */
   readonly points: number;
   readonly state: string;
-  /** What whoever cancelled it was told; null: nobody did. */
+  /** The result of `cancel()`, or null if it was not called or the saga did not exist yet. */
   readonly cancelled: boolean | null;
 }
 
-/** One saga, one fate at the moment `at` of the process that starts it. */
+/** Runs one saga, and injects `fault` into the process that starts it at injection point number `at`. */
 async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<Outcome> {
   const world = new MemoryWorld(at + 1);
   const services = new Services();
@@ -52,7 +52,7 @@ async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<O
   let points = 0;
   let isFinished = false;
   let cancelled: boolean | null = null;
-  /** By another process. */
+  /** Cancels the saga from the other process. */
   let cancel = (): void => undefined;
   const faultPoint = (): void => {
     if (isFinished || ++points !== at) return;
@@ -95,7 +95,7 @@ async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<O
   });
   const [one, two] = clients;
   assert.ok(one !== undefined && two !== undefined);
-  // Both follow what there is, and have their sessions.
+  // Lets both clients start their watches and create their sessions.
   await world.advance(200);
   first.store.faults.latencyMs = () => {
     faultPoint();
@@ -121,11 +121,11 @@ async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<O
     ),
   );
   isFinished = true;
-  // Who stood still goes on, and finds out.
+  // Lets a paused process resume and notice that it has lost the saga.
   await world.advance(40_000);
   const description = `${JSON.stringify(fault)} at point ${at}: ${JSON.stringify([...services.stepStates])}`;
   if (result === "SAGA_UNKNOWN") {
-    // It died before its start was durable.
+    // The process died before the start of the saga was durable.
     assert.equal(services.stepStates.size, 0, description);
     return { points, state: result, cancelled };
   }
@@ -151,9 +151,9 @@ async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<O
 for (const fault of ["dies", "pauses", "lost", "applied", { lateMs: 3_000 }] as const) {
   for (const fails of [false, true]) {
     const faultName = typeof fault === "string" ? fault : "late";
-    test(`${faultName}, at every moment of a saga that is ${fails ? "undone" : "done"}`, async () => {
+    test(`a saga is ${fails ? "undone" : "done"} completely despite a fault at any point: ${faultName}`, async () => {
       const states = new Map<string, number>();
-      // At first nothing befalls it.
+      // The first run (`at` = 0) injects no fault and counts the injection points.
       for (let at = 0, maxPoints = 0; at <= maxPoints; at++) {
         const { points, state } = await runWithFault(at, fault, fails);
         maxPoints = Math.max(maxPoints, points);
@@ -165,7 +165,7 @@ for (const fault of ["dies", "pauses", "lost", "applied", { lateMs: 3_000 }] as 
   }
 }
 
-test("cancelled at every moment: whoever is told that it is undone sees it undone, and nobody else does", async () => {
+test("a saga that is cancelled at any point is compensated if and only if cancel() returns true", async () => {
   const resultCounts = new Map<boolean | null, number>();
   for (let at = 0, maxPoints = 0; at <= maxPoints; at++) {
     const { points, state, cancelled } = await runWithFault(at, "is cancelled", false);

@@ -1,4 +1,7 @@
-/** Participants over HTTP, through real sockets: what `participant.ts` promises, whatever becomes of messages on their way. */
+/**
+ * Tests that HTTP participants keep the guarantees of `participant.ts` over real sockets when messages are lost,
+ * duplicated or delayed.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
@@ -26,15 +29,15 @@ import { nodeClock } from "../../src/shared/node/clock.ts";
 import { freePort } from "../support/ports.ts";
 
 const SECRET = "correct horse battery staple";
-/** For a call that is to succeed, on a busy machine. */
+/** Options for a call that should succeed, even on a busy machine. */
 const CALL = { timeoutMs: 30_000 };
-/** Longer than a busy machine stands still between two calls of a branch. */
+/** An idle timeout that exceeds any stall of a busy machine between two calls of a branch. */
 const IDLE_MS = 2_000;
 const clock = nodeClock;
 
 type SentRequest = Omit<RequestInit, "headers"> & { readonly headers: Readonly<Record<string, string>> };
 
-/** What becomes of a request on its way. */
+/** A network fault that affects one request. */
 type NetworkFault = "lost" | "duplicated" | "response lost" | "unavailable" | "delayed";
 
 const cleanups: (() => Promise<void> | void)[] = [];
@@ -42,11 +45,11 @@ afterEach(async () => {
   for (const close of cleanups.splice(0).reverse()) await close();
 });
 
-/** A service with accounts, and the way to it. */
+/** An HTTP service with accounts, and a client for it that can inject network faults. */
 class Bank {
   readonly database = new MemoryDatabase("bank");
   readonly faults: { readonly operation: string; readonly fault: NetworkFault }[] = [];
-  /** Requests that were kept on their way, to be sent later. */
+  /** Delayed requests. Calling a function sends its request. */
   readonly delayed: (() => Promise<Response>)[] = [];
   readonly events: string[] = [];
   memory = new MemoryParticipant(this.database, clock);
@@ -97,7 +100,7 @@ class Bank {
     if (server !== null) await new Promise((resolve) => server.close(resolve));
   }
 
-  /** A restart after a crash: what was not prepared is gone. */
+  /** Simulates a crash and a restart. Branches that were not prepared are lost. */
   async restart(): Promise<void> {
     const server = this.#server;
     server?.closeAllConnections();
@@ -151,7 +154,7 @@ const hasCode =
     return true;
   };
 
-test("a branch does its work, prepares, is in doubt, and is committed or aborted by its name alone, and again", async () => {
+test("a prepared branch is in doubt, and another client can commit or abort it by name, idempotently", async () => {
   const bank = await Bank.open();
   const [owner, other] = [bank.participant(), bank.participant()];
   for (const end of ["commit", "abort"] as const) {
@@ -171,7 +174,7 @@ test("a branch does its work, prepares, is in doubt, and is committed or aborted
   assert.deepEqual(await owner.inDoubt(CALL), []);
 });
 
-test("without a change the vote is readOnly; alone it commits at once; rolled back nothing is left", async () => {
+test("an unchanged branch votes readOnly, commitAlone() commits in one phase, and a rollback discards the changes", async () => {
   const bank = await Bank.open();
   const participant = bank.participant();
   const reading = await participant.begin("t-1", CALL);
@@ -188,7 +191,7 @@ test("without a change the vote is readOnly; alone it commits at once; rolled ba
   await assert.rejects(undone.prepare(CALL), hasCode("BRANCH_OVER"));
 });
 
-test("each message is carried out once, however often it is lost, doubled or answered in vain", async () => {
+test("each operation takes effect once if its request is lost, duplicated or gets a 502, or its response is lost", async () => {
   for (const fault of ["lost", "duplicated", "response lost", "unavailable"] as const) {
     const bank = await Bank.open();
     const participant = bank.participant();
@@ -208,7 +211,7 @@ test("each message is carried out once, however often it is lost, doubled or ans
   }
 });
 
-test("what comes late finds its branch over", async () => {
+test("a delayed request that arrives after its branch was aborted is rejected with 409", async () => {
   const bank = await Bank.open();
   const participant = bank.participant();
   const branch = await participant.begin("t-1", CALL);
@@ -218,7 +221,7 @@ test("what comes late finds its branch over", async () => {
   await assert.rejects(branch.handle.call("add", add(5), short), hasCode("UNAVAILABLE", true));
   await assert.rejects(branch.prepare(short), hasCode("UNAVAILABLE", true));
   await participant.abort("t-1", CALL);
-  // Undone before it was begun: it never is.
+  // A branch that is aborted before its begin request arrives never starts.
   bank.faults.push({ operation: "begin", fault: "delayed" });
   await assert.rejects(participant.begin("t-2", short), hasCode("UNAVAILABLE", true));
   await participant.abort("t-2", CALL);
@@ -229,7 +232,7 @@ test("what comes late finds its branch over", async () => {
   assert.equal(bank.database.hasBranch("t-1") || bank.database.hasBranch("t-2"), false);
 });
 
-test("what is prepared survives the service, what is not is gone with it", async () => {
+test("a prepared branch survives a restart of the service, and an unprepared branch is lost", async () => {
   const bank = await Bank.open();
   const participant = bank.participant();
   const [prepared, open] = [await participant.begin("t-1", CALL), await participant.begin("t-2", CALL)];
@@ -239,14 +242,14 @@ test("what is prepared survives the service, what is not is gone with it", async
   await bank.restart();
   await assert.rejects(open.handle.call("add", add(1), CALL), hasCode("BRANCH_OVER"));
   await assert.rejects(open.prepare(CALL), hasCode("BRANCH_OVER"));
-  // Its answer was lost with the service.
+  // The restart lost the cached response, but a repeated prepare still votes yes.
   assert.equal(await prepared.prepare(CALL), "yes");
   assert.deepEqual(await participant.inDoubt(CALL), ["t-1"]);
   await participant.commit("t-1", CALL);
   assert.deepEqual([...bank.database.values], [["ada", "5"]]);
 });
 
-test("alone, it is said when nobody knows whether it was committed", async () => {
+test("commitAlone() retries after a lost response, and distinguishes an unknown outcome from a definite failure", async () => {
   const bank = await Bank.open();
   const participant = bank.participant();
   const again = await participant.begin("t-1", CALL);
@@ -268,7 +271,7 @@ test("alone, it is said when nobody knows whether it was committed", async () =>
   assert.equal(bank.database.values.get("ada"), "5");
 });
 
-test("alone, it is not taken for aborted because nobody waits for its answer any more, or another one gives it", async () => {
+test("commitAlone() reports OUTCOME_UNKNOWN if the caller stops waiting or an intermediary responds", async () => {
   const bank = await Bank.open();
   const slow = await bank.participant().begin("t-1", CALL);
   await slow.handle.call("add", add(5));
@@ -278,7 +281,7 @@ test("alone, it is not taken for aborted because nobody waits for its answer any
   const stop = new AbortController();
   bank.database.commit = (name) => {
     commit(name);
-    // Its time is over before the answer is there.
+    // The call times out before the response arrives.
     stop.abort(new QuorateError("TIMEOUT", 4, "the call timed out", { retryable: true }));
     resolve();
   };
@@ -294,7 +297,7 @@ test("alone, it is not taken for aborted because nobody waits for its answer any
   }
 });
 
-test("what the service says comes through with its code", async () => {
+test("an error from the service reaches the caller with its code", async () => {
   const bank = await Bank.open();
   const participant = bank.participant();
   const branch = await participant.begin("t-1", CALL);
@@ -305,12 +308,12 @@ test("what the service says comes through with its code", async () => {
   });
   bank.memory.injectFault("prepare", "refuse");
   await assert.rejects(branch.prepare(CALL), hasCode("REFUSED"));
-  // The same answer again: it was not prepared by the second message either.
+  // The repeated request gets the same response and does not prepare the branch either.
   await assert.rejects(branch.prepare(CALL), hasCode("REFUSED"));
   assert.deepEqual(await participant.inDoubt(CALL), []);
 });
 
-test("a branch that is left alone is undone", async () => {
+test("an idle branch is rolled back", async () => {
   const bank = await Bank.open({ idleMs: IDLE_MS });
   const participant = bank.participant();
   const branch = await participant.begin("t-1", CALL);
@@ -319,7 +322,7 @@ test("a branch that is left alone is undone", async () => {
   await assert.rejects(branch.prepare(CALL), hasCode("BRANCH_OVER"));
 });
 
-test("a call that never ends holds nobody up: not who undoes the branch, nor the service when its sender is gone", async () => {
+test("a hanging call blocks neither an abort nor the rollback of a branch whose caller has given up", async () => {
   const bank = await Bank.open({ idleMs: IDLE_MS });
   const participant = bank.participant();
   const countOf = (event: string): number => bank.events.filter((one) => one === event).length;
@@ -342,7 +345,7 @@ test("a call that never ends holds nobody up: not who undoes the branch, nor the
   assert.deepEqual([...bank.database.values], []);
 });
 
-test("a clock that is set back lets nobody wait longer than the time that was given", async () => {
+test("setting the clock back does not extend a call's timeout", async () => {
   let now = Date.now();
   const unreachable = (): Promise<Response> => {
     now -= 3_600_000;
@@ -356,7 +359,7 @@ test("a clock that is set back lets nobody wait longer than the time that was gi
   await assert.rejects(bank.commit("quorate-1", { timeoutMs: 200 }), { code: "UNAVAILABLE" });
 });
 
-test("only what is signed with a known secret, for this service, now, is heard", async () => {
+test("a request is accepted only if it is signed with a known secret, for this service, with a current timestamp", async () => {
   const old = { id: "2025", secret: "an old secret of 2025" };
   const fresh = { id: "2026", secret: "a fresh secret of 2026" };
   const bank = await Bank.open({ secret: [fresh, old] });
@@ -374,7 +377,7 @@ test("only what is signed with a known secret, for this service, now, is heard",
   }
   const other = httpParticipant("store", bank.url, { secret: [fresh] });
   await assert.rejects(other.begin("t-9", CALL), hasCode("UNAUTHENTICATED"));
-  // Changed on its way, in each place that is signed; then not at all.
+  // Modifies each signed part of the request in transit, and finally removes the headers altogether.
   const changes: ((init: SentRequest) => readonly [string, RequestInit])[] = [
     (init) => ["", { ...init, body: '{"more":1}' }],
     (init) => ["", { ...init, headers: { ...init.headers, "quorate-timestamp": String(Date.now() + 1) } }],
@@ -393,12 +396,12 @@ test("only what is signed with a known secret, for this service, now, is heard",
   assert.equal(bank.database.log.length, 3);
 });
 
-test("an answer counts only if the service signed it, to this request", async () => {
+test("a response is accepted only if the service signed it for this request", async () => {
   const bank = await Bank.open();
   const forged: (() => Promise<Response>)[] = [
     async () => new Response('{"vote":"yes"}'),
     async () => new Response('{"vote":"yes"}', { headers: { "quorate-signature": "0".repeat(64) } }),
-    // Of another request.
+    // A valid signature, but for another request.
     async () => {
       const signatures = new Signatures(SECRET);
       const body = new TextEncoder().encode('{"vote":"yes"}');
@@ -416,7 +419,7 @@ test("an answer counts only if the service signed it, to this request", async ()
   }
 });
 
-test("limits and what cannot be used", async () => {
+test("enforces the size and branch limits, and rejects invalid arguments", async () => {
   const bank = await Bank.open({ maxBytes: 2_000, maxBranches: 2 });
   const participant = bank.participant();
   const branch = await participant.begin("t-1", CALL);
@@ -440,7 +443,7 @@ test("limits and what cannot be used", async () => {
   assert.throws(() => participantHandler(bank.memory, { secret: SECRET, work: () => 1, idleMs: -1 }), invalid);
 });
 
-test("the signatures are those that the reference shows to other languages", async () => {
+test("the signatures match the examples in the protocol reference", async () => {
   const page = readFileSync(new URL("../../docs/reference/http-participants.md", import.meta.url), "utf8");
   const [request, response] = [...page.matchAll(/quorate-signature: ([0-9a-f]{64})\n\n(.*)\n/g)];
   const signatures = new Signatures(SECRET);

@@ -1,4 +1,4 @@
-/** Processes that go on with sagas are killed with `kill -9` again and again: no money is lost, and none is made. */
+/** Repeatedly kills the processes that run sagas with `kill -9`, and checks that no money is lost or created. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -12,11 +12,11 @@ const workerScript = fileURLToPath(new URL("processes/worker.ts", import.meta.ur
 const PROCESSES = 2;
 const SAGAS = 40;
 const KILLS = 4;
-/** Calls after which one is killed. */
+/** The number of step calls after which a worker is killed. */
 const CALLS_BEFORE_KILL = 6;
 const LONG_TIMEOUT = { timeoutMs: 240_000 };
 
-describe("sagas of processes that are killed", { timeout: 600_000 }, () => {
+describe("sagas whose worker processes are killed", { timeout: 600_000 }, () => {
   let cluster: ClusterUnderTest;
   let q: Quorate;
   const workers = new Set<ChildProcess>();
@@ -33,7 +33,7 @@ describe("sagas of processes that are killed", { timeout: 600_000 }, () => {
     await cluster?.stop();
   });
 
-  /** Lives until it has begun so many calls; then it is killed in the midst of one. */
+  /** Runs a worker until it has started `calls` step calls, then kills it in the middle of a call. */
   async function runWorker(calls: number): Promise<void> {
     const worker = spawn(process.execPath, [workerScript, cluster.endpoints.join(",")], {
       stdio: ["ignore", "pipe", "inherit"],
@@ -48,14 +48,14 @@ describe("sagas of processes that are killed", { timeout: 600_000 }, () => {
     workers.delete(worker);
   }
 
-  /** So many short ones, then one that lasts. */
+  /** Runs `kills` short-lived workers in sequence, then one that keeps running. */
   async function runWorkers(kills: number): Promise<void> {
     for (let killed = 0; killed <= kills && !isFinished; killed++) {
       await runWorker(killed < kills ? CALLS_BEFORE_KILL : Number.POSITIVE_INFINITY);
     }
   }
 
-  test("each saga is done once", async () => {
+  test("each saga takes effect exactly once", async () => {
     await q.kv.put("from", "1000");
     for (let at = 0; at < PROCESSES; at++) void runWorkers(KILLS / PROCESSES);
     const type = q.sagas.type<number, unknown>("move");

@@ -23,7 +23,9 @@ function createClient(world: MemoryWorld): TestClient {
 
 const RETRY = { baseMs: 10, mostMs: 20, attempts: 3 };
 
-/** A plan whose calls are noted; `fail` says what a call does beside: it may throw. */
+/**
+ * Returns a factory of steps that record their calls in `calls`. Each call then runs `fail`, which may throw or wait.
+ */
 function recordingSteps(
   calls: string[],
   fail: (call: string, context: StepContext<unknown>) => unknown = () => undefined,
@@ -42,14 +44,14 @@ function recordingSteps(
   return { step };
 }
 
-test("steps are done one after the other, and each has what those before returned", async () => {
+test("steps run in order, and each receives the outputs of the earlier steps", async () => {
   const world = new MemoryWorld();
   const { q } = createClient(world);
   const seen: string[] = [];
   const plan = saga<{ readonly amount: number }>()
     .step("a", {
       run: async ({ amount }, { key, attempt, outputs }) => {
-        // @ts-expect-error Only what comes before is there.
+        // @ts-expect-error Only the outputs of earlier steps are available.
         assert.equal(outputs.b, undefined);
         return { amount, key, attempt };
       },
@@ -69,7 +71,7 @@ test("steps are done one after the other, and each has what those before returne
   const orders = q.sagas.define("order/eu", plan, { keepMs: 60_000 });
   const order = await world.runUntil(orders.start({ amount: 7 }, { id: "4 2" }));
   assert.equal(order.duplicate, false);
-  // @ts-expect-error An order has an amount.
+  // @ts-expect-error The amount must be a number.
   await assert.rejects(world.runUntil(orders.start({ amount: "a lot", count: 1n })), {
     code: "INVALID_ARGUMENT",
     message: /not a JSON value/,
@@ -90,7 +92,7 @@ test("steps are done one after the other, and each has what those before returne
     history.map(({ what, step = "" }) => `${what} ${step}`.trim()),
     ["started", "begun a", "done a", "begun b", "begun c", "done b", "done c", "begun d", "done d", "ended"],
   );
-  // Nothing is left of it but what is kept for a time.
+  // Only the records that are retained for `keepMs` remain.
   const { kvs } = await world.runUntil(
     q.store.range({ ...RANGE, key: "saga/order/eu//l/", rangeEnd: "saga/order/eu//l0" }),
   );
@@ -115,7 +117,7 @@ const RANGE = {
   maxCreateRevision: 0,
 } as const;
 
-test("what was done is undone in reverse, also the step whose answer may be lost", async () => {
+test("steps are compensated in reverse order, including the failed step, whose response may have been lost", async () => {
   const world = new MemoryWorld();
   const { q } = createClient(world);
   const calls: string[] = [];
@@ -132,7 +134,7 @@ test("what was done is undone in reverse, also the step whose answer may be lost
   assert.deepEqual(calls, ["a", "b", "c", "c", "c", "unc", "unb", "unb", "unb", "una"]);
 });
 
-test("a step that refuses is neither tried again nor undone, unless it may have been done before", async () => {
+test("a refused step is not retried, and is compensated only if an earlier attempt may have taken effect", async () => {
   const world = new MemoryWorld();
   const { q } = createClient(world);
   const calls: string[] = [];
@@ -152,7 +154,7 @@ test("a step that refuses is neither tried again nor undone, unless it may have 
   }
 });
 
-test("steps of a stage that go on when another failed are told to stop, and undone", async () => {
+test("when a parallel step fails, the other steps of its stage are aborted and compensated", async () => {
   const world = new MemoryWorld();
   const { q, sleep } = createClient(world);
   const calls: string[] = [];
@@ -181,7 +183,7 @@ test("steps of a stage that go on when another failed are told to stop, and undo
   assert.deepEqual(calls, ["slow", "undo slow null", "undo yes"]);
 });
 
-test("another process goes on when one dies, with the same keys and a greater fence", async () => {
+test("when a process dies, another resumes its saga with the same idempotency keys and a higher fencing token", async () => {
   const world = new MemoryWorld();
   const [one, two, observer] = [createClient(world), createClient(world), createClient(world)];
   const seen: [string, number, bigint, string][] = [];
@@ -209,7 +211,7 @@ test("another process goes on when one dies, with the same keys and a greater fe
   assert.equal(order.id, "x");
 });
 
-test("a process that stood still is told that its saga is another's, and writes nothing more", async () => {
+test("a paused process whose saga was taken over gets SESSION_LOST and writes nothing more", async () => {
   const world = new MemoryWorld();
   const [one, two] = [createClient(world), createClient(world)];
   const reasons: unknown[] = [];
@@ -239,7 +241,7 @@ test("a process that stood still is told that its saga is another's, and writes 
   assert.deepEqual(orders.running, []);
 });
 
-test("a saga is cancelled from elsewhere, until it is behind its pivot", async () => {
+test("another process can cancel a saga until it has passed its pivot", async () => {
   const world = new MemoryWorld();
   const [one, two] = [createClient(world), createClient(world)];
   const calls: string[] = [];
@@ -265,7 +267,7 @@ test("a saga is cancelled from elsewhere, until it is behind its pivot", async (
   await assert.rejects(world.runUntil(remoteOrders.handle("none").cancel()), { code: "SAGA_UNKNOWN" });
 });
 
-test("a compensation that never succeeds waits for an operator, who leaves a trace", async () => {
+test("a saga whose compensation keeps failing is stuck until an operator skips or retries it, and the skip is audited", async () => {
   const world = new MemoryWorld();
   const { q } = createClient(world);
   const calls: string[] = [];
@@ -314,7 +316,7 @@ test("a compensation that never succeeds waits for an operator, who leaves a tra
   assert.deepEqual(await world.runUntil(list()), ["one", "two"]);
 });
 
-test("a step behind the pivot is tried until it succeeds, or an operator says what came of it", async () => {
+test("a step that keeps failing after the pivot leaves the saga stuck until an operator supplies its output", async () => {
   const world = new MemoryWorld();
   const { q } = createClient(world);
   const plan = saga<number>()
@@ -334,7 +336,7 @@ test("a step behind the pivot is tried until it succeeds, or an operator says wh
   assert.deepEqual(await world.runUntil(order.result()), { a: 1, b: "by hand", c: "after by hand" });
 });
 
-test("time limits: of an attempt, and of the whole", async () => {
+test("enforces the timeout of an attempt and the timeout of the whole saga", async () => {
   const world = new MemoryWorld();
   const { q, sleep } = createClient(world);
   const seen: string[] = [];
@@ -358,14 +360,14 @@ test("time limits: of an attempt, and of the whole", async () => {
   await assert.rejects(world.runUntil(late.result()), { message: /the saga timed out after 2000 ms/ });
 });
 
-test("who is closed gives its sagas up, and others go on at once; those beyond its room wait", async () => {
+test("sagas beyond the concurrency limit wait, and closing a definition hands its sagas to another process immediately", async () => {
   const world = new MemoryWorld();
   const [one, two] = [createClient(world), createClient(world)];
   const ranBy: string[] = [];
   const plan = (client: TestClient, name: string): SagaPlan<number, unknown> =>
     saga<number>()
       .step("a", { run: () => client.sleep(100) })
-      // Once only: it must not count as begun by who leaves.
+      // With a single attempt, this step fails if the closing process counts it as started.
       .step("b", { run: () => ranBy.push(name), retry: { attempts: 1 } });
   const orders = one.q.sagas.define("order", plan(one, "one"), { capacity: 2 });
   const all = await world.runUntil(Promise.all([1, 2, 3].map((n) => orders.start(n))));
@@ -380,7 +382,7 @@ test("who is closed gives its sagas up, and others go on at once; those beyond i
   await assert.rejects(world.runUntil(orders.start(1)), { code: "CLOSED" });
 });
 
-test("who gives up waiting for a start does not know whether there is one, and it goes on all the same", async () => {
+test("a start() that times out reports OUTCOME_UNKNOWN, and the saga still runs", async () => {
   const world = new MemoryWorld();
   const { q, store } = createClient(world);
   const orders = q.sagas.define("order", saga<number>().step("a", { run: (n) => n + 1 }));
@@ -392,7 +394,7 @@ test("who gives up waiting for a start does not know whether there is one, and i
   assert.deepEqual(await world.runUntil(again.result()), { a: 2 });
 });
 
-test("a saga of other steps is left to those that have them", async () => {
+test("a process does not take over a saga whose steps differ from its own definition", async () => {
   const world = new MemoryWorld();
   const [one, two] = [createClient(world), createClient(world)];
   const old = saga<number>().step("a", { run: () => one.sleep(1_000_000) });
@@ -421,7 +423,7 @@ test("an output that does not fit in the saga record is stored as null, and noth
   assert.deepEqual([a.length, b.length, c.length, d, undone], [240_000, 240_000, 240_000, null, []]);
 });
 
-test("sagas come to their end also when the lease of those before has gone before its time", async () => {
+test("a saga completes after the lease that retains finished sagas was revoked early", async () => {
   const world = new MemoryWorld();
   const { q } = createClient(world);
   const orders = q.sagas.define("order", saga<number>().step("a", { run: () => "done" }));
@@ -433,8 +435,8 @@ test("sagas come to their end also when the lease of those before has gone befor
   }
 });
 
-test("a saga whose record is almost too large can be undone", async () => {
-  // What steps have returned leaves room for the first of the notes that follow, or for some more.
+test("a saga whose record is close to the size limit can be compensated", async () => {
+  // The step outputs leave enough free space in the record for only the first few of the updates that follow.
   for (let freeBytes = 600; freeBytes < 2_000; freeBytes += 100) {
     const world = new MemoryWorld();
     const { q } = createClient(world);
@@ -447,7 +449,7 @@ test("a saga whose record is almost too large can be undone", async () => {
   }
 });
 
-test("what cannot be used is said", async () => {
+test("rejects invalid plans, options and oversized input", async () => {
   const world = new MemoryWorld();
   const { q } = createClient(world);
   const run = (): number => 1;

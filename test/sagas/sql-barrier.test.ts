@@ -1,4 +1,4 @@
-/** The barrier of services with a database, on real servers: PostgreSQL and MariaDB. */
+/** Tests the SQL barrier on real PostgreSQL, MariaDB and MySQL servers. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Pool, RowDataPacket } from "mysql2/promise";
@@ -9,15 +9,15 @@ import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing } from "../support/programs.ts";
 import { checkEveryOrder } from "./barriers/orders.ts";
 
-/** A service with one account behind a barrier. */
+/** A service with one account that a barrier protects. */
 interface Bank {
   barrier(now?: () => number): SqlBarrier<Session>;
-  /** Statements in a transaction of their own. */
+  /** Runs the statements in a separate transaction. */
   run(statements: readonly string[]): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** One connection, in a transaction. */
+/** A connection with an open transaction. */
 interface Session {
   query(text: string, values?: readonly (string | number | null)[]): Promise<SqlOutcome>;
 }
@@ -135,7 +135,7 @@ for (const { name, program, start } of KINDS) {
       return (rows[0] as { readonly sum: number }).sum;
     };
 
-    test("keeps empty cancels, hanging tries and duplicates out, in every order", async () => {
+    test("filters out a cancel without a try, a try after its cancel, and duplicates, in every order", async () => {
       const tables = ["CREATE TABLE account (sum INT NOT NULL)", "INSERT INTO account VALUES (0)"];
       await bank.run([barrier.createTable, barrier.createTable, ...tables]);
       await checkEveryOrder({
@@ -148,7 +148,7 @@ for (const { name, program, start } of KINDS) {
       });
     });
 
-    test("what failed was not done, what returned nothing is known again, and old rows go", async () => {
+    test("a failed call is not recorded, a call without a result is deduplicated, and sweep() deletes old rows", async () => {
       const key = "saga/order/1/pay/run";
       await assert.rejects(
         barrier.once(key, async (session) => {
@@ -167,7 +167,7 @@ for (const { name, program, start } of KINDS) {
   });
 }
 
-test("what cannot be used is said", () => {
+test("rejects an unknown dialect and an invalid table name", () => {
   const transaction = <T>(work: (session: Session) => Promise<T>): Promise<T> => work({} as Session);
   const query = (): Promise<SqlOutcome> => Promise.resolve({ rows: [], affected: 0 });
   const invalid = { code: "INVALID_ARGUMENT" };

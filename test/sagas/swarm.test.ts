@@ -1,6 +1,7 @@
 /**
- * Many sagas in several processes that die, stand still, lose answers and are closed, from seeds: in the end each saga is
- * done or undone as a whole, each step of it once. `QUORATE_SEEDS=start:count` runs more of them.
+ * Seeded runs of many sagas in several processes that crash, pause, lose responses or are closed. In the end, each saga
+ * must be either completed or fully compensated, and no step may take effect twice. Set `QUORATE_SEEDS=start:count` to
+ * run more seeds.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -13,7 +14,7 @@ import { SeededRandom } from "../../src/server/consensus/random.ts";
 
 const PROCESSES = 3;
 const SAGAS = 12;
-/** How long there are faults, virtual ms. */
+/** How long faults are injected, in virtual milliseconds. */
 const FAULT_PHASE_MS = 60_000;
 const RETRY = { baseMs: 20, mostMs: 2_000 };
 
@@ -36,7 +37,7 @@ async function runSeed(seed: number): Promise<Map<string, number>> {
     const step = (name: string, undoable = true) => ({
       run: async (n: number, { branch, signal }: StepContext<unknown>): Promise<string> => {
         await pause(below(200));
-        // One that has stopped listening goes on all the same: services keep it apart.
+        // Half of the aborted attempts ignore their signal and continue, so the service must guard against them.
         if (signal.aborted && withProbability(0.5)) throw signal.reason;
         if (states.get(branch) === "undone") throw refused("the step was compensated before it arrived");
         if (n % 4 === 0 && name === "c") throw refused("no");
@@ -72,7 +73,7 @@ async function runSeed(seed: number): Promise<Map<string, number>> {
     const q = new Quorate(client.store, { sessionTtlMs: 3_000 });
     return { client, definition: q.sagas.define("order", plan(client), { capacity: 5 }) };
   };
-  /** Something that befalls a process; most of the time nothing does. */
+  /** Injects a random fault into a process, or does nothing in a third of the calls. */
   const injectFault = ({ client, definition }: Process, replace: () => void): void => {
     switch (below(12)) {
       case 0:
@@ -106,7 +107,7 @@ async function runSeed(seed: number): Promise<Map<string, number>> {
   const started = Array.from({ length: SAGAS }, async (_, n) => {
     await new Promise<void>((done) => observer.store.clock.after(below(FAULT_PHASE_MS / 2), done));
     const starting = withProbability(0.5) ? type : (processes[below(PROCESSES)]?.definition ?? type);
-    // Started by a process that may be dead by then; whoever does not hear of it starts it again.
+    // The chosen process may already be dead, so the observer starts the saga again with the same ID.
     await Promise.race([
       starting.start(n, { id: `s${n}` }).catch(() => undefined),
       new Promise<void>((done) => observer.store.clock.after(10_000, done)),
@@ -158,7 +159,7 @@ const [first = 1, count = 12] = (process.env["QUORATE_SEEDS"] ?? "")
   .split(":")
   .flatMap((part) => (part === "" ? [] : [Number(part)]));
 
-test("sagas of processes in trouble end as a whole", async () => {
+test("every saga is completed or fully compensated under random process faults", async () => {
   const finalStates = new Map<string, number>();
   for (let seed = first; seed < first + count; seed++) {
     for (const [state, times] of await runSeed(seed)) finalStates.set(state, (finalStates.get(state) ?? 0) + times);

@@ -7,7 +7,7 @@ import { refused } from "../../src/client/transactions/saga/errors.ts";
 import { storeBarrier } from "../../src/client/transactions/tcc/store-barrier.ts";
 import { type TccService, tcc } from "../../src/client/transactions/tcc/tcc.ts";
 
-/** Seats that are free, reserved and sold, kept in the store behind a barrier. */
+/** A TCC service that stores its counts of free, reserved and sold seats in the cluster, protected by a barrier. */
 function seats(q: Quorate, name: string): TccService<number, string> {
   const barrier = storeBarrier(q.kv, name);
   const readCount = async (tx: Transaction<string | Uint8Array, string>, kind: string): Promise<number> =>
@@ -33,7 +33,7 @@ function seats(q: Quorate, name: string): TccService<number, string> {
 const seatCounts = async (q: Quorate, name: string): Promise<readonly (string | undefined)[]> =>
   await Promise.all(["free", "reserved", "sold"].map(async (kind) => (await q.kv.get(`${name}/${kind}`))?.value));
 
-test("all confirm, or all cancel", async () => {
+test("either all services confirm or all cancel", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   await world.runUntil(Promise.all([q.kv.put("train/free", "10"), q.kv.put("hotel/free", "2")]));
@@ -54,7 +54,7 @@ test("all confirm, or all cancel", async () => {
   assert.equal(await world.runUntil(bad.cancel()), false);
 });
 
-test("a process that dies at any moment leaves nothing reserved, sells all or none, and each once", async () => {
+test("if a process dies at any point, no seats stay reserved, and all services sell exactly once or none does", async () => {
   let outcomes = new Set<string>();
   let maxPoints = 0;
   for (let at = 0; at <= maxPoints; at += at === 0 ? 1 : 3) {
@@ -100,7 +100,7 @@ test("a process that dies at any moment leaves nothing reserved, sells all or no
   assert.ok(outcomes.has("done") && maxPoints > 30, `${[...outcomes].join(", ")}, ${maxPoints} injection points`);
 });
 
-test("what cannot be used is said", () => {
+test("rejects invalid TCC plans", () => {
   const service = { try: () => 1, confirm: () => 1, cancel: () => 1 };
   const invalid = { code: "INVALID_ARGUMENT" };
   assert.throws(() => tcc<number>().service("a", service).service("a", service), invalid);

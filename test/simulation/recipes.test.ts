@@ -8,7 +8,7 @@ const DEFAULT_SEEDS = 5;
 const seedsOverride = Number(process.env["QUORATE_TEST_RECIPE_SEEDS"] ?? 0);
 
 for (const engine of engines.keys()) {
-  test(`recipes keep their promises on ${engine}, in a fixed batch of seeds`, () => {
+  test(`recipes violate no guarantee on ${engine} in a fixed batch of seeds`, () => {
     simulate("--recipes", "--engine", engine, "--seed", "1", "--seeds", String(seedsOverride || DEFAULT_SEEDS));
   });
 }

@@ -13,14 +13,14 @@ const MINUTE_MS = 60_000;
 const DEFAULT_SEEDS = 60;
 const seedsOverride = Number(process.env["QUORATE_TEST_SEEDS"] ?? 0);
 
-test("a fixed batch of seeds keeps every guarantee, and reaches every fast path of the server", () => {
+test("a fixed batch of seeds violates no guarantee and reaches every fast path of the server", () => {
   const seeds = seedsOverride || DEFAULT_SEEDS;
   const report = simulate("--seed", "1", "--seeds", String(seeds));
   if (seeds >= DEFAULT_SEEDS) assertReached(report, fastPathCounters);
 });
 
-test("a failing seed is replayed by the command that was printed", () => {
-  // Whatever a healthy run does, the same command does it again.
+test("running the same seed twice prints the same trace hash", () => {
+  // Replaying a failure depends on this determinism. A passing seed is enough to check it.
   const run = (): string => {
     const { stdout } = spawnSync(process.execPath, [quorate, "simulate", "--seed", "3", "--trace", "/dev/null"], {
       encoding: "utf8",

@@ -1,4 +1,4 @@
-/** Runs `quorate simulate` as users do, and says in few lines what it found. */
+/** Runs `quorate simulate` as a child process, and summarizes any failure. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 const quorate = fileURLToPath(new URL("../../bin/quorate", import.meta.url));
 const MINUTE_MS = 60_000;
 
-/** What names a finding, and how to see it again. */
+/** Matches the output lines that describe a failure or give the command to replay it. */
 const FAILURE_LINE = /^(seed \d+ broke: |[a-z][\w -]*: |  quorate simulate |Error: )/;
 
 /** Prints and returns the report. Fails if a guarantee was violated. */
@@ -23,7 +23,7 @@ export function simulate(...args: readonly string[]): string {
   assert.fail(`quorate simulate ${args.join(" ")} exited with ${run.status ?? run.signal}\n${found.join("\n")}`);
 }
 
-/** Fails unless the report's table of rare paths counts each of these marks at least once. */
+/** Fails unless each of these coverage counters is at least 1 in the report's table of rare paths. */
 export function assertReached(report: string, counters: readonly string[]): void {
   const missed = counters.filter((counter) => !new RegExp(`^│ ${counter} +│ [1-9]`, "m").test(report));
   assert.deepEqual(missed, [], `no seed reached: ${missed.join(", ")}; adjust src/simulator/cluster/plan/`);

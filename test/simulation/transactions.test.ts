@@ -8,7 +8,7 @@ const DEFAULT_SEEDS = 3;
 const seedsOverride = Number(process.env["QUORATE_TEST_TRANSACTION_SEEDS"] ?? 0);
 
 for (const engine of engines.keys()) {
-  test(`transactions keep their promises on ${engine}, in a fixed batch of seeds`, () => {
+  test(`transactions violate no guarantee on ${engine} in a fixed batch of seeds`, () => {
     simulate("--transactions", "--engine", engine, "--seed", "1", "--seeds", String(seedsOverride || DEFAULT_SEEDS));
   });
 }

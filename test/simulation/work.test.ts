@@ -8,7 +8,7 @@ import { assertReached, simulate } from "./simulate.ts";
 const DEFAULT_SEEDS = 4;
 const seedsOverride = Number(process.env["QUORATE_TEST_WORK_SEEDS"] ?? 0);
 
-/** Seeds that once left a claim without a consumer. */
+/** Regression seeds for a bug that left a claim without a consumer. */
 const REGRESSION_SEEDS = [
   ["raft", 2001],
   ["zab", 2005],
@@ -17,7 +17,7 @@ const REGRESSION_SEEDS = [
 ] as const;
 
 for (const [engine, seed] of REGRESSION_SEEDS) {
-  test(`seed ${seed} of ${engine} leaves nothing behind`, () => {
+  test(`regression seed ${seed} leaves no orphaned claim on ${engine}`, () => {
     simulate("--work", "--engine", engine, "--seed", String(seed), "--seeds", "1");
   });
 }

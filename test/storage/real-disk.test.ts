@@ -1,4 +1,4 @@
-/** The same promises on the machine's own disk. */
+/** Tests the storage guarantees on a real disk. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -55,7 +55,7 @@ async function open(directory: string, segmentBytes = 64 * 1024): Promise<Opened
   return { storage, written };
 }
 
-test("what was written is there after closing and opening, over segments, snapshots and releases", async (context) => {
+test("written data survives a reopen, across segments, snapshots and log truncation", async (context) => {
   const directory = directoryFor(context);
   let last = 0;
   for (let incarnation = 1; incarnation <= 3; incarnation++) {
@@ -121,7 +121,7 @@ test("reused segments hold only their new entries, after a copy of the open log 
   }
 });
 
-test("a writer killed again and again loses nothing that it said was durable", async (context) => {
+test("a writer that is killed repeatedly loses no entry that it reported as durable", async (context) => {
   const directory = directoryFor(context);
   const script = fileURLToPath(new URL("./writer.ts", import.meta.url));
   let durable = 0;
@@ -157,7 +157,7 @@ test("a writer killed again and again loses nothing that it said was durable", a
   }
 });
 
-test("a directory that cannot be made is one clear error", async (context) => {
+test("a data directory that cannot be created fails with a clear error", async (context) => {
   const directory = directoryFor(context);
   fs.writeFileSync(directory, "a file");
   await assert.rejects(open(join(directory, "below")), (error: QuorateError) => {

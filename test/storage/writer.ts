@@ -1,6 +1,6 @@
 /**
- * A process that writes numbered entries to a data directory until it is killed, and says on its standard output which
- * are durable: `node writer.ts DIRECTORY`. Goes on behind what it finds.
+ * A process that writes numbered entries to a data directory until it is killed: `node writer.ts DIRECTORY`. It
+ * continues after the last recovered entry, and prints each index up to which the log is durable.
  */
 
 import { openStorage } from "../../src/server/persistence/open-storage.ts";

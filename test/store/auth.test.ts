@@ -1,4 +1,4 @@
-/** The remote store as a user of an etcd with authentication switched on: tokens, their end, and what is not allowed. */
+/** Tests the remote store against an etcd with authentication: tokens, their expiry, and denied requests. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { after, before, describe, test } from "node:test";
@@ -16,7 +16,10 @@ function putOf(key: string, value: string): PutRequest {
   return { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
 }
 
-describe("a store in an etcd with authentication", { skip: missing(ETCD) || missing(ETCDCTL), timeout: 60_000 }, () => {
+describe("a store connected to an etcd with authentication", {
+  skip: missing(ETCD) || missing(ETCDCTL),
+  timeout: 60_000,
+}, () => {
   let cluster: ClusterUnderTest;
   const etcdctl = (...args: readonly string[]): Promise<unknown> =>
     run("etcdctl", ["--endpoints", cluster.endpoints.join(","), ...args], {
@@ -25,7 +28,7 @@ describe("a store in an etcd with authentication", { skip: missing(ETCD) || miss
   const asRoot = (...args: readonly string[]): Promise<unknown> => etcdctl("--user", "root:top", ...args);
 
   before(async () => {
-    // Tokens that end after a second without use.
+    // Tokens expire after one second without use.
     cluster = await ClusterUnderTest.start({ target: "etcd", size: 1, flags: ["--auth-token-ttl", "1"] });
     await etcdctl("user", "add", "root:top");
     await etcdctl("user", "grant-role", "root", "root");
@@ -36,7 +39,7 @@ describe("a store in an etcd with authentication", { skip: missing(ETCD) || miss
   });
   after(() => cluster?.stop());
 
-  test("takes everybody while it is off, and goes on as its user when it is switched on", async () => {
+  test("works while authentication is disabled, and logs in as its user once it is enabled", async () => {
     await using store = await connectStore(cluster.endpoints, { user: { name: "ann", password: "secret" } });
     await store.put(putOf("mine", "0"));
     await etcdctl("auth", "enable");
@@ -44,7 +47,7 @@ describe("a store in an etcd with authentication", { skip: missing(ETCD) || miss
     await assert.rejects(store.put(putOf("other", "1")), { code: "PERMISSION_DENIED", retryable: false });
   });
 
-  test("says who is not let in", async () => {
+  test("reports missing and wrong credentials", async () => {
     await using anonymous = await connectStore(cluster.endpoints);
     await assert.rejects(anonymous.put(putOf("mine", "1")), {
       code: "UNAUTHENTICATED",
@@ -56,7 +59,7 @@ describe("a store in an etcd with authentication", { skip: missing(ETCD) || miss
     await assert.rejects(wrong.watch({ ...watchAll, key: "mine" }).ready, { code: "UNAUTHENTICATED" });
   });
 
-  test("gets another token when its own has ended, or the rules have changed; watches and renewals go on", async () => {
+  test("gets a new token after expiry or a role change, and watches and lease renewals continue", async () => {
     await using store = await connectStore(cluster.endpoints, { user: { name: "ann", password: "secret" } });
     const changes: string[] = [];
     const watch = store.watch({ ...watchAll, key: "mine" });

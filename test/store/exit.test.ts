@@ -1,4 +1,4 @@
-/** A program that uses a store ends by itself, once the store is closed, and not before its work is done. */
+/** A process that uses a store exits by itself once the store is closed, and not before its work is done. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { after, before, describe, test } from "node:test";
@@ -9,7 +9,10 @@ import { ETCD, missing } from "../support/programs.ts";
 const module = new URL("../../src/client/connection/connect-store.ts", import.meta.url).href;
 const library = new URL("../../src/client/api/connect.ts", import.meta.url).href;
 
-/** Runs a program that has `connectStore`, `put` and `watchAll`; what it printed, and whether it ended by itself. */
+/**
+ * Runs a script that can use `connectStore`, `put` and `watchAll`. Returns its output and its exit code, which is null
+ * if it was killed.
+ */
 function run(
   program: string,
   onOutput: (printed: string) => void = () => undefined,
@@ -30,7 +33,7 @@ function run(
   return new Promise((resolve) => child.once("close", (code) => resolve({ printed, code })));
 }
 
-describe("a program with a store", { skip: missing(ETCD), timeout: 300_000 }, () => {
+describe("a process that uses a store", { skip: missing(ETCD), timeout: 300_000 }, () => {
   let cluster: ClusterUnderTest;
   let connect: string;
 
@@ -40,7 +43,7 @@ describe("a program with a store", { skip: missing(ETCD), timeout: 300_000 }, ()
   });
   after(() => cluster?.stop());
 
-  test("ends after close, whatever was open", async () => {
+  test("exits after close(), even with an open watch, state iterator and lease", async () => {
     const { printed, code } = await run(`
       const store = await ${connect};
       const watch = store.watch(watchAll);
@@ -61,7 +64,7 @@ describe("a program with a store", { skip: missing(ETCD), timeout: 300_000 }, ()
     assert.deepEqual(printed.trim().split("\n"), ["connected", "1", "closed", "done"]);
   });
 
-  test("ends with its work though it has not closed what it holds, also after its session was renewed", async () => {
+  test("exits when its work is done without releasing its resources, even after a session renewal", async () => {
     const { printed, code } = await run(`
       const { connect } = await import(${JSON.stringify(library)});
       const q = await connect(${JSON.stringify(cluster.endpoints)}, { sessionTtlMs: 3_000 });
@@ -78,7 +81,7 @@ describe("a program with a store", { skip: missing(ETCD), timeout: 300_000 }, ()
     assert.equal(printed, "done true\n");
   });
 
-  test("ends after a connection that did not come about", async () => {
+  test("exits after a failed connection attempt", async () => {
     const { printed, code } = await run(`
       await connectStore("127.0.0.1:1", { connectTimeoutMs: 1_000 }).catch(({ code, message }) => console.log(code, message));
       console.log("done");
@@ -87,7 +90,7 @@ describe("a program with a store", { skip: missing(ETCD), timeout: 300_000 }, ()
     assert.equal(printed, "UNAVAILABLE connect: no member can be reached: 127.0.0.1:1: connection refused\ndone\n");
   });
 
-  test("does not end while it waits for what only its background can tell", async () => {
+  test("does not exit while a call waits for a result from a background watch", async () => {
     const { printed, code } = await run(`
       const { connect } = await import(${JSON.stringify(library)});
       const q = await connect(${JSON.stringify(cluster.endpoints)});
@@ -98,7 +101,7 @@ describe("a program with a store", { skip: missing(ETCD), timeout: 300_000 }, ()
     assert.equal(printed, "NO_INSTANCE\n");
   });
 
-  test("does not end while a recipe pauses before it tries again", async () => {
+  test("does not exit while a transaction backs off before a retry", async () => {
     const { printed, code } = await run(`
       const { connect } = await import(${JSON.stringify(library)});
       const q = await connect(${JSON.stringify(cluster.endpoints)});
@@ -117,7 +120,7 @@ describe("a program with a store", { skip: missing(ETCD), timeout: 300_000 }, ()
     assert.equal(printed, "done in 4\n");
   });
 
-  test("does not end while a call or a watch waits for the cluster to come back", async () => {
+  test("does not exit while a watch waits for the cluster to come back", async () => {
     const member = cluster.member(0);
     const ready = Promise.withResolvers<void>();
     const ended = run(
@@ -136,7 +139,7 @@ describe("a program with a store", { skip: missing(ETCD), timeout: 300_000 }, ()
     );
     await Promise.race([ready.promise, ended]);
     await member.end("SIGKILL");
-    // Long enough that all that is left of it are timers.
+    // Waits until only timers keep the child process alive.
     await delay(1_500);
     member.start();
     await cluster.ready();

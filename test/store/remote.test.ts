@@ -1,6 +1,6 @@
 /**
- * The remote store against real clusters: Quorate's, and etcd's. The member in use is killed with -9 and frozen while
- * writes and watches go on.
+ * Tests the remote store against real Quorate and etcd clusters. The member in use is killed with SIGKILL or frozen
+ * while writes and watches continue.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -60,7 +60,7 @@ interface Written {
   readonly revision: number;
 }
 
-/** Writes keys of its own, one after the other, until told to stop. */
+/** Concurrent writers that each put distinct keys in sequence until they are stopped. */
 class Writers {
   readonly history: Written[] = [];
   readonly unexpectedErrors: unknown[] = [];
@@ -92,7 +92,7 @@ class Writers {
   }
 }
 
-/** Takes all changes; what may not be is noted. */
+/** Collects all changes of a watch, and records errors and out-of-order revisions in `faults`. */
 class Watcher {
   readonly changes: { readonly key: string; readonly revision: number }[] = [];
   readonly faults: string[] = [];
@@ -112,7 +112,7 @@ class Watcher {
 }
 
 for (const target of ["quorate", ...ETCD_TARGETS] as const) {
-  describe(`a store in a cluster of ${target}`, { skip: missingTarget(target), timeout: 600_000 }, () => {
+  describe(`a store connected to a cluster of ${target}`, { skip: missingTarget(target), timeout: 600_000 }, () => {
     let cluster: ClusterUnderTest;
     let store: Store;
 
@@ -125,7 +125,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
       await cluster?.stop();
     });
 
-    test("reads, writes, leases and transactions, with etcd's errors by their codes", async () => {
+    test("supports reads, writes, leases and transactions, and maps etcd's errors to error codes", async () => {
       const { header } = await store.put(putOf("basic", "1"));
       for (const consistency of [
         "linearizable",
@@ -162,7 +162,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
       assert.equal(txn.responses[0]?.type, "range");
     });
 
-    test("watches from the past and from now on, and is told what is compacted", async () => {
+    test("watches from a past or the current revision, and rejects a compacted revision or an empty range", async () => {
       const first = await store.put(putOf("past/a", "1"));
       const second = await store.put(putOf("past/a", "2"));
       const now = store.watch(watchOf("past/", 0));
@@ -180,7 +180,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
       await assert.rejects(refused.ready, { code: "WATCH_CANCELED", message: /range is empty/ });
     });
 
-    test("what was answered while the program stood still has an answer, and not an unknown outcome", async () => {
+    test("responses that arrive while the event loop is blocked do not count as timeouts", async () => {
       const { id } = await store.grantLease(30);
       const inTime = { timeoutMs: 200 };
       const responses = [
@@ -188,7 +188,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
         store.range(rangeOf("still"), inTime),
         store.keepLeaseAlive(id, inTime),
       ];
-      // They leave with this turn.
+      // The requests are sent at the end of this event-loop iteration.
       await new Promise((resolve) => setImmediate(resolve));
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2 * inTime.timeoutMs);
       blockUntilCaughtUp(inUse(cluster, store));
@@ -196,7 +196,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
     });
 
     // src/client/connection/remote/calls.test.ts checks the duration of this failover on the simulated clock.
-    test("a frozen member in use: a read fails over, and the next write avoids that member", async () => {
+    test("if the member in use is frozen, a read fails over, and the next write avoids that member", async () => {
       await store.range(rangeOf("basic"));
       const frozen = inUse(cluster, store);
       frozen.pause();
@@ -213,9 +213,9 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
       await cluster.ready();
     });
 
-    // Members of Quorate take longer to start, and the states are the store's own.
+    // Runs only on etcd, because Quorate members take longer to start and the states do not depend on the server.
     if (target !== "quorate")
-      test("states are told as they change", async () => {
+      test("states() reports each change of the connection state", async () => {
         const one = await connectStore(cluster.member(0).endpoint);
         const states: string[] = [];
         const following = (async () => {
@@ -240,7 +240,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
         await cluster.ready();
       });
 
-    test("kill -9 of the member in use: each write is acknowledged or of unknown outcome, the watch misses nothing", async (t) => {
+    test("after kill -9 of the member in use, each write is acknowledged or has an unknown outcome, and the watch misses nothing", async (t) => {
       // Quorate's members take longer to start.
       const rounds = target === "quorate" ? 1 : 3;
       const { header } = await store.put(putOf("kill", ""));

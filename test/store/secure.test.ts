@@ -1,4 +1,7 @@
-/** The remote store over TLS, to a real etcd: large answers, many calls at once, and who is not let in. */
+/**
+ * Tests the remote store against a real etcd over TLS: large responses, many concurrent calls, and rejected
+ * connections.
+ */
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { after, before, describe, test } from "node:test";
@@ -31,7 +34,10 @@ function putOf(key: string, value: string): PutRequest {
   return { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
 }
 
-describe("a store in an etcd that asks for certificates", { skip: missing(ETCD), timeout: 600_000 }, () => {
+describe("a store connected to an etcd that requires client certificates", {
+  skip: missing(ETCD),
+  timeout: 600_000,
+}, () => {
   let certificateAuthority: CertificateAuthority;
   let etcd: SecureEtcd;
   let endpoint: string;
@@ -56,7 +62,7 @@ describe("a store in an etcd that asks for certificates", { skip: missing(ETCD),
     await certificateAuthority?.[Symbol.asyncDispose]();
   });
 
-  test("carries many calls at once, large requests and answers, and watches", async () => {
+  test("handles many concurrent calls, large requests and responses, and a watch", async () => {
     await using one = await store({ tls });
     const seen = new Set<string>();
     const watch = one.watch(watchAll);
@@ -79,7 +85,7 @@ describe("a store in an etcd that asks for certificates", { skip: missing(ETCD),
     await watching;
   });
 
-  test("does not let in who has no certificate, or trusts another authority, and says so", async () => {
+  test("reports a missing client certificate, an untrusted CA, a plaintext endpoint and invalid TLS options", async () => {
     assert.ok(tls.ca !== undefined);
     const brief = { connectTimeoutMs: 3_000 };
     await assert.rejects(store({ ...brief, tls: { ca: tls.ca } }), { code: "UNAVAILABLE", message: /certificate/ });

@@ -1,4 +1,4 @@
-/** Many keys in a hurry, and how long others wait meanwhile. */
+/** Helpers that load many keys quickly, and measure the latency of other requests meanwhile. */
 import { KV } from "../../src/shared/wire/gen/etcdserverpb/kv_pb.ts";
 import { eventually } from "./eventually.ts";
 import { bytesOf, MemberClient } from "./member-client.ts";
@@ -11,20 +11,20 @@ export interface BulkOptions {
   readonly prefix: string;
   readonly count: number;
   readonly valueBytes: number;
-  /** Host:port; the load is spread over all of them. */
+  /** Endpoints as `host:port`. The load is spread over all of them. */
   readonly endpoints: readonly string[];
-  /** Transactions on their way at once on each connection. Default 4. */
+  /** Transactions in flight on each connection. Default 4. */
   readonly inFlight?: number;
-  /** A transaction is one entry of the log. Default 120. */
+  /** Keys per transaction. Each transaction is one log entry. Default 120. */
   readonly keysPerTxn?: number;
 }
 
-/** The key with this number. Keys of a load have one length and sort by number. */
+/** Returns the key with this number. All keys of a load have the same length and sort by number. */
 export function bulkKey(prefix: string, number: number): string {
   return `${prefix}${String(number).padStart(9, "0")}`;
 }
 
-/** Puts `count` keys, many in a transaction; each value says which key it belongs to. */
+/** Puts `count` keys in batched transactions. Each value starts with its key. */
 export async function putMany(options: BulkOptions): Promise<void> {
   const { prefix, count, valueBytes, endpoints, inFlight = 4, keysPerTxn = MAX_KEYS_PER_TXN } = options;
   let next = 0;
@@ -37,7 +37,8 @@ export async function putMany(options: BulkOptions): Promise<void> {
         const value = { key: bytesOf(key), value: bytesOf(key.padEnd(valueBytes, "v")) };
         return { request: { case: "requestPut", value } } as const;
       });
-      // The same keys and values again do no harm: a cluster on a busy machine may change its leader under such a load.
+      // On a busy machine, this load can cause a leader change. Retrying is safe because it writes the same keys and
+      // values.
       await eventually("keys are put", () => client.call(KV.method.txn, { success }, { timeoutMs: TXN_TIMEOUT_MS }), {
         withinMs: TXN_TIMEOUT_MS,
         everyMs: 250,
@@ -61,7 +62,7 @@ export interface Latencies {
   readonly maxMs: number;
 }
 
-/** One client that puts one key after the other and remembers how long each took. */
+/** A client that repeatedly puts one key and records the latency of each put. */
 export class LatencyProbe {
   readonly #client: MemberClient;
   readonly #key: string;
@@ -70,7 +71,7 @@ export class LatencyProbe {
   #failed = 0;
   #stopping = false;
 
-  /** Begins at once. */
+  /** Starts probing immediately. */
   constructor(endpoint: string, key: string) {
     this.#client = new MemberClient(endpoint);
     this.#key = key;
@@ -97,7 +98,7 @@ export class LatencyProbe {
   }
 }
 
-/** Of milliseconds, in any order. */
+/** Computes the percentiles of `times`, which are in milliseconds and need not be sorted. */
 function summarize(times: readonly number[], failed = 0): Latencies {
   const sorted = times.toSorted((a, b) => a - b);
   const at = (quantile: number): number =>

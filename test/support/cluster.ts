@@ -1,6 +1,5 @@
 /**
- * The cluster under test: member processes on loopback, on random ports, with data in a temporary folder that is gone
- * when the cluster is stopped.
+ * A test cluster of member processes on random loopback ports. Its data is in a temporary folder that `stop()` deletes.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,38 +10,38 @@ import { freePorts } from "./ports.ts";
 import { ProxiedLinks } from "./proxied-links.ts";
 import { engineFromEnvironment, type TargetName, targetFromEnvironment } from "./target.ts";
 
-/** Usually two seconds; many when all of them start anew, and clients have not stopped calling. */
+/** Startup usually takes two seconds, but much longer if all members restart while clients keep sending requests. */
 const READY_WITHIN_MS = 30_000;
 
 export interface ClusterOptions {
-  /** Members at the start. Default 3. */
+  /** The initial number of members. Default 3. */
   readonly size?: number;
-  /** More flags for every member: `["--snapshot-count=1000"]`. */
+  /** Additional flags for every member, such as `["--snapshot-count=1000"]`. */
   readonly flags?: readonly string[];
-  /** More variables for the members' processes. */
+  /** Additional environment variables for the member processes. */
   readonly env?: Readonly<Record<string, string>>;
   /** Default: from the environment. */
   readonly target?: TargetName;
-  /** Of Quorate. Default: from the environment. */
+  /** Quorate's consensus engine. Default: from the environment. */
   readonly engine?: string;
   /** Path of the `quorate` script. Default: the one in this checkout. */
   readonly bin?: string;
-  /** Whether the members talk to each other through a proxy that can cut them apart. Default false. */
+  /** Whether peer traffic goes through a proxy that can partition the members. Default false. */
   readonly proxied?: boolean;
 }
 
 export interface AddedMember {
   readonly name: string;
-  /** As given to the cluster with `member add`. */
+  /** The URL to pass to `member add`. */
   readonly peerUrl: string;
 }
 
 export class ClusterUnderTest {
   readonly target: TargetName;
-  /** As it was founded; null: the default. */
+  /** The consensus engine that the cluster was bootstrapped with, or null for the default. */
   readonly engine: string | null;
   readonly members: MemberProcess[] = [];
-  /** Only in a cluster that was started with `proxied`. */
+  /** Null unless the cluster was started with `proxied`. */
   readonly links: ProxiedLinks | null;
   readonly #folder: string;
   readonly #flags: readonly string[];
@@ -62,7 +61,7 @@ export class ClusterUnderTest {
     this.links = options.proxied === true ? new ProxiedLinks() : null;
   }
 
-  /** Starts a new cluster and waits until every member knows the leader and answers. */
+  /** Starts a new cluster and waits until every member knows the leader and serves requests. */
   static async start(options: ClusterOptions = {}): Promise<ClusterUnderTest> {
     const cluster = new ClusterUnderTest(options);
     try {
@@ -78,7 +77,7 @@ export class ClusterUnderTest {
     return cluster;
   }
 
-  /** Where to find it, host:port. */
+  /** The members' client endpoints, as `host:port`. */
   get endpoints(): string[] {
     return this.members.map((member) => member.endpoint);
   }
@@ -90,7 +89,7 @@ export class ClusterUnderTest {
     return member;
   }
 
-  /** Waits until all of `members` (default: all) know one leader and answer a linearizable read. */
+  /** Waits until all of `members` (default: all) know a leader and serve a linearizable read. */
   async ready(members: readonly MemberProcess[] = this.members, withinMs: number = READY_WITHIN_MS): Promise<void> {
     const ready = members.map((member) =>
       eventually(
@@ -110,7 +109,7 @@ export class ClusterUnderTest {
     }
   }
 
-  /** The member that leads, as it says itself, once there is one among `members`. */
+  /** Waits until one of `members` reports itself as the leader, and returns it. */
   async leader(members: readonly MemberProcess[] = this.members, withinMs = 15_000): Promise<MemberProcess> {
     return eventually(
       "a member reports itself as the leader",
@@ -124,7 +123,7 @@ export class ClusterUnderTest {
           .filter((result) => result.status === "fulfilled")
           .map((result) => result.value)
           .filter(({ status }) => status.leader !== 0n && status.leader === status.header?.memberId)
-          // A deposed leader that does not know it yet has the lower term.
+          // A deposed leader that still considers itself the leader has a lower term.
           .sort((a, b) => Number(b.status.raftTerm - a.status.raftTerm));
         if (leading[0] === undefined) throw new Error("no member is the leader");
         return leading[0].member;
@@ -133,18 +132,20 @@ export class ClusterUnderTest {
     );
   }
 
-  /** All but `member`. */
+  /** Returns all members except the given ones. */
   others(...without: readonly MemberProcess[]): MemberProcess[] {
     return this.members.filter((member) => !without.includes(member));
   }
 
-  /** A name and a peer URL for a member that is to be added. */
+  /** Allocates a name and a peer URL for a new member. */
   async planMember(): Promise<AddedMember & { readonly start: () => MemberProcess }> {
     const plan = await this.#plan();
     return {
       name: plan.name,
       peerUrl: plan.advertised,
-      /** To be called after the cluster accepted the member: starts its process with `--initial-cluster-state existing`. */
+      /**
+       * Starts the process with `--initial-cluster-state existing`. Call it after the cluster has accepted the member.
+       */
       start: () => {
         const known = this.members.map((member) => `${member.name}=${member.settings.advertisePeerUrl}`);
         const member = this.#member(plan, [...known, `${plan.name}=${plan.advertised}`].join(","), "existing");
@@ -155,14 +156,14 @@ export class ClusterUnderTest {
     };
   }
 
-  /** Takes a process out of our list, after the cluster removed the member, and ends it. */
+  /** Kills a member's process and removes it from `members`. Call it after the cluster has removed the member. */
   async forget(member: MemberProcess): Promise<void> {
     this.members.splice(this.members.indexOf(member), 1);
     await member.end("SIGKILL");
     member.client.close();
   }
 
-  /** Ends all processes and removes their data. */
+  /** Kills all member processes and deletes their data. */
   async stop(): Promise<void> {
     for (const member of this.members) member.client.close();
     await Promise.all(this.members.map((member) => member.end("SIGKILL")));
@@ -170,7 +171,7 @@ export class ClusterUnderTest {
     rmSync(this.#folder, { recursive: true, force: true });
   }
 
-  /** What the members said last. */
+  /** Returns the last log lines of each member. */
   logs(): string {
     return this.members.map(({ name, log }) => `--- ${name}\n${log.split("\n").slice(-12).join("\n")}`).join("\n");
   }

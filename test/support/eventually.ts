@@ -1,19 +1,19 @@
-/** Waiting for something to become true: a condition that is asked again and again, with a limit and a reason. */
+/** Helpers that wait for a condition or a promise, with a timeout and a description for the error message. */
 import { setTimeout as delay } from "node:timers/promises";
 
-/** So much longer than on an idle machine it may take on one that runs four test files, and has neighbours. */
+/** Scales every timeout, because a shared machine that runs four test files at once is slower than an idle one. */
 const TIMEOUT_FACTOR = 4;
 
 export interface EventuallyOptions {
-  /** How long it may take on an idle machine, in milliseconds. */
+  /** The timeout for an idle machine, in milliseconds. It is multiplied by `TIMEOUT_FACTOR`. */
   readonly withinMs: number;
-  /** Milliseconds between two questions. Default 50. */
+  /** The polling interval in milliseconds. Default 50. */
   readonly everyMs?: number;
 }
 
 /**
- * Asks `check` until it answers without an error, and returns that answer. After the limit it throws an error that
- * names `what` and carries the last failure.
+ * Calls `check` until it does not throw, and returns its result. On timeout, throws an error that contains
+ * `description` and the last failure.
  */
 export async function eventually<T>(
   description: string,
@@ -35,7 +35,9 @@ export async function eventually<T>(
   }
 }
 
-/** Waits for `promise`, at most `ms` milliseconds of an idle machine; then throws an error that names `what`. */
+/**
+ * Waits up to `ms` times `TIMEOUT_FACTOR` milliseconds for `promise`, then throws an error that contains `description`.
+ */
 export async function within<T>(description: string, ms: number, promise: Promise<T>): Promise<T> {
   const limitMs = TIMEOUT_FACTOR * ms;
   let timer: NodeJS.Timeout | undefined;

@@ -28,7 +28,7 @@ export class FaultProxy implements Disposable {
     });
   }
 
-  /** How often `loseResponse()` has taken effect. */
+  /** The number of responses that `loseResponse()` has discarded. */
   get lostResponses(): number {
     return this.#lostResponses;
   }

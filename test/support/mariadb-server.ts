@@ -5,10 +5,10 @@ import { freePorts } from "./ports.ts";
 import type { Program } from "./programs.ts";
 import { ServerProcess } from "./server-process.ts";
 
-/** A server that speaks MySQL's protocol, and how it is set up. */
+/** A server that implements the MySQL protocol, and how to set it up. */
 interface MysqlKind extends Program {
   readonly server: string;
-  /** What makes its data, in this folder. */
+  /** Returns the command that initializes the data directory `data`. */
   setUp(data: string): readonly [string, ...string[]];
   readonly flags: readonly string[];
 }
@@ -31,7 +31,7 @@ export const MARIADB: MysqlKind = {
   flags: ["--skip-name-resolve"],
 };
 
-/** Debian has none. `mysqld` may be MariaDB's, too. */
+/** Debian has no MySQL package. The probe checks that `mysqld` is not MariaDB's binary of the same name. */
 export const MYSQL: MysqlKind = {
   name: "MySQL",
   advice: "install MySQL Server, or set QUORATE_MYSQLD to the path of its mysqld",
@@ -48,11 +48,11 @@ const DATABASE = "bank";
 export interface MariadbServerOptions {
   /** Default: MariaDB. */
   readonly kind?: MysqlKind;
-  /** More flags: `["--innodb-flush-log-at-trx-commit=2"]`. */
+  /** Additional flags, such as `["--innodb-flush-log-at-trx-commit=2"]`. */
   readonly flags?: readonly string[];
 }
 
-/** A server of MariaDB or MySQL with one empty database. */
+/** A MariaDB or MySQL server with one empty database. */
 export class MariadbServer {
   readonly port: number;
   readonly #kind: MysqlKind;
@@ -83,7 +83,7 @@ export class MariadbServer {
     return server;
   }
 
-  /** For `createPool` and its like. */
+  /** Connection options for `createPool` and `createConnection`. */
   get address(): { host: string; port: number; user: string; database: string } {
     return { host: "127.0.0.1", port: this.port, user: "root", database: DATABASE };
   }
@@ -92,7 +92,7 @@ export class MariadbServer {
     return mysql.createPool({ ...this.address, ...options });
   }
 
-  /** Starts it on its data, and waits until it answers. */
+  /** Starts the server on its existing data, and waits until it accepts queries. */
   async restart(): Promise<void> {
     await eventually(
       `${this.#kind.name} accepts queries`,
@@ -112,7 +112,7 @@ export class MariadbServer {
     );
   }
 
-  /** kill -9. */
+  /** Kills the server with SIGKILL. */
   async kill(): Promise<void> {
     await this.#process.kill();
   }

@@ -1,6 +1,6 @@
 /**
- * A bare etcd v3 client of one member: one connection, one try, no fail-over. Tests must know who answered and how, and
- * that nothing was sent twice behind their back.
+ * A minimal etcd v3 client for one member, with one connection and no retries or failover. Tests need to know which
+ * member responded, and that no request was sent twice.
  */
 import {
   create,
@@ -30,18 +30,18 @@ import {
 const DEFAULT_TIMEOUT_MS = 10_000;
 
 const OPTIONS = {
-  // A killed member must be found again soon after it is back; the defaults wait up to two minutes.
+  // Reconnects soon after a killed member restarts. The default backoff is up to two minutes.
   "grpc.initial_reconnect_backoff_ms": 50,
   "grpc.min_reconnect_backoff_ms": 50,
   "grpc.max_reconnect_backoff_ms": 250,
   "grpc.use_local_subchannel_pool": 1,
-  // grpc-js may otherwise send a call again by itself.
+  // Otherwise grpc-js may retry a call transparently.
   "grpc.enable_retries": 0,
   "grpc.max_receive_message_length": 256 * 1024 * 1024,
 };
 
 export interface CallOptions {
-  /** The call fails with DEADLINE_EXCEEDED after this. Default 10,000. */
+  /** The call fails with DEADLINE_EXCEEDED after this many milliseconds. Default 10,000. */
   readonly timeoutMs?: number;
 }
 
@@ -49,17 +49,17 @@ export type WatchStream = ClientDuplexStream<WatchRequest, WatchResponse>;
 
 const utf8 = new TextEncoder();
 
-/** Text as the bytes of its UTF-8. */
+/** Encodes text as UTF-8. */
 export function bytesOf(text: string): Uint8Array {
   return utf8.encode(text);
 }
 
-/** Bytes of UTF-8 as text. */
+/** Decodes UTF-8 bytes. */
 export function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("utf8");
 }
 
-/** The `range_end` that makes a range of all keys that begin with `prefix`. */
+/** Returns the `range_end` that selects all keys that begin with `prefix`. */
 export function prefixEnd(prefix: string): Uint8Array {
   const end = bytesOf(prefix);
   for (let at = end.length - 1; at >= 0; at--) {
@@ -76,12 +76,12 @@ export class MemberClient {
   readonly endpoint: string;
   #client: Client | null = null;
 
-  /** `endpoint` is host:port. Connects with the first call. */
+  /** `endpoint` is `host:port`. The client connects on the first call. */
   constructor(endpoint: string) {
     this.endpoint = endpoint;
   }
 
-  /** One unary call. Fails with grpc-js's `ServiceError` (`code`, `details`). */
+  /** Makes a unary call. Rejects with grpc-js's `ServiceError` (`code`, `details`). */
   call<I extends DescMessage, O extends DescMessage>(
     method: DescMethodUnary<I, O>,
     init: MessageInitShape<I>,
@@ -108,7 +108,7 @@ export class MemberClient {
     return this.call(KV.method.put, { key: bytesOf(key), value: bytesOf(value) }, options);
   }
 
-  /** One key, linearizable unless `serializable` is set in `more`. */
+  /** Reads one key. The read is linearizable unless `fields` sets `serializable`. */
   get(
     key: string,
     fields: MessageInitShape<typeof RangeRequestSchema> = {},
@@ -117,7 +117,7 @@ export class MemberClient {
     return this.call(KV.method.range, { ...fields, key: bytesOf(key) }, options);
   }
 
-  /** All keys that begin with `prefix`. */
+  /** Reads all keys that begin with `prefix`. */
   list(
     prefix: string,
     fields: MessageInitShape<typeof RangeRequestSchema> = {},
@@ -130,7 +130,7 @@ export class MemberClient {
     return this.call(Maintenance.method.status, {}, options);
   }
 
-  /** The open stream; the caller listens for `data`, `error` and `end`, and cancels it. */
+  /** Opens a watch stream. The caller must listen for `data`, `error` and `end`, and cancel the stream. */
   watch(): WatchStream {
     return this.#connection.makeBidiStreamRequest<WatchRequest, WatchResponse>(
       `/${Watch.typeName}/${Watch.method.watch.name}`,
@@ -139,7 +139,7 @@ export class MemberClient {
     );
   }
 
-  /** Ends the connection; the next call makes a new one. */
+  /** Closes the connection. The next call opens a new one. */
   close(): void {
     this.#client?.close();
     this.#client = null;

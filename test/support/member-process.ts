@@ -1,7 +1,7 @@
 /**
- * One member as an operating-system process: started, killed, stopped with SIGSTOP, started again on its data.
+ * A member that runs as a child process. It can be killed, paused with SIGSTOP, and restarted on its data.
  *
- * Each runs as the leader of a process group of its own, so that a signal reaches whatever the command started as well.
+ * Each member has its own process group, so that a signal also reaches any process that it has spawned.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -12,7 +12,7 @@ import { type MemberSettings, serveCommand, type TargetName } from "./target.ts"
 
 const MAX_LOG_LINES = 400;
 
-/** Process groups that must not outlive us. */
+/** Process groups to kill when the test process exits. */
 const running = new Set<number>();
 
 process.once("exit", () => {
@@ -33,7 +33,7 @@ export class MemberProcess {
   #child: ChildProcess | null = null;
   #log: string[] = [];
 
-  /** `env`: more variables for its process. */
+  /** `env` holds additional environment variables for the process. */
   constructor(target: TargetName, settings: MemberSettings, env: Readonly<Record<string, string>> = {}) {
     this.#target = target;
     this.#env = env;
@@ -45,7 +45,7 @@ export class MemberProcess {
     return this.settings.name;
   }
 
-  /** `127.0.0.1:2379`, for gRPC clients. */
+  /** The gRPC client endpoint, such as `127.0.0.1:2379`. */
   get endpoint(): string {
     return new URL(this.settings.listenClientUrl).host;
   }
@@ -59,7 +59,7 @@ export class MemberProcess {
     return this.#child?.pid ?? null;
   }
 
-  /** The newest lines of its output, over all its starts. */
+  /** The most recent lines of the member's output, across restarts. */
   get log(): string {
     return this.#log.join("\n");
   }
@@ -87,7 +87,7 @@ export class MemberProcess {
     child.once("exit", (code, signal) => {
       this.#appendLog(`[ended: ${signal ?? `exit code ${code}`}]`);
       if (group !== undefined) {
-        // Whatever the command left behind must not write to the data directory of the next start.
+        // Kills leftover child processes, so that they cannot write to the data directory after a restart.
         signalGroup(group, "SIGKILL");
         running.delete(group);
       }
@@ -95,7 +95,10 @@ export class MemberProcess {
     });
   }
 
-  /** Sends `signal` and waits for the end. SIGKILL is `kill -9`: nothing is flushed, nothing is said. */
+  /**
+   * Sends `signal` and waits for the process to exit. With SIGKILL, the member flushes nothing and does not notify its
+   * peers.
+   */
   async end(signal: "SIGKILL" | "SIGTERM"): Promise<void> {
     const child = this.#child;
     if (child === null) return;
@@ -104,7 +107,7 @@ export class MemberProcess {
     await ended;
   }
 
-  /** SIGSTOP: the process freezes, its connections stay open. */
+  /** Freezes the process with SIGSTOP. Its connections stay open. */
   pause(): void {
     this.#signal("SIGSTOP");
   }
@@ -113,7 +116,7 @@ export class MemberProcess {
     this.#signal("SIGCONT");
   }
 
-  /** Resident memory of all its processes, in bytes. Linux only; 0 while it is not running. */
+  /** Returns the resident memory of the member's process group in bytes, or 0 if it is not running. Linux only. */
   residentBytes(): number {
     const group = this.pid;
     if (group === null) return 0;
@@ -125,7 +128,7 @@ export class MemberProcess {
         const resident = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"));
         bytes += Number(resident?.[1] ?? 0) * 1024;
       } catch {
-        // It ended between the two reads.
+        // The process exited while it was being inspected.
       }
     }
     return bytes;
@@ -147,6 +150,6 @@ function signalGroup(group: number, signal: NodeJS.Signals): void {
   try {
     process.kill(-group, signal);
   } catch {
-    // The group is gone already.
+    // The process group has already exited.
   }
 }

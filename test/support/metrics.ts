@@ -1,4 +1,4 @@
-/** What a member says of itself on /metrics, in Prometheus' text format. */
+/** Reads a member's `/metrics` endpoint, which uses the Prometheus text format. */
 import type { MemberProcess } from "./member-process.ts";
 
 /** The value of a metric without labels. Throws if the member does not have it. */

@@ -13,7 +13,7 @@ export const PGBOUNCER: Program = { name: "PgBouncer", package: "pgbouncer", pro
 
 export interface PoolSettings {
   readonly mode: "session" | "transaction" | "statement";
-  /** Server connections. Default: PgBouncer's, 20. */
+  /** The number of server connections. Defaults to PgBouncer's default of 20. */
   readonly size?: number;
 }
 
@@ -56,7 +56,7 @@ export class Pgbouncer<Name extends string> {
     return pooler;
   }
 
-  /** @param port of a proxy in front of PgBouncer */
+  /** @param port Overrides PgBouncer's port, to connect through a proxy. */
   url(name: Name, port: number = this.port): string {
     return `postgres://${this.#user}@127.0.0.1:${port}/${name}`;
   }

@@ -6,7 +6,7 @@ import { freePorts } from "./ports.ts";
 import type { Program } from "./programs.ts";
 import { ServerProcess } from "./server-process.ts";
 
-/** Debian has the programs of each version in a folder of their own. */
+/** Debian installs the binaries of each PostgreSQL version in a separate folder. */
 const BINARIES = globSync("/usr/lib/postgresql/*/bin").sort().at(-1) ?? "/usr/lib/postgresql/bin";
 
 export const POSTGRES: Program = {
@@ -19,7 +19,7 @@ const READY_WITHIN_MS = 60_000;
 const USER = "quorate";
 
 export interface PostgresServerOptions {
-  /** How many transactions can be prepared. Default 64. */
+  /** The maximum number of prepared transactions. Default 64. */
   readonly preparedTransactions?: number;
 }
 
@@ -49,24 +49,25 @@ export class PostgresServer {
     return server;
   }
 
-  /** For `pg.Pool` and its like. */
+  /** The connection string for `pg.Pool` and `pg.Client`. */
   get connectionString(): string {
     return `postgres://${USER}@127.0.0.1:${this.port}/postgres`;
   }
 
-  /** A pool that does not mind when the server goes away. */
+  /** Returns a pool that ignores errors on idle connections, so that it survives a server crash. */
   pool(options: pg.PoolConfig = {}): pg.Pool {
     const pool = new pg.Pool({ connectionString: this.connectionString, ...options });
     pool.on("error", () => undefined);
     return pool;
   }
 
-  /** Starts it on its data, and waits until it answers. */
+  /** Starts the server on its existing data, and waits until it accepts queries. */
   async restart(): Promise<void> {
     await eventually(
       "PostgreSQL accepts queries",
       async () => {
-        // Until the last process of the killed one is gone, it refuses to start.
+        // PostgreSQL refuses to start until all processes of the killed server have exited, so the launch may have to
+        // be repeated.
         if (!this.#process.isRunning) this.#launch();
         const client = new pg.Client({ connectionString: this.connectionString });
         client.on("error", () => undefined);
@@ -85,7 +86,7 @@ export class PostgresServer {
     );
   }
 
-  /** kill -9. */
+  /** Kills the server with SIGKILL. */
   async kill(): Promise<void> {
     await this.#process.kill();
   }

@@ -1,22 +1,22 @@
 /**
- * Programs of others that the suites run: clients, load generators. Where one is missing, its tests are skipped with a
- * banner that cannot be overlooked; under `CI=true` a missing one is a failure, because there it was installed, unless it
- * is optional.
+ * Third-party programs that the test suites run, such as clients and load generators. If a program is missing, its
+ * tests are skipped with a prominent banner. With `CI=true`, a missing program is an error unless it is optional,
+ * because CI installs them.
  */
 import { execFile, execFileSync } from "node:child_process";
 
 const TIMEOUT_MS = 60_000;
 
 export interface Program {
-  /** What it is, for people: `etcdctl`. */
+  /** The display name, such as `etcdctl`. */
   readonly name: string;
-  /** How to get it: a Debian package, */
+  /** The Debian package that provides the program. */
   readonly package?: string;
-  /** or what else to do. */
+  /** Installation instructions, for a program without a Debian package. */
   readonly advice?: string;
-  /** A command that ends with 0 exactly if it is there. */
+  /** A command that exits with 0 if and only if the program is installed. */
   readonly probe: readonly [string, ...string[]];
-  /** Not every machine that proves the project has it: its tests are skipped there, too. */
+  /** If true, a missing program skips its tests in CI too, because not every CI machine has it. */
   readonly optional?: boolean;
   /** Installs it unless it is already installed; see `install.ts`. */
   readonly install?: () => void;
@@ -27,14 +27,17 @@ export const ETCDCTL: Program = { name: "etcdctl", package: "etcd-client", probe
 export const H2LOAD: Program = { name: "h2load", package: "nghttp2-client", probe: ["h2load", "--version"] };
 export const HAPROXY: Program = { name: "haproxy", package: "haproxy", probe: ["haproxy", "-v"] };
 export const NGINX: Program = { name: "nginx", package: "nginx", probe: ["nginx", "-v"] };
-/** Debian's own Python: the one that Debian's module is installed for. */
+/** Uses the system Python, because Debian's package installs the module only for that interpreter. */
 export const PYTHON_ETCD3: Program = {
   name: "python3-etcd3",
   package: "python3-etcd3",
   probe: ["/usr/bin/python3", "-c", "import etcd3"],
 };
 
-/** False if `program` is there; else the reason to skip, for node:test's `skip`. Throws under `CI=true`. */
+/**
+ * Returns false if `program` is installed, and otherwise a reason for node:test's `skip` option. With `CI=true`, throws
+ * if a required program is missing.
+ */
 export function missing(program: Program): string | false {
   try {
     program.install?.();
@@ -50,7 +53,7 @@ export function missing(program: Program): string | false {
   }
 }
 
-/** The first line of what the program says about itself; "not installed" if it is not there. */
+/** Returns the first line that the program's probe prints, or "not installed" if the probe fails. */
 export function versionOf(program: Program): string {
   try {
     const [file, ...args] = program.probe;
@@ -73,7 +76,10 @@ export interface RunOptions {
   readonly timeoutMs?: number;
 }
 
-/** Runs a program to its end; any exit code is an outcome, being killed by the time limit is an error. */
+/**
+ * Runs a program to completion. Resolves with any exit code, and rejects if the program cannot start or is killed, for
+ * example on timeout.
+ */
 export function run(file: string, args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
   return new Promise((resolve, reject) => {
     const child = execFile(
@@ -93,13 +99,13 @@ export function run(file: string, args: readonly string[], options: RunOptions =
         }
       },
     );
-    // A program that ends without reading all of its input is no failure of ours: its exit code says what it was.
+    // Ignores the error if the program exits without reading all of its input. Its exit code reports any failure.
     child.stdin?.on("error", () => {});
     child.stdin?.end(options.input ?? "");
   });
 }
 
-/** Like `run`, for a program that must succeed: returns what it printed. */
+/** Like `run`, but throws on a nonzero exit code. Returns the standard output. */
 export async function output(file: string, args: readonly string[], options: RunOptions = {}): Promise<string> {
   const { code, stdout, stderr } = await run(file, args, options);
   if (code !== 0) throw new Error(`${file} ${args.join(" ")}: exit code ${code}\n${stdout}\n${stderr}`);

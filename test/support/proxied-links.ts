@@ -1,15 +1,16 @@
 /**
  * The network between the members of a test cluster, as a TCP proxy in front of every member's peer port.
  *
- * A cut works as in a real network: no reset, no error, bytes just stop, each direction by itself; what was sent
- * arrives when the cut heals, as TCP would send it again. All connections between two members obey, whoever opened
- * them: the proxy finds out who called by looking up which member's process owns the calling socket (Linux).
+ * A cut behaves like a real partition: bytes stop flowing without a reset or an error, independently in each direction.
+ * They are delivered when the partition heals, as with TCP retransmission. A cut affects all connections between two
+ * members, whichever side opened them. The proxy identifies the connecting member by looking up which process owns the
+ * socket (Linux only).
  */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import type { MemberProcess } from "./member-process.ts";
 
-/** Bytes go from one member to another; both by name. */
+/** One direction of a link, given by the names of the sending and the receiving member. */
 interface Direction {
   readonly from: string;
   readonly to: string;
@@ -21,7 +22,7 @@ export class ProxiedLinks {
   readonly #members = new Map<string, MemberProcess>();
   readonly #cuts = new Set<string>();
 
-  /** Opens a proxy in front of `peerPort` of the member `name`; returns the URL that the others shall use. */
+  /** Starts a proxy in front of `peerPort` of the member `name`. Returns the URL that the other members should use. */
   async addProxy(name: string, peerPort: number): Promise<string> {
     const server = createServer({ allowHalfOpen: false }, (socket) => this.#accept(socket, name, peerPort));
     this.#servers.push(server);
@@ -34,18 +35,18 @@ export class ProxiedLinks {
     return `http://127.0.0.1:${address.port}`;
   }
 
-  /** Makes `member` known as a possible caller. */
+  /** Registers `member`, so that the proxy can identify the connections that it opens. */
   register(member: MemberProcess): void {
     this.#members.set(member.name, member);
   }
 
-  /** Nothing that `from` sends reaches `to` any more. The other way stays open. */
+  /** Blocks traffic from `from` to `to`. The opposite direction is unaffected. */
   cutOneWay(from: MemberProcess, to: MemberProcess): void {
     this.#cuts.add(key({ from: from.name, to: to.name }));
     this.#applyCuts();
   }
 
-  /** Both ways between each of `some` and each of `others`. */
+  /** Blocks traffic in both directions between each of `some` and each of `others`. */
   cut(some: readonly MemberProcess[], others: readonly MemberProcess[]): void {
     for (const one of some) {
       for (const other of others) {
@@ -55,7 +56,7 @@ export class ProxiedLinks {
     }
   }
 
-  /** All links work again. */
+  /** Restores all links. */
   heal(): void {
     this.#cuts.clear();
     this.#applyCuts();
@@ -78,7 +79,10 @@ export class ProxiedLinks {
     for (const connection of this.#connections) connection.applyCuts();
   }
 
-  /** The member whose process holds the other end of `socket`; "?" for someone else, who is never cut off. */
+  /**
+   * Returns the name of the member whose process owns the other end of `socket`, or "?" for any other process, which is
+   * never cut off.
+   */
   #callerOf(socket: Socket): string {
     const inode = inodeOf(socket.remotePort ?? 0, socket.localPort ?? 0);
     if (inode === null) return "?";
@@ -89,7 +93,7 @@ export class ProxiedLinks {
   }
 }
 
-/** One proxied connection: two flows, each of which stands still while its direction is cut. */
+/** A proxied connection. Each of its two directions is paused while that direction is cut. */
 class Connection {
   readonly #downstream: Socket;
   readonly #peerPort: number;
@@ -121,13 +125,13 @@ class Connection {
     });
   }
 
-  /** Brings the flows in line with the cuts of this moment. */
+  /** Pauses or resumes each direction according to the current cuts. */
   applyCuts(): void {
     const isForwardOpen = this.#isOpen(this.#forward);
     const isReverseOpen = this.#isOpen(this.#reverse);
     if (this.#downstreamClosed && (this.#upstream === null || isForwardOpen)) return this.destroy();
     if (this.#upstreamClosed && isReverseOpen) return this.destroy();
-    // A connection needs both directions to come about.
+    // Establishing a connection requires both directions, as a TCP handshake does.
     if (this.#upstream === null && isForwardOpen && isReverseOpen) this.#upstream = this.#dial();
     if (this.#upstream === null) return;
     setFlowing(this.#downstream, this.#upstream, isForwardOpen);
@@ -171,7 +175,7 @@ function key({ from, to }: Direction): string {
   return `${from}>${to}`;
 }
 
-/** The kernel's number for the socket 127.0.0.1:`port` that is connected to 127.0.0.1:`to`; null if there is none. */
+/** Returns the inode of the socket 127.0.0.1:`port` that is connected to 127.0.0.1:`to`, or null if there is none. */
 function inodeOf(port: number, to: number): string | null {
   const hex = (value: number): string => value.toString(16).toUpperCase().padStart(4, "0");
   for (const table of ["/proc/net/tcp", "/proc/net/tcp6"]) {

@@ -1,4 +1,4 @@
-/** Where tests that try something new each time begin. */
+/** The starting seed for randomized tests that should explore new cases whenever the sources change. */
 import { createHash } from "node:crypto";
 import { globSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -6,8 +6,8 @@ import { fileURLToPath } from "node:url";
 const sources = fileURLToPath(new URL("../../src/", import.meta.url));
 
 /**
- * The first of some seeds that nobody has seen before, and yet the same whenever these sources are tested: what is found
- * then came with them, and is found again.
+ * Returns a seed that is a hash of the non-test files in src/. Every change to the sources gives a new seed, and a
+ * failure reproduces as long as the sources stay the same.
  */
 export function seedOfSources(): number {
   const hash = createHash("sha256");

@@ -1,14 +1,17 @@
-/** Random draws that can be drawn again: a chaos run prints its seed. */
+/** A seeded random number generator. A chaos run prints its seed, so that it can be reproduced. */
 import { randomInt } from "node:crypto";
 
 export interface Seeded {
   readonly seed: number;
-  /** A whole number from 0 up to but not including `limit`. */
+  /** Returns an integer from 0 up to but not including `limit`. */
   below(limit: number): number;
   pick<T>(choices: readonly T[]): T;
 }
 
-/** Without `seed`: one from the environment's QUORATE_CHAOS_SEED, else 1 in CI, else any. The generator is Mulberry32. */
+/**
+ * Creates a Mulberry32 generator. The seed defaults to QUORATE_CHAOS_SEED. If that is unset, it is 1 in CI and random
+ * elsewhere.
+ */
 export function seeded(seed: number = seedFromEnvironment()): Seeded {
   let state = seed >>> 0;
   const below = (limit: number): number => {

@@ -1,6 +1,6 @@
 /**
- * A third-party server as a child process: in a temporary folder, on loopback, as `user` if given. Killed with
- * `kill -9`, all its processes at once, and started again on its data.
+ * A third-party server that runs as a child process in a temporary folder, on loopback, as `user` if given. All its
+ * processes can be killed with SIGKILL, and it can be restarted on its data.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -11,7 +11,7 @@ import { join } from "node:path";
 const MAX_LOG_LINES = 200;
 const SETUP_TIMEOUT_MS = 120_000;
 
-/** Processes that must not outlive us. */
+/** Servers to kill when the test process exits. */
 const running = new Set<ServerProcess>();
 
 process.once("exit", () => {
@@ -28,9 +28,12 @@ for (const [signal, code] of [
 }
 
 export interface ServerSettings {
-  /** For people: `PostgreSQL`. */
+  /** The display name, such as `PostgreSQL`. */
   readonly name: string;
-  /** Whose the processes are if we are root, which such servers refuse to be: Debian makes it with the package. */
+  /**
+   * The user to run as if the tests run as root, because these servers refuse to run as root. The Debian package
+   * creates this user.
+   */
   readonly user?: string;
   /** Added to the environment of its processes. */
   readonly env?: Readonly<Record<string, string>>;
@@ -60,12 +63,12 @@ export class ServerProcess {
     return this.#child?.pid;
   }
 
-  /** What it said last. */
+  /** The most recent lines of the server's output. */
   get log(): string {
     return this.#log.join("\n");
   }
 
-  /** Runs a program to its end, as the server's user. */
+  /** Runs a setup command to completion, as the server's user. */
   setUp(file: string, args: readonly string[]): void {
     const [command, ...rest] = this.#asUser(file, args);
     execFileSync(command, rest, {
@@ -94,7 +97,7 @@ export class ServerProcess {
     });
   }
 
-  /** kill -9 of the server and all processes that it has started. */
+  /** Kills the server and its child processes with SIGKILL, and waits for it to exit. */
   async kill(): Promise<void> {
     const child = this.#child;
     if (child === null) return;
@@ -106,17 +109,17 @@ export class ServerProcess {
   killNow(): void {
     const pid = this.#child?.pid;
     if (pid === undefined) return;
-    // The first one last: the others end by themselves when it is gone, and would not be found any more.
+    // Kills the parent last, because its children can only be found while it is alive.
     for (const one of [...childrenOf(pid), pid]) {
       try {
         process.kill(one, "SIGKILL");
       } catch {
-        // It ended by itself.
+        // The process has already exited.
       }
     }
   }
 
-  /** Ends it, and removes its data. */
+  /** Kills the server and deletes its data. */
   async remove(): Promise<void> {
     await this.kill();
     rmSync(this.folder, { recursive: true, force: true });
@@ -128,7 +131,7 @@ export class ServerProcess {
     return ["setpriv", `--reuid=${ids.uid}`, `--regid=${ids.gid}`, "--clear-groups", "--", file, ...args];
   }
 
-  /** Null: we are an ordinary user ourselves. */
+  /** Returns the user and group IDs to switch to, or null if no user is configured or this process is not root. */
   #ids(): { readonly uid: number; readonly gid: number } | null {
     const { user } = this.#settings;
     if (user === undefined || process.getuid?.() !== 0) return null;
@@ -140,7 +143,7 @@ export class ServerProcess {
   }
 }
 
-/** Of a process, by number; Linux. */
+/** Returns the PIDs of a process's direct children. Linux only. */
 function childrenOf(parent: number): number[] {
   return readdirSync("/proc")
     .filter((entry) => /^\d+$/.test(entry))
@@ -155,7 +158,7 @@ function childrenOf(parent: number): number[] {
     });
 }
 
-/** This process's environment without QUORATE_* and ETCD_*, which a server would take for its own settings. */
+/** Returns this process's environment without QUORATE_* and ETCD_*, which a server would read as its own settings. */
 export function serverEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(QUORATE|ETCD)_/.test(name)));
 }

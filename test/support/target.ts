@@ -1,6 +1,7 @@
 /**
- * What the suites run against: Quorate, or a real etcd (`QUORATE_TEST_TARGET=etcd`). A suite that passes on etcd too is
- * known to ask for nothing that etcd's users do not have. Of Quorate, any engine (`QUORATE_TEST_ENGINE=paxos`).
+ * Selects the server that the suites run against: Quorate, or a real etcd (`QUORATE_TEST_TARGET=etcd`). A suite that
+ * also passes on etcd is known to rely only on etcd's behaviour. `QUORATE_TEST_ENGINE=paxos` selects Quorate's
+ * consensus engine.
  */
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -17,16 +18,16 @@ export interface MemberSettings {
   readonly dataDir: string;
   readonly listenClientUrl: string;
   readonly listenPeerUrl: string;
-  /** What the others are told; differs from `listenPeerUrl` when a proxy stands between. */
+  /** The URL that the other members connect to. It differs from `listenPeerUrl` if there is a proxy in between. */
   readonly advertisePeerUrl: string;
   readonly initialCluster: string;
   readonly initialClusterState: "new" | "existing";
   readonly token: string;
-  /** Of Quorate; null: its default. */
+  /** Quorate's consensus engine, or null for the default. */
   readonly engine: string | null;
   /** Path of the `quorate` script. Default: the one in this checkout. */
   readonly bin?: string | undefined;
-  /** More flags, both servers' names: `--snapshot-count=1000`. */
+  /** Additional flags that both Quorate and etcd accept, such as `--snapshot-count=1000`. */
   readonly flags: readonly string[];
 }
 
@@ -37,7 +38,7 @@ export interface Command {
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
-/** From the environment; Quorate unless it says etcd. */
+/** Returns the target that QUORATE_TEST_TARGET names. Default: Quorate. */
 export function targetFromEnvironment(): TargetName {
   const name = process.env["QUORATE_TEST_TARGET"] ?? "quorate";
   if (name !== "quorate" && name !== "etcd" && name !== "etcd-current") {
@@ -52,7 +53,7 @@ export function missingTarget(target: string | undefined = process.env["QUORATE_
   return target === "etcd-current" && missing(CURRENT_ETCD);
 }
 
-/** The engine that Quorate's clusters are founded with (`QUORATE_TEST_ENGINE=paxos`); null: its default. */
+/** Returns the consensus engine for new Quorate clusters (`QUORATE_TEST_ENGINE=paxos`), or null for the default. */
 export function engineFromEnvironment(): string | null {
   return process.env["QUORATE_TEST_ENGINE"] ?? null;
 }

@@ -1,4 +1,4 @@
-/** Instances come, drain, die and come again behind a real proxy whose configuration `quorate template` keeps. */
+/** Starts, drains and kills service instances behind a real proxy whose configuration `quorate template` maintains. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -19,12 +19,12 @@ const instanceProgram = fileURLToPath(new URL("instance.ts", import.meta.url));
 
 /** A proxy that is configured by a file. */
 export interface ProxyUnderTest {
-  /** Of examples/template, for the folder and the address that `RUN` and `LISTEN` say. */
+  /** The name of a file in examples/template. It reads its folder from `RUN` and its address from `LISTEN`. */
   readonly template: string;
-  /** A line of shell; `{}` is the new file. */
+  /** Returns the shell command that validates a configuration. `{}` stands for the new file. */
   check(folder: string): string;
   reload(folder: string, config: string): string;
-  /** Runs in the foreground until SIGTERM. */
+  /** Returns the command that runs the proxy in the foreground until SIGTERM. */
   start(folder: string, config: string): readonly [string, ...string[]];
 }
 
@@ -53,7 +53,7 @@ class InstanceProcess {
   }
 }
 
-/** @returns how many requests were answered; fails if one was not */
+/** Runs the scenario under load, and returns the number of successful requests. Fails if any request failed. */
 export async function checkProxyFollowsInstances(proxy: ProxyUnderTest): Promise<number> {
   const folder = mkdtempSync(join(tmpdir(), "quorate-proxy-"));
   const [port = 0] = await freePorts(1);
@@ -136,7 +136,8 @@ export async function checkProxyFollowsInstances(proxy: ProxyUnderTest): Promise
     a.signal("SIGUSR2");
     await a.waitForLine("ended");
     assert.deepEqual(load.failures, [], diagnostics());
-    // What was under way with who is killed may be asked elsewhere only if it may be made twice.
+    // The proxy may retry a request that was in flight to a killed instance only if it is idempotent, so stop sending
+    // POSTs.
     load.withPosts = false;
     const posted = [...load.responses.values()].reduce((sum, count) => sum + count, 0);
     await eventually("no POST is in flight", () => assert.ok(totalResponses(load) > posted + 20), {

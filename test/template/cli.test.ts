@@ -1,4 +1,4 @@
-/** `template` on the command line, with a real member that goes away and comes back. */
+/** Tests the `template` subcommand against a real member that is killed and restarted. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -27,7 +27,7 @@ after(async () => {
 });
 
 describe("template", { timeout: 600_000 }, () => {
-  test("what cannot be done is said on one line", async () => {
+  test("reports each error on one line, with the matching exit code", async () => {
     writeFileSync(at("ill.eta"), "a\n<%= key('x' %>");
     writeFileSync(at("absent.eta"), "\n\n<%= key('no such key') %>");
     const cases: readonly (readonly [readonly string[], number, RegExp])[] = [
@@ -48,7 +48,7 @@ describe("template", { timeout: 600_000 }, () => {
     }
   });
 
-  test("files follow the cluster, stay while it is away, and several have one command", async () => {
+  test("files track the cluster's keys, are kept while it is unreachable, and share one --exec command", async () => {
     writeFileSync(at("one.eta"), '<%= key("mode", "none") %>');
     writeFileSync(at("two.eta"), '<%= keys("set/").map(({ name }) => name).join() %>!');
     const pairs = [`${at("one.eta")}:${at("one")}`, `${at("two.eta")}:${at("two")}`];

@@ -139,7 +139,7 @@ test("templates and includes are decoded by their BOM", async () => {
   }
 });
 
-test("what cannot be rendered faithfully is an error", async () => {
+test("input that cannot be rendered faithfully is an error", async () => {
   const services = realServices();
   await services.store.put(putRequest("binary", "\xff"));
   await assert.rejects(render(saved("latin1.eta", "\né", "latin1"), services), /line 2: not valid UTF-8/);

@@ -3,7 +3,7 @@ import { HAPROXY, missing } from "../support/programs.ts";
 import { checkProxyFollowsInstances } from "./behind-proxy.ts";
 
 describe("haproxy behind quorate template", { skip: missing(HAPROXY), timeout: 600_000 }, () => {
-  test("its servers follow instances that come, drain and die, without a failed request", async (t) => {
+  test("its servers track instances that start, drain and crash, without a failed request", async (t) => {
     const served = await checkProxyFollowsInstances({
       template: "haproxy.cfg.eta",
       check: () => "haproxy -c -q -f {}",

@@ -1,6 +1,6 @@
 /**
- * An instance of the service "web", as a process: `instance.ts <endpoint> <id>`. Answers with its id. On SIGTERM it drains,
- * keeps answering, and exits on SIGUSR2.
+ * A process that runs an instance of the service "web": `instance.ts <endpoint> <id>`. It responds to every request
+ * with its ID. On SIGTERM it starts draining but keeps serving, and it then exits on SIGUSR2.
  */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";

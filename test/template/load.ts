@@ -5,12 +5,12 @@ const CLIENTS = 4;
 const PAUSE_MS = 5;
 const REQUEST_MS = 60_000;
 
-/** Clients that ask a port again and again, each time over a connection of its own, until they are told to stop. */
+/** HTTP clients that send requests to a port in a loop, each on a new connection, until they are stopped. */
 export class Load {
-  /** How often each answer came. */
+  /** The number of successful responses, by response body. */
   readonly responses: Map<string, number> = new Map();
   readonly failures: string[] = [];
-  /** Whether every second request is one that may be made once only. */
+  /** Whether every second request is a POST, which a proxy must not retry. */
   withPosts: boolean;
   readonly #port: number;
   readonly #clients: Promise<void>[];

@@ -3,7 +3,7 @@ import { missing, NGINX } from "../support/programs.ts";
 import { checkProxyFollowsInstances } from "./behind-proxy.ts";
 
 describe("nginx behind quorate template", { skip: missing(NGINX), timeout: 600_000 }, () => {
-  test("its upstreams follow instances that come, drain and die, without a failed request", async (t) => {
+  test("its upstreams track instances that start, drain and crash, without a failed request", async (t) => {
     const served = await checkProxyFollowsInstances({
       template: "nginx.conf.eta",
       check: (folder) => `nginx -q -t -p ${folder} -c {}`,

@@ -1,4 +1,4 @@
-/** Files that follow a keyspace in memory, with real files and real commands. */
+/** Tests the template renderer against an in-memory keyspace, with real files and real commands. */
 import assert from "node:assert/strict";
 import {
   existsSync,
@@ -28,7 +28,7 @@ import { eventually as within } from "../support/eventually.ts";
 const eventually = (description: string, check: () => void | Promise<void>): Promise<void> =>
   within(description, check, { withinMs: 60_000, everyMs: 10 });
 
-/** A folder, a keyspace, and a renderer that goes on until the test ends. */
+/** Creates a folder, a keyspace and a renderer, which are cleaned up when the test ends. */
 function createFixture(templates: Readonly<Record<string, string>>, options: Partial<RendererOptions> = {}) {
   const folder = mkdtempSync(join(tmpdir(), "quorate-render-"));
   const at = (name: string): string => join(folder, name);
@@ -79,8 +79,8 @@ function createFixture(templates: Readonly<Record<string, string>>, options: Par
   };
 }
 
-describe("files made of templates", { timeout: 300_000 }, () => {
-  test("follow keys and services, each with what it asks for", async () => {
+describe("rendered files", { timeout: 300_000 }, () => {
+  test("track the keys and services that their templates read", async () => {
     const { renderer, signal, services, put, remove, text, replaced, controller } = createFixture({
       web: '<% for (const { id, endpoint, weight } of services("shop")) { -%>\nserver <%= id %> <%= endpoint %> <%= weight %>\n<% } -%>\n',
       all: '<%= services("shop", { states: "all" }).map(({ id, state }) => `${id}=${state}`).join() %>',
@@ -111,7 +111,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     assert.ok(replaced.length >= 8, replaced.join());
   });
 
-  test("what a template asks for may depend on what it was told", async () => {
+  test("a template can read a key whose name is the value of another key", async () => {
     const { renderer, signal, put, text } = createFixture({ a: '<%= key(key("which")) %>' });
     await put("which", "one");
     await put("one", "1");
@@ -122,7 +122,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     await eventually("the second key is rendered", () => assert.equal(text("a"), "2"));
   });
 
-  test("one that is wrong stays as it is, says why once, and does not hold up the others", async () => {
+  test("a failing template leaves its file unchanged, reports the error once, and does not block other files", async () => {
     const { renderer, signal, put, remove, text, notes, at } = createFixture({
       a: 'x\n<%= key("a") %>',
       b: '<%= key("b") %>',
@@ -142,7 +142,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     assert.equal(readFileSync(at("a"), "utf8"), "x\n1");
   });
 
-  test("are checked first, and the command runs only when something was replaced", async () => {
+  test("are checked before they are replaced, and the command runs only if a file was replaced", async () => {
     const { renderer, signal, put, text, notes, folder, at } = createFixture(
       { a: '<%= key("a") %>', "b c": '<%= key("b", "-") %>' },
       {
@@ -171,7 +171,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     });
   });
 
-  test("a command that fails runs again, never beside itself, and with what came last", async () => {
+  test("a failed command is retried, never runs concurrently with itself, and sees the latest content", async () => {
     const { renderer, signal, put, notes, at } = createFixture(
       { a: '<%= key("a") %>' },
       {
@@ -190,7 +190,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     assert.doesNotMatch(readFileSync(at("log"), "utf8"), /twice/);
   });
 
-  test("a command that has not succeeded is left to the next process, which finds nothing new in the files", async () => {
+  test("a command that has not succeeded is run by the next process, even though the files are unchanged", async () => {
     const exec = 'echo ran >>"$FOLDER/log"; test -e "$FOLDER/ready"';
     const { options, renderer, signal, put, at, folder, store, services } = createFixture(
       { a: '<%= key("a") %>' },
@@ -212,7 +212,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     assert.deepEqual(readdirSync(folder).sort(), ["a", "a.eta", "log", "ready"]);
   });
 
-  test("a command that does not end is ended, with all it has started", async (t) => {
+  test("a command that times out is killed together with its child processes", async (t) => {
     const { renderer, signal, put, notes, at, text } = createFixture(
       { a: '<%= key("a") %>' },
       { exec: 'sleep 1000 & echo $! >"$FOLDER/pid"; wait', timeoutMs: 200 },
@@ -234,7 +234,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     await eventually("the child has exited", () => assert.throws(() => process.kill(pid, 0)));
   });
 
-  test("a file that cannot be replaced is tried again", async () => {
+  test("a failed file replacement is retried", async () => {
     const { renderer, signal, put, text, notes, at } = createFixture({ a: '<%= key("a") %>' });
     await put("a", "1");
     mkdirSync(at("a"));
@@ -246,7 +246,7 @@ describe("files made of templates", { timeout: 300_000 }, () => {
     await eventually("the file is written", () => assert.equal(text("a"), "1"));
   });
 
-  test("stay while the store cannot be reached, and follow what has changed meanwhile", async () => {
+  test("are kept while the store is unreachable, and are updated when it is reachable again", async () => {
     const { renderer, signal, put, text, store } = createFixture({ a: '<%= key("a") %>' });
     await put("a", "1");
     void renderer.forever(signal);

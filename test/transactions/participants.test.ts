@@ -1,4 +1,4 @@
-/** What `src/client/transactions/participant.ts` promises, of every database that takes part, on its real server. */
+/** Tests the guarantees of `src/client/transactions/participant.ts` for every supported database, on a real server. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -14,7 +14,7 @@ import { CuttingProxy } from "./participants/cutting-proxy.ts";
 import type { AnyParticipant, Statements } from "./participants/participant-at.ts";
 
 const branchScript = fileURLToPath(new URL("participants/branch-process.ts", import.meta.url));
-/** For a call that is to succeed, on a busy machine. */
+/** Options for a call that should succeed, even on a busy machine. */
 const CALL = { timeoutMs: 30_000 };
 const SUITE_MS = 600_000;
 
@@ -25,9 +25,9 @@ const hasCode = (code: string) => (error: unknown) => {
 };
 
 for (const kind of KINDS) {
-  describe(`${kind.name} takes part`, { skip: missing(kind.program), timeout: SUITE_MS }, () => {
+  describe(`${kind.name} as a participant`, { skip: missing(kind.program), timeout: SUITE_MS }, () => {
     let database: AccountsDatabase;
-    /** Of this process, and of another one. */
+    /** Two participants for the same database. `remote` stands in for another process. */
     let local: AnyParticipant;
     let remote: AnyParticipant;
     let nameCount = 0;
@@ -63,7 +63,10 @@ for (const kind of KINDS) {
       return transaction;
     }
 
-    /** Another process, as far as it shall come. */
+    /**
+     * Spawns a process that makes a change in a branch and, if `prepare` is set, prepares it. Resolves once it has done
+     * so.
+     */
     async function spawnBranchProcess(settings: Pick<BranchSettings, "transaction" | "prepare">) {
       const all: BranchSettings = {
         kind: kind.name,
@@ -86,7 +89,7 @@ for (const kind of KINDS) {
       return child;
     }
 
-    test("what is prepared is in doubt, unseen, and done when it is committed, also again", async () => {
+    test("a prepared branch is in doubt and invisible until it is committed, and commit is idempotent", async () => {
       const transaction = await prepared(local);
       assert.equal(await balance(1), 100);
       assert.equal(await local.status(transaction, CALL), "prepared");
@@ -100,29 +103,29 @@ for (const kind of KINDS) {
       assert.equal(await balance(1), 107);
     });
 
-    test("what is aborted leaves nothing, also again, and where nothing was prepared", async () => {
+    test("abort discards a prepared branch, is idempotent, and accepts an unknown branch", async () => {
       const transaction = await prepared(local);
       await local.abort(transaction, CALL);
       await local.abort(transaction, CALL);
       await remote.abort(name(), CALL);
       assert.deepEqual(await local.inDoubt(CALL), []);
       assert.equal(await balance(1), 100);
-      // The locks are gone, too.
+      // The abort has also released the row locks.
       await database.query("UPDATE accounts SET balance = 1 WHERE id = 1");
     });
 
     for (const decision of ["commit", "abort"] as const) {
-      test(`another process ends it while the one that prepared it lives: ${decision}`, async () => {
+      test(`another process can ${decision} a branch while the process that prepared it is still running`, async () => {
         const transaction = await prepared(local);
         await remote[decision](transaction, CALL);
         assert.equal(await balance(1), decision === "commit" ? 107 : 100);
         assert.deepEqual(await remote.inDoubt(CALL), []);
         await local[decision](transaction, CALL);
-        // The session that prepared it is not left in its pool as it was.
+        // The session that prepared the branch must not return to the pool with stale state.
         await local.commit(await prepared(local), CALL);
       });
 
-      test(`a promise survives kill -9 of the server: ${decision}`, async () => {
+      test(`a prepared branch survives kill -9 of the server: ${decision}`, async () => {
         const transaction = await prepared(local);
         await database.kill();
         await assert.rejects(local.status(transaction, { timeoutMs: 2_000 }), QuorateError);
@@ -140,7 +143,7 @@ for (const kind of KINDS) {
       });
     }
 
-    test("a promise survives kill -9 of the client", async () => {
+    test("a prepared branch survives kill -9 of the client", async () => {
       const transaction = name();
       const child = await spawnBranchProcess({ transaction, prepare: true });
       child.kill("SIGKILL");
@@ -150,7 +153,7 @@ for (const kind of KINDS) {
       assert.equal(await balance(1), 107);
     });
 
-    test("a client that is frozen keeps nobody from carrying its promise out", async () => {
+    test("a frozen client does not prevent another process from committing its prepared branch", async () => {
       const transaction = name();
       const child = await spawnBranchProcess({ transaction, prepare: true });
       child.kill("SIGSTOP");
@@ -158,7 +161,7 @@ for (const kind of KINDS) {
       assert.equal(await balance(1), 107);
     });
 
-    test("what a killed client had not prepared is gone, with its locks", async () => {
+    test("the unprepared branch of a killed client is rolled back and its locks are released", async () => {
       const transaction = name();
       const child = await spawnBranchProcess({ transaction, prepare: false });
       child.kill("SIGKILL");
@@ -170,7 +173,7 @@ for (const kind of KINDS) {
       assert.equal(await balance(1), 101);
     });
 
-    test("kill -9 of the server takes what was not prepared, and the branch says so", async () => {
+    test("kill -9 of the server discards an unprepared branch, and prepare() fails with UNAVAILABLE", async () => {
       const branch = await local.begin(name(), CALL);
       await add(branch, 1, 7);
       await database.kill();
@@ -181,7 +184,7 @@ for (const kind of KINDS) {
       assert.equal(await balance(1), 100);
     });
 
-    test("a lost answer to prepare is asked for", async () => {
+    test("if the response to prepare is lost, the participant looks up the outcome and votes yes", async () => {
       const proxy = await CuttingProxy.open(database.port, kind.prepareStatement);
       const proxied = database.participant({ port: proxy.port });
       cleanups.push(
@@ -194,7 +197,7 @@ for (const kind of KINDS) {
       assert.equal(await balance(1), 107);
     });
 
-    test("a lost answer to a commit alone is an unknown outcome", async () => {
+    test("if the response to a one-phase commit is lost, the outcome is unknown", async () => {
       const proxy = await CuttingProxy.open(database.port, "COMMIT");
       const proxied = database.participant({ port: proxy.port });
       cleanups.push(
@@ -209,7 +212,7 @@ for (const kind of KINDS) {
       });
     });
 
-    test("who has changed nothing takes no further part", async () => {
+    test("a branch without changes votes readOnly and is not left in doubt", async () => {
       const idle = await local.begin(name(), CALL);
       assert.equal(await idle.prepare(CALL), "readOnly");
       const reader = await local.begin(name(), CALL);
@@ -219,7 +222,7 @@ for (const kind of KINDS) {
       assert.deepEqual(await local.inDoubt(CALL), []);
     });
 
-    test("a branch alone commits at once", async () => {
+    test("commitAlone() commits in one phase and closes the branch", async () => {
       const branch = await local.begin(name(), CALL);
       await add(branch, 2, 5);
       await branch.commitAlone(CALL);
@@ -229,7 +232,7 @@ for (const kind of KINDS) {
       await branch.rollback(CALL);
     });
 
-    test("a branch that is rolled back leaves nothing, and its session goes on clean", async () => {
+    test("a rollback discards the branch's changes, and the next branch starts clean", async () => {
       const branch = await local.begin(name(), CALL);
       await add(branch, 2, 5);
       await branch.rollback(CALL);
@@ -241,14 +244,14 @@ for (const kind of KINDS) {
       assert.equal(await balance(2), 101);
     });
 
-    test("a rollback does not wait for a lock that a statement of it waits for", async () => {
+    test("a rollback does not wait for a statement that is blocked on a lock", async () => {
       const holder = await prepared(local);
       const blocked = await local.begin(name(), CALL);
       await add(blocked, 2, 5);
       const waiting = assert.rejects(add(blocked, 1, 5));
       const rolledBack = blocked.rollback({ timeoutMs: 5_000 });
       await Promise.all([waiting, rolledBack]);
-      // It keeps no locks of its own either.
+      // The rolled-back branch has released its own locks too.
       await eventually("account 2 is free", () => database.query("UPDATE accounts SET balance = 100 WHERE id = 2"), {
         withinMs: 5_000,
       });
@@ -256,7 +259,7 @@ for (const kind of KINDS) {
       assert.equal(await balance(1), 107);
     });
 
-    test("a statement ends with its time and its signal, and the branch with it", async () => {
+    test("a blocked statement fails when the branch times out or its signal is aborted", async () => {
       const holder = await prepared(local);
       const late = await local.begin(name(), { timeoutMs: 500 });
       await assert.rejects(add(late, 1, 5), (error) => {
@@ -275,7 +278,7 @@ for (const kind of KINDS) {
       await local.abort(holder, CALL);
     });
 
-    test("a branch that took too long to prepare can be aborted, however late it prepares", async () => {
+    test("a branch whose prepare() was cancelled can be aborted, even if the prepare completes later", async () => {
       const transaction = name();
       const branch = await local.begin(transaction, CALL);
       await add(branch, 1, 7);
@@ -296,7 +299,7 @@ for (const kind of KINDS) {
       assert.deepEqual(await remote.inDoubt(CALL), []);
     });
 
-    test("a name is prepared once", async () => {
+    test("a second branch with the same name cannot be prepared", async () => {
       const transaction = await prepared(local);
       const again = await local.begin(transaction, CALL);
       await add(again, 3, 7);
@@ -305,7 +308,7 @@ for (const kind of KINDS) {
       assert.deepEqual([await balance(1), await balance(3)], [107, 100]);
     });
 
-    test("two databases of one server take part in one transaction", async () => {
+    test("two participants on one server can take part in the same transaction", async () => {
       const other = database.participant({ name: "others" });
       cleanups.push(() => other.close());
       const transaction = await prepared(local);
@@ -318,7 +321,7 @@ for (const kind of KINDS) {
       assert.deepEqual([await balance(1), await balance(2)], [107, 100]);
     });
 
-    test("a deadlock is a conflict, and leaves the other one its way", async () => {
+    test("a deadlock fails one branch with CONFLICT and lets the other commit", async () => {
       const [one, two] = [await local.begin(name(), CALL), await local.begin(name(), CALL)];
       await add(one, 1, 1);
       await add(two, 2, 1);
@@ -333,7 +336,7 @@ for (const kind of KINDS) {
       assert.deepEqual([await balance(1), await balance(2)], [101, 101]);
     });
 
-    test("names that can't be used are refused before anything is done", async () => {
+    test("rejects invalid participant and transaction names", async () => {
       assert.throws(() => database.participant({ name: "a name" }), hasCode("INVALID_ARGUMENT"));
       for (const bad of ["", "A", "a'b", "a".repeat(61)]) {
         await assert.rejects(local.begin(bad, CALL), hasCode("INVALID_ARGUMENT"), bad);
@@ -341,7 +344,7 @@ for (const kind of KINDS) {
       }
     });
 
-    test("names may be as long as they can be", async () => {
+    test("accepts names of the maximum length", async () => {
       const long = database.participant({ name: "n".repeat(kind.name === "PostgreSQL" ? 60 : 53) });
       cleanups.push(() => long.close());
       const transaction = "t".repeat(60);
@@ -351,7 +354,7 @@ for (const kind of KINDS) {
       assert.equal(await balance(1), 107);
     });
 
-    test("who is closed takes no calls", async () => {
+    test("a closed participant rejects calls, and its prepared branch can still be committed", async () => {
       const closed = database.participant();
       const transaction = await prepared(closed);
       await closed.close();

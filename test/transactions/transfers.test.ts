@@ -1,9 +1,9 @@
 /**
- * Money goes to and fro between PostgreSQL, MariaDB and a cluster of three members, in transactions that several
- * processes coordinate, while these, the databases and the members are killed with `kill -9` or frozen. Then the books are
- * checked.
+ * Chaos test for distributed transactions. Several worker processes coordinate transfers between accounts in
+ * PostgreSQL, MariaDB and a three-member cluster. Meanwhile workers, databases and members are killed with `kill -9`,
+ * and workers are paused. At the end, the accounts are checked against the outcomes that the workers reported.
  *
- * QUORATE_TRANSFER_MINUTES (default 1) and QUORATE_CHAOS_SEED change how long and how.
+ * QUORATE_TRANSFER_MINUTES (default 1) sets the duration, and QUORATE_CHAOS_SEED sets the random seed.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -21,11 +21,13 @@ import { type Contents, Ledger } from "./transfers/ledger-check.ts";
 import type { ParticipantName } from "./transfers/messages.ts";
 
 const MINUTES = Number(process.env["QUORATE_TRANSFER_MINUTES"] ?? 1);
-/** For what is in doubt to be finished, once all is back: leases of the dead end first. */
+/**
+ * Time allowed to resolve in-doubt transactions after the last fault. The leases of killed workers must expire first.
+ */
 const FINISHED_WITHIN_MS = 120_000;
-/** Between two faults. */
+/** Maximum pause between two faults. */
 const MAX_FAULT_INTERVAL_MS = 3_000;
-/** How much must have happened at the least, a minute, on however busy a machine. */
+/** Minimum number of committed multi-participant transfers per minute. Low enough for a heavily loaded machine. */
 const MIN_COMMITTED_PER_MINUTE = 20;
 
 const skip = missing(POSTGRES) || missing(MARIADB);
@@ -49,7 +51,7 @@ describe(`${MINUTES} minutes of transfers under kill -9`, { skip, timeout: (MINU
       ledger.count("aborted") > 0;
     for (let round = 0; performance.now() < end || !hasEnoughLoad(bank); round++) {
       await delay(random.below(MAX_FAULT_INTERVAL_MS));
-      // Each has its turn once, then they come at random.
+      // Inject every fault once, then choose faults at random.
       const fault = round < FAULTS.length ? FAULTS[(first + round) % FAULTS.length] : random.pick(FAULTS);
       if (fault === undefined) throw new Error("there are no faults");
       const started = performance.now();
@@ -72,7 +74,7 @@ describe(`${MINUTES} minutes of transfers under kill -9`, { skip, timeout: (MINU
     await bank?.close();
   });
 
-  test("nothing stays in doubt, and no lock is left behind", async () => {
+  test("no transaction stays in doubt, and no lock is left behind", async () => {
     await eventually(
       "all transactions have finished",
       async () => {
@@ -87,11 +89,11 @@ describe(`${MINUTES} minutes of transfers under kill -9`, { skip, timeout: (MINU
     contents = await bank.contents(auditor.q);
   });
 
-  test("the total is what it was", () => {
+  test("the total balance is unchanged", () => {
     assert.equal(Ledger.total(contents), Ledger.TOTAL);
   });
 
-  test("what was acknowledged is there, what was aborted is not, and each transfer is whole", (t) => {
+  test("acknowledged transfers are applied, aborted transfers are not, and every transfer is atomic", (t) => {
     const { ledger } = bank;
     const violations = ledger.findViolations(contents);
     const outcomes = ["committed", "aborted", "unknown", null] as const;
@@ -104,7 +106,7 @@ describe(`${MINUTES} minutes of transfers under kill -9`, { skip, timeout: (MINU
     assert.deepEqual(violations.slice(0, 10), [], `${violations.length} violations`);
   });
 
-  test("the load was real: transfers were made, aborted, and cut short", () => {
+  test("the workload included committed, aborted and interrupted transfers", () => {
     const { ledger } = bank;
     assert.deepEqual(bank.unexpectedErrors, []);
     assert.ok(

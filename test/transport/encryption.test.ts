@@ -1,4 +1,4 @@
-/** Encrypted connections between members, with real certificates. */
+/** Tests TLS connections between members, with real certificates. */
 import assert from "node:assert/strict";
 import { copyFile, mkdtemp, rm } from "node:fs/promises";
 import { connect } from "node:net";
@@ -46,7 +46,7 @@ suite("encrypted connections between members", { timeout: 120_000 }, () => {
     return instance;
   }
 
-  /** Answers with what it gets. */
+  /** Starts a TLS server that echoes the data that it receives. */
   async function startEchoServer(tls: Encryption): Promise<Listener> {
     const listener = await networkWith(tls).listen({ host: "127.0.0.1", port: 0 }, (connection) => {
       connection.onData((chunk) => connection.write([chunk]));
@@ -55,7 +55,7 @@ suite("encrypted connections between members", { timeout: 120_000 }, () => {
     return listener;
   }
 
-  /** Null: it was closed first. */
+  /** Sends "hello" and returns the response, or null if the connection closes first. */
   function sendHello(connection: Connection): Promise<string | null> {
     return new Promise((resolve) => {
       connection.onClose(() => resolve(null));
@@ -67,7 +67,7 @@ suite("encrypted connections between members", { timeout: 120_000 }, () => {
     });
   }
 
-  test("members of one authority talk; others, and who does not encrypt, are turned away and told why", async () => {
+  test("members with the same CA can connect; peers with another CA or without TLS are rejected, and a plaintext attempt is logged", async () => {
     const logged: string[] = [];
     const { address } = await startEchoServer(encryption(await issueCertificate(authority, "a"), logged));
     const member = networkWith(encryption(await issueCertificate(authority, "b")));
@@ -80,19 +80,19 @@ suite("encrypted connections between members", { timeout: 120_000 }, () => {
       "rejected connection on peer endpoint because the TLS handshake failed: the remote side does not use TLS (127.0.0.1)",
     ]);
 
-    // It trusts the member, which does not trust it.
+    // This peer trusts the member's CA, but its own certificate is from a CA that the member does not trust.
     const { certFile, keyFile } = await issueCertificate(otherAuthority, "d");
     const impostor = networkWith(encryption({ certFile, keyFile, trustedCaFile: authority.cacert }));
     assert.equal(await impostor.connect(address, CONNECT_TIMEOUT_MS).then(sendHello, () => null), null);
   });
 
-  test("a member is believed only at an address that its certificate is for", async () => {
+  test("a connection fails if the member's certificate does not cover its address", async () => {
     const { address } = await startEchoServer(encryption(await issueCertificate(authority, "e", "IP:127.0.0.2")));
     const member = networkWith(encryption(await issueCertificate(authority, "f")));
     await assert.rejects(member.connect(address, CONNECT_TIMEOUT_MS), /127\.0\.0\.1 is not in the cert's list/);
   });
 
-  test("new certificates are used without a restart, and only when they are whole", async () => {
+  test("new certificates are loaded without a restart, but only once the certificate and key match", async () => {
     const folder = await mkdtemp(join(tmpdir(), "quorate-renewed-"));
     cleanups.push(() => rm(folder, { recursive: true }));
     const [former, renewed] = [await issueCertificate(authority, "g"), await issueCertificate(otherAuthority, "h")];
@@ -123,12 +123,12 @@ suite("encrypted connections between members", { timeout: 120_000 }, () => {
     await assert.rejects(old.connect(address, CONNECT_TIMEOUT_MS));
   });
 
-  test("who never begins to encrypt keeps no connection", async () => {
+  test("a connection that never starts the TLS handshake is closed", async () => {
     const { address } = await startEchoServer(encryption(await issueCertificate(authority, "l"), [], 100));
     assert.equal(await new Promise((resolve) => connect(address).resume().once("close", resolve)), false);
   });
 
-  test("closing ends connections that are still being encrypted", async () => {
+  test("closing the listener closes connections that are still in the TLS handshake", async () => {
     const listener = await startEchoServer(encryption(await issueCertificate(authority, "i")));
     const silent = connect(listener.address.port, listener.address.host);
     const closed = new Promise((resolve) => silent.once("close", resolve));
@@ -138,7 +138,7 @@ suite("encrypted connections between members", { timeout: 120_000 }, () => {
     await closed;
   });
 
-  test("files that cannot be used are named", async () => {
+  test("unusable certificate files are rejected with an error that explains the problem", async () => {
     const [one, two] = [await issueCertificate(authority, "j"), await issueCertificate(authority, "k")];
     const assertRejected = (paths: Partial<CertificateFiles>, message: RegExp): void => {
       assert.throws(() => encryption({ ...one, ...paths }), { code: "CONFIG", message });

@@ -11,7 +11,7 @@ import { nodeNetwork } from "../../src/shared/node/network.ts";
 interface TestMember {
   readonly transport: PeerTransport;
   readonly received: Uint8Array[];
-  /** Resolves at the next event for which `is` holds. */
+  /** Resolves once `condition` is true. It is checked immediately and after each transport event. */
   until(condition: () => boolean): Promise<void>;
 }
 
@@ -58,7 +58,7 @@ async function startMember(memberId: MemberId): Promise<TestMember> {
 }
 
 suite("transport over loopback", { timeout: 20_000 }, () => {
-  test("thousands of frames of all sizes arrive in order, each way, and a lost link comes back", async () => {
+  test("thousands of frames of varying sizes arrive in order in both directions, and a lost link reconnects", async () => {
     const a = await startMember(1n);
     const b = await startMember(2n);
     // The clock's timers do not keep a process alive.
@@ -86,7 +86,7 @@ suite("transport over loopback", { timeout: 20_000 }, () => {
       });
     }
 
-    // The peer goes and returns at the same address.
+    // Restart the peer at the same address.
     const [address] = b.transport.addresses;
     assert.ok(address);
     await b.transport.close();

@@ -1,4 +1,4 @@
-/** A task that is cancelled ends at once, wherever it is, and no other ends of it. */
+/** Tests that a cancelled task ends immediately in any state, and that cancellation does not spread to other tasks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
@@ -8,11 +8,11 @@ import { addClient } from "./program.ts";
 
 const HOUR_MS = 3_600_000;
 
-/** Stands still until it is told to end. */
+/** A handler that blocks until its signal is aborted. */
 const blockUntilAborted = (_: null, { signal }: TaskContext): Promise<never> =>
   new Promise((_done, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
 
-test("one that is delayed, or waits for its next attempt, ends at once and leaves only its record and history", async () => {
+test("cancelling a task that is delayed or waiting for a retry ends it immediately and leaves only its record and history", async () => {
   const world = new MemoryWorld();
   const { q, store } = addClient(world);
   const fail = (): never => {
@@ -38,7 +38,7 @@ test("one that is delayed, or waits for its next attempt, ends at once and leave
   assert.deepEqual([...new Set(remainingKinds)].toSorted(), ["n", "o", "t", "w"]);
 });
 
-test("one that is cancelled while its next attempt is prepared does not begin it", async () => {
+test("a task that is cancelled while its next attempt is being prepared does not start that attempt", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   const attempts: number[] = [];
@@ -51,7 +51,7 @@ test("one that is cancelled while its next attempt is prepared does not begin it
   const task = await world.runUntil(two.q.tasks.type<null, null>("job").submit(null));
   const range = one.store.range.bind(one.store);
   one.store.range = async (request, options) => {
-    // The last checkpoint comes later than the cancellation.
+    // Delay the read of the last checkpoint until after the cancellation.
     if (request.key.includes("//h/")) {
       await task.cancel();
       await one.sleep(100);
@@ -63,7 +63,7 @@ test("one that is cancelled while its next attempt is prepared does not begin it
   await world.runUntil(worker.drain());
 });
 
-test("one that is cancelled just before its worker puts it off does not wait until it is due", async () => {
+test("a task that is cancelled just before its worker schedules a retry ends without waiting for the retry delay", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   const fail = (): never => {
@@ -81,7 +81,7 @@ test("one that is cancelled just before its worker puts it off does not wait unt
   await world.runUntil(worker.drain());
 });
 
-test("one that waits for a task which was cancelled has failed, and was not cancelled", async () => {
+test("a task whose handler awaits a cancelled task ends as failed, not as cancelled", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const part = q.tasks.type<null, null>("part");

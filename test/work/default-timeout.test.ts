@@ -1,4 +1,4 @@
-/** `defaultTimeoutMs` on counters, schedules and sagas, on the simulated clock. */
+/** Tests `defaultTimeoutMs` for counters, schedules and sagas, on the simulated clock. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";

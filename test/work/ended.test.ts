@@ -1,4 +1,4 @@
-/** What works by itself and cannot go on does not do so silently. */
+/** Tests that a background worker does not fail silently when it cannot continue. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
@@ -17,7 +17,7 @@ await q.queue("mail").send("hello");
 q.queue("mail", { lanes: 2 }).process(async () => undefined);
 `;
 
-test("a program that does not ask why its handlers get nothing ends with the reason", () => {
+test("a process that does not handle a worker's fatal error exits with that error", () => {
   const cwd = new URL("../..", import.meta.url);
   const { status, stderr } = spawnSync(process.execPath, ["--input-type=module", "--eval", PROGRAM], {
     cwd,

@@ -12,7 +12,7 @@ import { addClient, type TestClient } from "./program.ts";
 interface Received {
   readonly value: string;
   readonly attempt: number;
-  /** The claim was made in the revision that stored the message. */
+  /** True if the message was claimed in the same revision that stored it. */
   readonly isDirect: boolean;
 }
 
@@ -164,7 +164,7 @@ test("a handoff that races with drain() is released without using an attempt", a
   }
 });
 
-test("a sender that may not hand off sends in the ordinary way", async (t) => {
+test("a sender that is not permitted to hand off falls back to a normal send", async (t) => {
   const flow = new Flow();
   flow.worker();
   const { store } = flow.sender;

@@ -1,10 +1,10 @@
-/** A program in a world in memory, with a `Quorate` of its own. */
+/** Creates simulated client processes in a `MemoryWorld`, each with its own `Quorate`. */
 import { Quorate } from "../../src/client/api/quorate.ts";
 import type { MemoryClient, MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 
 export interface TestClient extends MemoryClient {
   readonly q: Quorate;
-  /** By the program's own clock. */
+  /** Sleeps on this client's simulated clock. */
   readonly sleep: (ms: number) => Promise<void>;
 }
 

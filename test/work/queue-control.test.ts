@@ -102,7 +102,7 @@ test("queues, topics and groups are listed by name", async () => {
   assert.deepEqual(listed, [names, names, names]);
 });
 
-test("a handle per request respects maxLength, however many other names are used", async () => {
+test("maxLength is enforced when each request creates a new queue handle, however many other queues are in use", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const sends = numbers(30).flatMap((n) => {
@@ -180,7 +180,7 @@ test("publishAll keeps the order of large and small messages in a partition", as
   }
 });
 
-test("messages with keys survive a neighbour that kills their consumers", async () => {
+test("keyed messages survive a poison message that crashes their consumers", async () => {
   for (let seed = 1; seed <= 6; seed++) {
     const world = new MemoryWorld(seed);
     const queue = addClient(world).q.queue("mail");

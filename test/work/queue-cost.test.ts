@@ -1,4 +1,4 @@
-/** What it costs to drain a backlog, in requests and operations, on the simulated clock. */
+/** Measures the requests and operations needed to drain a backlog, on the simulated clock. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { storeErrors } from "../../src/client/connection/errors.ts";
@@ -38,7 +38,7 @@ for (const [workers, keysPerMessage] of [
     };
     const processors = Array.from({ length: workers }, () => {
       const { q, store } = addClient(world);
-      // A saturated cluster: each worker adds to the response time.
+      // Simulate a saturated cluster, in which each worker adds to the response time.
       store.faults.latencyMs = () => workers * (1 + store.random.uint32() / 2 ** 31);
       const txn = store.txn.bind(store);
       store.txn = async (request, options) => {
@@ -60,7 +60,7 @@ for (const [workers, keysPerMessage] of [
   });
 }
 
-test("urgent messages in one partition all precede a backlog in the others", async () => {
+test("high-priority messages in one partition are all delivered before a backlog in the other partitions", async () => {
   const world = new MemoryWorld();
   const queue = addClient(world).q.queue("mail");
   await world.runUntil(queue.sendAll(Array<string>(400).fill("normal")));
@@ -73,7 +73,7 @@ test("urgent messages in one partition all precede a backlog in the others", asy
   assert.equal(received.indexOf("normal"), 400);
 });
 
-test("messages are claimed singly if the store refuses large transactions", async () => {
+test("messages are claimed one at a time if the store refuses large transactions", async () => {
   const world = new MemoryWorld();
   const { q, store } = addClient(world);
   const queue = q.queue("mail", { lanes: 1 });

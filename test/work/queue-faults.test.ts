@@ -1,4 +1,4 @@
-/** What outages, lost answers and others' keys do to a queue: nothing that lasts longer than they do. */
+/** Tests that a queue recovers from outages, lost responses and malformed keys. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
@@ -7,10 +7,10 @@ import type { Queue } from "../../src/client/work/queue/queue.ts";
 import { addClient } from "./program.ts";
 
 const SESSION_MS = 120_000;
-/** Longer than a call waits, shorter than the session lives. */
+/** Longer than a request's timeout, but shorter than the session's TTL. */
 const OUTAGE_MS = 7_000;
 
-test("an outage that the session outlives leaves no message or line behind", async () => {
+test("all messages, including grouped ones, are delivered after an outage that is shorter than the session TTL", async () => {
   for (let beginsAt = 0; beginsAt < 24; beginsAt++) {
     const world = new MemoryWorld(beginsAt + 1);
     const { store } = world.client();
@@ -29,14 +29,14 @@ test("an outage that the session outlives leaves no message or line behind", asy
     });
     await world.advance(beginsAt / 2);
     store.faults.refuse(OUTAGE_MS);
-    // Much sooner than the session would end.
+    // Wait much less than the session TTL, so that recovery cannot rely on the session expiring.
     await world.advance(OUTAGE_MS + 25_000);
     assert.equal(seen.size, 11, `outage after ${beginsAt / 2} ms: only ${[...seen].join()}`);
     await world.runUntil(worker.drain());
   }
 });
 
-test("answers that are lost while messages are claimed leave none behind", async () => {
+test("every message is delivered once if responses are lost during claims", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 200 }] as const) {
     for (let skipped = 0; skipped < 8; skipped++) {
       const world = new MemoryWorld(skipped + 1);
@@ -58,7 +58,7 @@ test("answers that are lost while messages are claimed leave none behind", async
   }
 });
 
-test("a message that kills its consumers takes none of those with it that they held beside it", async () => {
+test("a poison message that crashes its consumers is dead-lettered, and the other messages that they held are processed", async () => {
   const world = new MemoryWorld();
   await world.runUntil(addClient(world).q.queue("mail").sendAll(["one", "poison", "two", "three"]));
   const done = new Set<string>();
@@ -79,7 +79,7 @@ test("a message that kills its consumers takes none of those with it that they h
   assert.equal(letter?.value, "poison");
 });
 
-test("what somebody else put among the messages becomes a dead letter, and others go on", async () => {
+test("malformed messages written by another client become dead letters, and valid messages are still delivered", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   const queue = q.queue("mail");
@@ -103,7 +103,7 @@ test("what somebody else put among the messages becomes a dead letter, and other
   await world.runUntil(worker.drain());
 });
 
-test("a large message whose chunks are gone becomes a dead letter", async () => {
+test("a large message whose chunks were deleted becomes a dead letter", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   const queue = q.queue("mail");
@@ -117,7 +117,7 @@ test("a large message whose chunks are gone becomes a dead letter", async () => 
   await world.runUntil(worker.drain());
 });
 
-test("a line whose last place is by a clock that is far ahead takes what was delayed or replayed at once", async () => {
+test("delayed and replayed messages join their group promptly even if its last message came from a clock that is far ahead", async () => {
   const world = new MemoryWorld();
   const [skewedClient, normalClient] = [world.client(), world.client()];
   skewedClient.rate.wallShiftMs = 60_000;
@@ -145,7 +145,7 @@ test("a line whose last place is by a clock that is far ahead takes what was del
   await world.runUntil(consumer.close());
 });
 
-test("a send, a publish or a submit that is given up ends in time, whatever the store does", async () => {
+test("send, publish and submit honour their timeout or abort signal during an outage", async () => {
   const world = new MemoryWorld();
   const { q, store } = addClient(world);
   const [queue, topic, type] = [q.queue("mail"), q.topic("news", { partitions: 1 }), q.tasks.type<null, null>("job")];
@@ -162,7 +162,7 @@ test("a send, a publish or a submit that is given up ends in time, whatever the 
   const controller = new AbortController();
   const second = sends({ signal: controller.signal });
   store.clock.after(1_000, () => controller.abort());
-  // Those that wait for their turn are not written at all.
+  // The second set of calls is still queued behind the first when it is aborted, so it is never written.
   assert.deepEqual(await codes(second), ["ABORTED", "ABORTED", "ABORTED"]);
   assert.deepEqual(await codes(first), ["OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN"]);
   assert.ok(store.clock.now() < 5_000);
@@ -170,7 +170,7 @@ test("a send, a publish or a submit that is given up ends in time, whatever the 
   assert.equal((await world.runUntil(queue.length())).ready, 2);
 });
 
-test("a large message that is given up leaves nothing behind, though its sender lives on", async () => {
+test("an aborted send of a large message leaves no chunks, even while the sender stays connected", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const [queue, topic] = [q.queue("mail"), q.topic("news")];

@@ -1,4 +1,4 @@
-/** What can be said of a message or a consumer, and what it means for others. */
+/** Tests the options of messages and consumers, and their effect on other messages and consumers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -22,7 +22,7 @@ async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   return list;
 }
 
-test("pauses between attempts grow, differ, and have a most", () => {
+test("retry delays grow exponentially, have jitter, and are capped at maxMs", () => {
   fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 1, max: 40 }), (seed, attempt) => {
       const random = new VirtualRandom(new SeededRandom(seed));
@@ -36,7 +36,7 @@ test("pauses between attempts grow, differ, and have a most", () => {
   assert.equal(retryDelayMs({ baseMs: 0 }, 5_000, new VirtualRandom(new SeededRandom(1))), 0);
 });
 
-test("a delayed message of a key takes its place when it is due", async () => {
+test("a delayed message with a key joins its message group only when it is due", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail");
   await world.runUntil(queue.send("later", { key: "k", delayMs: 1_000 }));
@@ -50,7 +50,7 @@ test("a delayed message of a key takes its place when it is due", async () => {
   await world.runUntil(worker.drain());
 });
 
-test("a dead letter of a line lets the others pass, and comes back to its end", async () => {
+test("a dead letter does not block its message group, and is replayed at the end of the group", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail", { attempts: 2 });
   let isBroken = true;
@@ -76,7 +76,7 @@ test("a dead letter of a line lets the others pass, and comes back to its end", 
   await world.runUntil(worker.drain());
 });
 
-test("each attempt in a line has a fence of its own, and what an old one guards is refused", async () => {
+test("each attempt in a message group has a higher fencing token, and writes guarded by an earlier attempt are refused", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail");
   await world.runUntil(queue.send("slow", { key: "k" }));
@@ -101,7 +101,7 @@ test("each attempt in a line has a fence of its own, and what an old one guards 
   await world.runUntil(consumer.close());
 });
 
-test("headers, ids and keys come with the message", async () => {
+test("a delivery carries the message's headers, IDs and key", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail");
   const sent = await world.runUntil(queue.send("a", { key: "k/ä", id: "i d", headers: { trace: "ü" } }));
@@ -112,7 +112,7 @@ test("headers, ids and keys come with the message", async () => {
   );
 });
 
-test("a program that takes a queue to have other lanes is told, whether it sends or receives", async () => {
+test("a client with a different partition count gets MISMATCH when it sends or receives", async () => {
   const { world, q } = setUp();
   const other = addClient(world).q;
   await world.runUntil(q.queue("mail").sendAll(["a", "b", "c"]));
@@ -124,7 +124,7 @@ test("a program that takes a queue to have other lanes is told, whether it sends
   assert.equal((await world.runUntil(other.queue("mail").consumer().receive({ max: 3 }))).length, 3);
 });
 
-test("what the codec cannot write is refused as all else: the promise rejects", async () => {
+test("a value that the codec cannot encode rejects the promise instead of throwing synchronously", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail", { codec: json<unknown>() });
   await assert.rejects(queue.send(1n), { code: "INVALID_ARGUMENT", message: /BigInt/ });
@@ -132,7 +132,7 @@ test("what the codec cannot write is refused as all else: the promise rejects", 
   assert.equal((await world.runUntil(queue.length())).ready, 0);
 });
 
-test("no more than `prefetch` is held, and batches are no larger than asked for", async () => {
+test("a consumer holds at most `prefetch` messages, and a batch has at most `max` messages", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail");
   await world.runUntil(queue.sendAll(Array.from({ length: 50 }, (_, n) => `${n}`)));
@@ -149,7 +149,7 @@ test("no more than `prefetch` is held, and batches are no larger than asked for"
   await world.runUntil(consumer.close());
 });
 
-test("a quick worker holds more ahead, and gives it back when one handler is slow", async () => {
+test("a fast worker prefetches more messages, and releases them when a handler is slow", async () => {
   const { world, q } = setUp();
   const other = new Quorate(world.client().store);
   const queue = q.queue("mail");
@@ -173,7 +173,7 @@ test("a quick worker holds more ahead, and gives it back when one handler is slo
   await world.runUntil(Promise.all([slow.drain(), quick.drain()]));
 });
 
-test("a bounded queue is not overfilled by one program, however many it sends at once", async () => {
+test("concurrent sends from one client do not exceed maxLength", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail", { maxLength: 40 });
   const results = await world.runUntil(
@@ -185,7 +185,7 @@ test("a bounded queue is not overfilled by one program, however many it sends at
   assert.equal(ready + delayed, 40);
 });
 
-test("back-pressure: a fast sender goes on as fast as a slow consumer, and nothing is refused", async () => {
+test("backpressure slows a fast sender to the rate of a slow consumer without rejecting any message", async () => {
   const { world, q } = setUp();
   const other = new Quorate(world.client().store);
   const options = { maxLength: 20 };
@@ -211,7 +211,7 @@ test("back-pressure: a fast sender goes on as fast as a slow consumer, and nothi
   await world.runUntil(worker.drain());
 });
 
-test("payloads of up to 14 MiB survive retries, delays and the dead letters", async () => {
+test("payloads of up to 14 MiB survive retries, delays and dead-letter replay", async () => {
   const { world, q } = setUp();
   const queue = q.queue("files", { codec: bytes, attempts: 2 });
   for (const size of [64 * 1_024, 64 * 1_024 + 1, 256 * 1_024, 14 * 1_024 * 1_024]) {
@@ -235,7 +235,7 @@ test("payloads of up to 14 MiB survive retries, delays and the dead letters", as
   await assert.rejects(queue.send(new Uint8Array(14 * 1_024 * 1_024 + 1)), { code: "INVALID_ARGUMENT" });
 });
 
-test("what waits behind a slow handler goes to others when its time is over, and is not counted", async () => {
+test("messages prefetched behind a slow handler go to other consumers after the visibility timeout, without using an attempt", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   const queue = one.q.queue("mail", { attempts: 1 });
@@ -259,7 +259,7 @@ test("what waits behind a slow handler goes to others when its time is over, and
   await world.runUntil(Promise.all([worker.drain(), others.drain()]));
 });
 
-test("who holds one message at a time gets those without a key, too, however many lines there are", async () => {
+test("many message groups do not starve messages without a key when prefetch is 1", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail");
   await world.runUntil(Promise.all(Array.from({ length: 200 }, (_, at) => queue.send("in a line", { key: `${at}` }))));
@@ -279,7 +279,7 @@ test("who holds one message at a time gets those without a key, too, however man
   await world.runUntil(consumer.close());
 });
 
-test("keys that wait for their next attempt hold up no others, and no more than `prefetch` is held when they go on", async () => {
+test("message groups that are waiting for a retry do not block other messages, and respect `prefetch` when they resume", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail");
   for (const key of ["a", "b", "c", "d"]) await world.runUntil(queue.send(`${key} 1`, { key }));
@@ -314,7 +314,7 @@ test("keys that wait for their next attempt hold up no others, and no more than 
   await world.runUntil(consumer.close());
 });
 
-test("a send that waits for room survives an outage that its session does not", async () => {
+test("a send that is waiting for capacity survives an outage that expires its session", async () => {
   const world = new MemoryWorld();
   const [sender, receiver] = [addClient(world), addClient(world)];
   const queue = sender.q.queue("mail", { maxLength: 1 });
@@ -334,7 +334,7 @@ test("a send that waits for room survives an outage that its session does not", 
   await world.runUntil(consumer.close());
 });
 
-test("of more lines than a look finds, none waits until others are empty", async () => {
+test("no message group is starved when there are more groups than one scan returns", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail", { lanes: 1 });
   const keys = Array.from({ length: 80 }, (_, at) => `customer ${String(at).padStart(2, "0")}`);
@@ -349,7 +349,7 @@ test("of more lines than a look finds, none waits until others are empty", async
   assert.ok(late.size >= 3, `only ${late.size} of the last 20 groups were served`);
 });
 
-test("what is not settled when a consumer's scope ends comes again at once, also from a line", async () => {
+test("unsettled messages, including grouped ones, are redelivered promptly when their consumer is disposed", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail");
   await world.runUntil(queue.sendAll(["a", "b"]));

@@ -19,7 +19,7 @@ async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   return list;
 }
 
-test("what is sent is received once, and gone when it is acknowledged", async () => {
+test("each message is received once, and is removed when it is acknowledged", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   const sent = Array.from({ length: 100 }, (_, at) => `message ${at}`);
@@ -38,7 +38,7 @@ test("what is sent is received once, and gone when it is acknowledged", async ()
   await world.runUntil(consumer.close());
 });
 
-test("revisions and round trips are few for a message", async () => {
+test("sending and processing are batched into far fewer revisions than messages", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const queue = q.queue("mail");
@@ -59,7 +59,7 @@ test("revisions and round trips are few for a message", async () => {
   assert.ok(used < 481 / 4, `processing 481 messages took ${used} revisions`);
 });
 
-test("consumers of one program write together", async () => {
+test("consumers of one client batch their writes together", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const queue = q.queue("mail");
@@ -77,7 +77,7 @@ test("consumers of one program write together", async () => {
   assert.ok(used < 480 / 6, `processing 480 messages took ${used} revisions`);
 });
 
-test("one that comes to an idle consumer is claimed without a look for it", async () => {
+test("an idle consumer claims a new message without scanning for it", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   const queue = one.q.queue("mail");
@@ -98,16 +98,16 @@ test("one that comes to an idle consumer is claimed without a look for it", asyn
   };
   await world.runUntil(queue.send("second"));
   assert.equal((await world.runUntil(receiving))[0]?.value, "second");
-  // A look reads ranges, a claim is a step.
+  // A scan would start with a range operation, whereas a claim is a nested transaction.
   assert.equal(operations[0], "txn");
   await world.runUntil(consumer.close());
 });
 
-test("several consumers share the work, and none gets another's message", async () => {
+test("several consumers share the work, and each message is delivered once", async () => {
   const world = new MemoryWorld(3);
   const seen = new Map<string, number>();
   const shares: number[] = [];
-  // So many that each of four consumers has some of its own, whatever the chance.
+  // Enough partitions that each of the four consumers gets some, whatever the random assignment.
   const lanes = 32;
   const clients = [1, 2, 3, 4].map(() => addClient(world));
   const workers = clients.map(({ q }, at) => {
@@ -134,7 +134,7 @@ test("several consumers share the work, and none gets another's message", async 
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
-test("a dead consumer's message comes again, and what it does then is fenced", async () => {
+test("a paused consumer's message is redelivered with a higher fencing token, and its late ack is rejected", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   await world.runUntil(one.q.queue("mail").send("hello"));
@@ -150,7 +150,7 @@ test("a dead consumer's message comes again, and what it does then is fenced", a
   await world.runUntil(redelivered?.ack() ?? Promise.resolve());
 });
 
-test("a message that is held too long is taken away", async () => {
+test("a message is redelivered after its visibility timeout, unless the timeout is extended", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const queue = q.queue("mail");
@@ -166,7 +166,7 @@ test("a message that is held too long is taken away", async () => {
   await world.runUntil(second?.ack() ?? Promise.resolve());
 });
 
-test("an acknowledgement whose answer is lost is made once, with what is beside it", async () => {
+test("an acknowledgement removes the message even if its request or response is lost", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 300 }] as const) {
     const world = new MemoryWorld();
     const { q, store } = addClient(world);
@@ -179,7 +179,7 @@ test("an acknowledgement whose answer is lost is made once, with what is beside 
   }
 });
 
-test("a send whose answer is lost is there once", async () => {
+test("a send stores the message exactly once even if its request or response is lost", async () => {
   for (const outcome of ["applied", "lost", { lateMs: 300 }] as const) {
     const world = new MemoryWorld();
     const { q, store } = addClient(world);
@@ -195,7 +195,7 @@ test("a send whose answer is lost is there once", async () => {
   }
 });
 
-test("messages of one key come one at a time and in order, with others beside", async () => {
+test("messages with the same key are delivered one at a time and in order, across several keys and consumers", async () => {
   const world = new MemoryWorld(5);
   const clients = [1, 2, 3].map(() => addClient(world));
   const got = new Map<string, number[]>();
@@ -237,7 +237,7 @@ test("messages of one key come one at a time and in order, with others beside", 
   assert.equal(remainingKeys, 0);
 });
 
-test("priority, delay and ids", async () => {
+test("messages are delivered by priority, delayed by delayMs, and deduplicated by ID", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const queue = q.queue("mail");
@@ -262,7 +262,7 @@ test("priority, delay and ids", async () => {
   assert.ok(world.timeline.now - began > 2_000 && world.timeline.now - began < 3_500);
 });
 
-test("what fails too often is a dead letter, and can be replayed", async () => {
+test("a message that exhausts its attempts becomes a dead letter, and can be replayed", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const queue = q.queue("mail", { attempts: 3 });
@@ -286,7 +286,7 @@ test("what fails too often is a dead letter, and can be replayed", async () => {
   await world.runUntil(worker.drain());
 });
 
-test("a message that kills its consumers is a dead letter in the end", async () => {
+test("a message that crashes its consumers eventually becomes a dead letter", async () => {
   const world = new MemoryWorld();
   await world.runUntil(addClient(world).q.queue("mail").send("poison"));
   for (let at = 0; at < 5; at++) {
@@ -302,7 +302,7 @@ test("a message that kills its consumers is a dead letter in the end", async () 
   assert.match(letter?.reason ?? "", /delivered 5 times/);
 });
 
-test("a bounded queue refuses, or lets the sender wait", async () => {
+test("a full queue rejects a send, or makes it wait for capacity if it has a timeout", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const queue = q.queue("mail", { maxLength: 10 });
@@ -315,7 +315,7 @@ test("a bounded queue refuses, or lets the sender wait", async () => {
   await world.runUntil(waiting);
 });
 
-test("a value that cannot be written is refused alone", async () => {
+test("sendAll() rejects a value that cannot be encoded, but still sends the other values", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const queue = q.queue("mail");
@@ -324,7 +324,7 @@ test("a value that cannot be written is refused alone", async () => {
   assert.equal((await world.runUntil(queue.length())).ready, 2);
 });
 
-test("large payloads go in chunks, and leave nothing behind", async () => {
+test("large payloads are stored in chunks, which are deleted on acknowledgement", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const queue = q.queue("files", { codec: bytes });
@@ -338,7 +338,7 @@ test("large payloads go in chunks, and leave nothing behind", async () => {
   await assert.rejects(queue.send(new Uint8Array(20_000_000)), { code: "INVALID_ARGUMENT" });
 });
 
-test("a consumer that is closed gives back what nobody has used", async () => {
+test("closing a consumer releases its prefetched messages without using an attempt", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   await world.runUntil(one.q.queue("mail").sendAll(["a", "b", "c"]));
@@ -354,11 +354,11 @@ test("a consumer that is closed gives back what nobody has used", async () => {
   await world.runUntil(used?.ack() ?? Promise.resolve());
 });
 
-test("a line goes to others when its consumer is closed, whatever is under way", async () => {
+test("a message group passes to another consumer in order, at whatever point its consumer is closed", async () => {
   for (let at = 0; at < 40; at++) {
     const world = new MemoryWorld(at + 1);
     const [one, two] = [addClient(world), addClient(world)];
-    // Large ones are read after they are begun.
+    // The payload of a large message is read after its attempt has started.
     const padding = "x".repeat(70_000);
     for (const name of ["a", "b", "c"])
       await world.runUntil(one.q.queue("mail").send(`${name}${padding}`, { key: "k" }));

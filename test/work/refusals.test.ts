@@ -5,10 +5,10 @@ import { putOp } from "../../src/client/kv/requests.ts";
 import { AlarmType } from "../../src/server/state-machine/alarms.ts";
 import { addClient } from "./program.ts";
 
-/** What a store refuses in any transaction: a key that is put twice. */
+/** Operations that a store rejects in any transaction, because they put the same key twice. */
 const DUPLICATE_PUTS = [putOp("twice", "1"), putOp("twice", "2")];
 
-test("a task whose effects the store refuses fails, with the reason, and those that end with it are done", async () => {
+test("a task whose effects are rejected fails with the reason, and tasks that finish at the same time succeed", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const type = q.tasks.define("job", (effects: readonly string[], context) => {
@@ -18,7 +18,7 @@ test("a task whose effects the store refuses fails, with the reason, and those t
   const worker = type.start({ capacity: 12 });
   const tasks = await world.runUntil(Promise.all(Array.from({ length: 11 }, (_, at) => type.submit([`good/${at}`]))));
   const twice = await world.runUntil(type.submit(["a", "a"]));
-  // It would write its own record.
+  // This task's effect would overwrite the task's own record.
   const own = await world.runUntil(type.submit(["task/job//t/own"], { id: "own" }));
   await assert.rejects(world.runUntil(twice.result()), { code: "TASK_FAILED", message: /two effects on "a"/ });
   await assert.rejects(world.runUntil(own.result()), { code: "TASK_FAILED", message: /duplicate key/ });
@@ -28,7 +28,7 @@ test("a task whose effects the store refuses fails, with the reason, and those t
   await world.runUntil(worker.drain());
 });
 
-test("an acknowledgement that the store refuses changes nothing: the message is held, and something else is said of it", async () => {
+test("if the store rejects an acknowledgement, the message stays held and can still be settled", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const queue = q.queue("mail");
@@ -41,7 +41,7 @@ test("an acknowledgement that the store refuses changes nothing: the message is 
     await assert.rejects(world.runUntil(message.ack(DUPLICATE_PUTS)), { code: "DUPLICATE_KEY" });
     assert.equal(message.held, true);
   }
-  // A line stands still until its first message is gone.
+  // A message group is blocked until its first message is settled.
   await assert.rejects(world.runUntil(consumer.receive({ timeoutMs: 2_000 })), { code: "TIMEOUT" });
   for (const [message] of held) await world.runUntil(message?.reject("not to be written") ?? Promise.resolve());
   const [next] = await world.runUntil(consumer.receive());
@@ -52,7 +52,7 @@ test("an acknowledgement that the store refuses changes nothing: the message is 
   await world.runUntil(consumer.close());
 });
 
-test("a message of a topic whose acknowledgement the store refuses is held, too", async () => {
+test("if the store rejects the acknowledgement of a topic message, the message stays held", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const topic = q.topic("news");
@@ -68,7 +68,7 @@ test("a message of a topic whose acknowledgement the store refuses is held, too"
   await world.runUntil(consumer.close());
 });
 
-test("what ends while the store has no room is written when there is some again", async () => {
+test("acknowledgements made during a NOSPACE alarm are written after the alarm is cleared", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   const alarm = (action: "activate" | "deactivate"): void =>
@@ -91,7 +91,7 @@ test("what ends while the store has no room is written when there is some again"
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
-test("tasks that wait for others, or for the limits of their key, begin when the store has room again", async () => {
+test("tasks blocked by dependencies or per-key limits start after a NOSPACE alarm is cleared", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const type = q.tasks.define("job", (n: number) => n, { perKey: { concurrency: 1 } });
@@ -101,7 +101,7 @@ test("tasks that wait for others, or for the limits of their key, begin when the
   );
   const alarm = { type: "alarm", memberId: 1n, alarm: AlarmType.noSpace } as const;
   const worker = type.start();
-  // Before it is known that they wait.
+  // Raise the alarm before the worker has seen the blocked tasks.
   world.server.execute({ ...alarm, action: "activate" });
   await world.advance(20_000);
   world.server.execute({ ...alarm, action: "deactivate" });
@@ -112,14 +112,14 @@ test("tasks that wait for others, or for the limits of their key, begin when the
   await world.runUntil(worker.drain());
 });
 
-test("a lease that is gone before its time ends what needs it with another, and no session", async () => {
+test("a retention lease that expires early is replaced, and the session survives", async () => {
   const world = new MemoryWorld();
   const { q, store } = addClient(world);
   const leases: bigint[] = [];
   const grant = store.grantLease.bind(store);
   store.grantLease = async (ttl, ...rest) => {
     const granted = await grant(ttl, ...rest);
-    // Sessions are shorter than results and ids are kept.
+    // Collect only the leases that retain results and deduplication IDs. Session leases have shorter TTLs.
     if (ttl > 1_000) leases.push(granted.id);
     return granted;
   };
@@ -140,7 +140,7 @@ test("a lease that is gone before its time ends what needs it with another, and 
   await world.runUntil(worker.drain());
 });
 
-test("a handler that throws what has no words fails alone: its worker goes on", async () => {
+test("a handler that throws a value with no string form fails only that message or task, and the worker continues", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const throwUnprintable = (value: string): string => {
@@ -165,7 +165,7 @@ test("a handler that throws what has no words fails alone: its worker goes on", 
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
-/** No object has fewer words: whatever it is asked, it throws. */
+/** Returns a revoked proxy, which throws on any property access or conversion. */
 function revoked(): object {
   const { proxy, revoke } = Proxy.revocable({}, {});
   revoke();

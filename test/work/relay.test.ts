@@ -1,4 +1,4 @@
-/** `relay` with faults, on the simulated clock. */
+/** Tests `relay` under faults, on the simulated clock. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
@@ -56,7 +56,7 @@ test("bytes, headers, keys and priorities arrive unchanged, whatever the codecs"
   ]);
 });
 
-test("keys and priorities become headers on a target without them", async () => {
+test("keys and priorities become headers on a target that does not support them", async () => {
   const world = new MemoryWorld();
   const from = addClient(world).q.queue("from");
   await world.runUntil(Promise.all([from.send("a", { key: "k" }), from.send("b", { priority: 0 })]));
@@ -145,7 +145,7 @@ for (const kind of ["queue", "topic"] as const) {
     assert.deepEqual([...new Set(sent.map(({ value }) => value))], numbers(5));
   });
 
-  test(`${kind}: a refused message is a dead letter that can be replayed and relayed`, async () => {
+  test(`${kind}: a message that the target refuses becomes a dead letter that can be replayed and relayed`, async () => {
     const world = new MemoryWorld();
     const { fill, from } = open(world);
     await fill(["a", "large", "b"], { key: "k" });
@@ -197,7 +197,7 @@ test("delayed messages move at once with their remaining delay, and leave no chu
   assert.equal(await world.runUntil(q.kv.count("queue/from//b/")), 0);
 });
 
-test("a delay that the target lacks or refuses elapses in the source", async () => {
+test("a delayed message waits in the source if the target does not support or refuses the delay", async () => {
   for (const delays of [false, true]) {
     const world = new MemoryWorld();
     const from = addClient(world).q.queue("from");
@@ -223,7 +223,7 @@ test("each target of a topic gets every message, and a later run resumes", async
   }
 });
 
-test("wrong arguments are rejected", () => {
+test("invalid arguments are rejected", () => {
   const { q } = addClient(new MemoryWorld());
   const refused = (call: () => unknown, message: RegExp): void =>
     assert.throws(call, { code: "INVALID_ARGUMENT", message });

@@ -6,7 +6,7 @@ import { nextTime } from "../../src/client/work/schedules/calendar.ts";
 
 const YEAR_MS = 31_536_000_000;
 
-test("each time is fired once, whoever runs schedules, and whoever dies", async () => {
+test("each scheduled run fires once with several schedulers, even if one of them is killed", async () => {
   const world = new MemoryWorld();
   const clients = [1, 2, 3].map(() => world.client());
   const stop = new AbortController();
@@ -37,7 +37,7 @@ test("each time is fired once, whoever runs schedules, and whoever dies", async 
   await world.runUntil(worker.drain());
 });
 
-test("times that were missed are skipped, made up for once, or each", async () => {
+test("missed runs are skipped, fired once or all fired, according to the missed option", async () => {
   for (const [missed, min, max] of [
     ["skip", 0, 1],
     ["once", 1, 2],
@@ -57,12 +57,12 @@ test("times that were missed are skipped, made up for once, or each", async () =
   }
 });
 
-test("no more than a thousand missed times are made up for", async () => {
+test("at most 1,000 missed runs are fired", async () => {
   const world = new MemoryWorld();
   const client = world.client();
   const q = new Quorate(client.store);
   await world.runUntil(q.schedules.put("s", { everyMs: 1_000, task: "tick", missed: "all" }));
-  // As if nobody ran for a year; or as if this program's clock were a year ahead.
+  // Equivalent to no scheduler running for a year, or to this client's clock being a year ahead.
   client.rate.wallShiftMs = YEAR_MS;
   const stop = new AbortController();
   const run = q.schedules.run({ signal: stop.signal });
@@ -73,7 +73,7 @@ test("no more than a thousand missed times are made up for", async () => {
   assert.ok(waiting >= 1_000 && waiting <= 1_240, `${waiting}`);
 });
 
-test("a program whose clock is a year ahead fires early, but nothing twice, and schedules go on without it", async () => {
+test("a scheduler whose clock is a year ahead fires no run twice, and the schedule recovers after it is killed", async () => {
   const world = new MemoryWorld();
   const [good, bad] = [world.client(), world.client()];
   const [q, ahead] = [new Quorate(good.store), new Quorate(bad.store)];
@@ -97,7 +97,7 @@ test("a program whose clock is a year ahead fires early, but nothing twice, and 
   await world.runUntil(worker.drain());
 });
 
-test("a program that puts its schedules whenever it starts loses no time that was missed", async () => {
+test("putting a schedule again with the same timing, as on every startup, keeps its missed run", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   const hourly = { everyMs: 3_600_000, task: "tick" } as const;
@@ -108,14 +108,14 @@ test("a program that puts its schedules whenever it starts loses no time that wa
   const run = q.schedules.run({ signal: stop.signal });
   await world.advance(5_000);
   assert.equal((await world.runUntil(q.tasks.type("tick").length())).waiting, 1);
-  // Other times begin anew.
+  // Changing the timing recomputes the next run from the current time.
   const other = await world.runUntil(q.schedules.put("s", { everyMs: 60_000, task: "tick" }));
   assert.ok((other ?? 0) > q.store.clock.wallClock());
   stop.abort();
   await world.runUntil(run);
 });
 
-test("a schedule that one program cannot read, as in a new time zone, holds up no others", async () => {
+test("a schedule that the client cannot evaluate, such as one with an unknown time zone, does not block other schedules", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   await world.runUntil(q.schedules.put("often", { everyMs: 1_000, task: "tick" }));
@@ -130,7 +130,7 @@ test("a schedule that one program cannot read, as in a new time zone, holds up n
   await world.runUntil(run);
 });
 
-test("a schedule is triggered beside its times; one that somebody spoiled, or that the store refuses, does not hold up others", async () => {
+test("trigger() does not change the next run time; a corrupt or rejected schedule does not block other schedules", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   const tick = q.tasks.define("tick", (input: string, { id }) => `${input} ${id.split("-")[0]}`);
@@ -146,7 +146,7 @@ test("a schedule is triggered beside its times; one that somebody spoiled, or th
     });
   }
   await world.runUntil(q.kv.put("schedule//s/spoiled", "no json"));
-  // Longer than the ids of its tasks may be.
+  // This schedule's name makes its task IDs exceed the length limit.
   const refused = { everyMs: 1_000, task: "tick", next: 1_000 };
   await world.runUntil(q.kv.put(`schedule//s/${"n".repeat(512)}`, JSON.stringify(refused)));
   await world.runUntil(q.schedules.put("often", { everyMs: 1_000, task: "tick", input: "often" }));
@@ -163,7 +163,7 @@ test("a schedule is triggered beside its times; one that somebody spoiled, or th
   await world.runUntil(worker.drain());
 });
 
-test("a name is as long as the ids of its tasks allow, and a longer one is refused when it is put", async () => {
+test("a schedule name may have 480 characters, so that its task IDs fit, and put() rejects a longer one", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   const type = q.tasks.define("tick", () => "tock");
@@ -177,9 +177,9 @@ test("a name is as long as the ids of its tasks allow, and a longer one is refus
   await world.runUntil(worker.drain());
 });
 
-test("cron knows time zones, and what it cannot read it says", () => {
+test("nextTime honours time zones, and rejects invalid cron expressions and intervals", () => {
   const noon = Date.UTC(2026, 2, 28, 12);
-  // The night in which clocks go forward in Berlin: half past two does not exist.
+  // Daylight saving time starts in Berlin during this night, so 09:30 on the next day is 07:30 UTC.
   const next = nextTime({ cron: "30 9 * * *", timeZone: "Europe/Berlin" }, noon);
   assert.equal(next, Date.UTC(2026, 2, 29, 7, 30));
   assert.equal(nextTime({ everyMs: 1_000 }, 1_500), 2_000);

@@ -1,4 +1,7 @@
-/** What is too large, what is no JSON, how many wait, and clocks that are wrong: nothing hangs, and it is said. */
+/**
+ * Tests the limits of tasks: oversized or malformed data, many waiting callers, and wrong clocks. No call may hang, and
+ * failures must be reported.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
@@ -7,7 +10,7 @@ import { addClient } from "./program.ts";
 
 const YEAR_MS = 31_536_000_000;
 
-test("results are kept whole up to 1.3 MB; beyond that the task is done, and its result is null", async () => {
+test("results of up to 1.3 MB are stored in full; a task with a larger result completes with a null result", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   let runs = 0;
@@ -30,7 +33,7 @@ test("results are kept whole up to 1.3 MB; beyond that the task is done, and its
   await world.runUntil(worker.drain());
 });
 
-test("effects that cannot commit fail the task and not its worker", async () => {
+test("effects that exceed the limits fail the task, but do not stop the worker", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const type = q.tasks.define("odd", (mode: "effects" | "bytes", context) => {
@@ -49,7 +52,7 @@ test("effects that cannot commit fail the task and not its worker", async () => 
   await world.runUntil(worker.drain());
 });
 
-test("however many results a program waits for, it opens one watch for a type", async () => {
+test("a client opens one watch per task type, however many results it waits for", async () => {
   const world = new MemoryWorld();
   const [one, submitter] = [addClient(world), addClient(world)];
   let [open, maxOpen] = [0, 0];
@@ -71,7 +74,7 @@ test("however many results a program waits for, it opens one watch for a type", 
   );
   const waiting = Promise.all(tasks.map((task) => task.result()));
   await world.advance(20);
-  // Others come while it is in place; some know the end by then.
+  // More callers start waiting while the watch is open. Some of the tasks have already finished.
   const later = Promise.all(tasks.map((task) => task.result()));
   const results = await world.runUntil(Promise.all([waiting, later]));
   assert.deepEqual(results[0], results[1]);
@@ -93,7 +96,7 @@ test("however many results a program waits for, it opens one watch for a type", 
   await world.runUntil(worker.drain());
 });
 
-test("a clock that is years off ends no task too early, and no time of a running one", async () => {
+test("a wall clock that is off by a year does not trigger queue, run or heartbeat timeouts", async () => {
   for (const shift of [YEAR_MS, -YEAR_MS]) {
     const world = new MemoryWorld();
     const [one, submitter] = [addClient(world), addClient(world)];
@@ -121,7 +124,7 @@ test("a clock that is years off ends no task too early, and no time of a running
   }
 });
 
-test("a worker that cannot hear of cancellations any more ends, and says why", async () => {
+test("a worker that cannot watch for cancellations stops with the error", async () => {
   const world = new MemoryWorld();
   const { q, store } = addClient(world);
   const watch = store.watch.bind(store);
@@ -134,7 +137,7 @@ test("a worker that cannot hear of cancellations any more ends, and says why", a
   await assert.rejects(world.runUntil(worker.ended), { code: "PERMISSION_DENIED" });
 });
 
-test("options that could only fail after the work is done are refused before; a spoiled checkpoint fails its task", async () => {
+test("invalid retention, retry and delay options are rejected up front; a corrupt checkpoint fails its task", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const refused = { code: "INVALID_ARGUMENT" };
@@ -168,7 +171,7 @@ test("options that could only fail after the work is done are refused before; a 
   await world.runUntil(worker.drain());
 });
 
-test("what a handler tells without waiting, and after its end, hurts nobody; methods may be taken out of the context", async () => {
+test("unawaited or late progress and checkpoint calls are harmless, and context methods can be destructured", async () => {
   const world = new MemoryWorld();
   const { q, sleep } = addClient(world);
   const type = q.tasks.define("job", async (_: null, { progress, checkpoint, heartbeat, effect }) => {
@@ -191,7 +194,7 @@ test("what a handler tells without waiting, and after its end, hurts nobody; met
   await world.runUntil(worker.drain());
 });
 
-test("a task whose submit was refused before has all its time in the queue", async () => {
+test("a task that is resubmitted after QUEUE_FULL gets its full queue timeout", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const type = q.tasks.define("greet", () => "hello", { maxLength: 1 });

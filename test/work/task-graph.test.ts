@@ -1,10 +1,10 @@
-/** Tasks that come after others. */
+/** Tests tasks that depend on other tasks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { addClient } from "./program.ts";
 
-test("fan-out and join: a sum of what many tasks of another type came to, in their order", async () => {
+test("fan-out and join: a task receives the results of its dependencies of another type, in order", async () => {
   const world = new MemoryWorld();
   const [one, two, submitter] = [addClient(world), addClient(world), addClient(world)];
   const square = one.q.tasks.define("square", async (n: number) => {
@@ -23,7 +23,7 @@ test("fan-out and join: a sum of what many tasks of another type came to, in the
   assert.deepEqual(await world.runUntil(sum.length()), { blocked: 1, waiting: 0, running: 0 });
   const workers = [square.start({ capacity: 4 }), sum.start()];
   assert.equal(await world.runUntil(total.result()), `squares ${parts.map((_, n) => n * n).join("+")}`);
-  // A graph may go on behind what has ended.
+  // A task may depend on a task that has already finished.
   const after = await world.runUntil(sum.submit("again", { after: [total] }));
   assert.match(await world.runUntil(after.result()), /^again squares/);
   for (const kind of ["g/", "j/", "e/", "h/", "p/"]) {
@@ -32,7 +32,7 @@ test("fan-out and join: a sum of what many tasks of another type came to, in the
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
-test("a task fails with what it comes after, at once and through the graph; a settled join does not", async () => {
+test("a dependency's failure propagates immediately and transitively, except to tasks with a settled join", async () => {
   const world = new MemoryWorld();
   const { q, sleep } = addClient(world);
   const step = q.tasks.define(
@@ -70,7 +70,7 @@ test("a task fails with what it comes after, at once and through the graph; a se
   await world.runUntil(worker.drain());
 });
 
-test("a blocked task is cancelled at once, and a graph goes on when workers die", async () => {
+test("a blocked task is cancelled immediately, and a dependency chain completes although workers are killed", async () => {
   const world = new MemoryWorld();
   const clients = [addClient(world), addClient(world), addClient(world)];
   const submitter = addClient(world);
@@ -105,7 +105,7 @@ test("a blocked task is cancelled at once, and a graph goes on when workers die"
   );
 });
 
-test("large inputs wait, too; what cannot be is said", async () => {
+test("a task with a large input can have dependencies; invalid dependency options are rejected", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const size = q.tasks.define("size", (text: string) => text.length);
@@ -120,7 +120,7 @@ test("large inputs wait, too; what cannot be is said", async () => {
   await world.runUntil(worker.drain());
 });
 
-test("of many workers one releases a task that waits for others", async () => {
+test("a task whose dependencies have finished is normally released by only one of many workers", async () => {
   const world = new MemoryWorld();
   const submitter = addClient(world);
   let releases = 0;

@@ -1,10 +1,10 @@
-/** Limits of concurrency and rate for all tasks of a key together. */
+/** Tests the concurrency and rate limits that apply to all tasks with the same key. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { addClient } from "./program.ts";
 
-test("never more of a key at work than its limit, whoever works and dies; other keys are not held up", async () => {
+test("the per-key concurrency limit holds across workers, and does not delay other keys", async () => {
   const world = new MemoryWorld();
   const clients = [addClient(world), addClient(world), addClient(world)];
   const submitter = addClient(world);
@@ -47,7 +47,7 @@ test("never more of a key at work than its limit, whoever works and dies; other 
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
-test("a slot outlives a worker, and is free when its task has ended", async () => {
+test("a task keeps its concurrency slot when its worker is killed, and frees it when it finishes", async () => {
   const world = new MemoryWorld();
   const [one, two, submitter] = [addClient(world), addClient(world), addClient(world)];
   const started: string[] = [];
@@ -68,19 +68,19 @@ test("a slot outlives a worker, and is free when its task has ended", async () =
   one.process.kill();
   const worker = defineTask(two).start({ capacity: 2 });
   await world.advance(1_500);
-  // The dead one's session is not over yet, and nobody may begin.
+  // The killed worker's session has not expired yet, so neither task may start.
   assert.deepEqual(started, ["first"]);
   await world.runUntil(Promise.all([first.result(), second.result()]));
   assert.deepEqual(started, ["first", "first", "second"]);
   await world.runUntil(worker.drain());
 });
 
-test("no more of a key are begun in a window than its rate, by the store's time", async () => {
+test("the per-key rate limit is enforced by the store's time, not by the clients' clocks", async () => {
   const world = new MemoryWorld();
   const clients = [addClient(world), addClient(world)];
   const startTimes: number[] = [];
   const workers = clients.map(({ q, rate }, at) => {
-    // No program's clock counts.
+    // Skew the wall clocks, which must not affect the limit.
     rate.wallShiftMs = at * 3_600_000;
     return q.tasks
       .define("call", () => void startTimes.push(world.timeline.now), {
@@ -93,7 +93,7 @@ test("no more of a key are begun in a window than its rate, by the store's time"
   await world.runUntil(Promise.all(tasks.map((task) => task.result())));
   assert.equal(startTimes.length, 20);
   for (const [at, time] of startTimes.entries()) {
-    // The eleventh behind one cannot be in the window of that one, nor in the next.
+    // With 5 starts per window, the tenth start after this one cannot be in the same window or in the next.
     const later = startTimes[at + 10];
     assert.ok(later === undefined || later - time >= 1_900, `${at}: ${time} and ${later}`);
   }
@@ -101,7 +101,7 @@ test("no more of a key are begun in a window than its rate, by the store's time"
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
-test("limits and dependencies together; bad limits are refused", async () => {
+test("per-key limits can be combined with dependencies; invalid limits are rejected", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const order: string[] = [];
@@ -122,7 +122,7 @@ test("limits and dependencies together; bad limits are refused", async () => {
   await world.runUntil(worker.drain());
 });
 
-test("a bounded type counts those that wait for others, or for the limits of their key", async () => {
+test("maxLength counts tasks that are blocked by dependencies or per-key limits", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const type = q.tasks.type<null, null>("few", { maxLength: 3, perKey: { concurrency: 1 } });

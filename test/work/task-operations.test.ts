@@ -1,4 +1,4 @@
-/** Inspecting, retrying, removing and validating tasks. */
+/** Tests inspecting, retrying, removing and validating tasks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
@@ -149,7 +149,7 @@ scenario("a schema types and validates the input at submission and in the worker
   const type = q.tasks.define("t", ({ text }) => text * 2, { schema });
   // @ts-expect-error the input must be a string
   await assert.rejects(type.submit({ text: 1 }), { code: "INVALID_ARGUMENT", message: /schema: text: / });
-  // @ts-expect-error likewise
+  // @ts-expect-error the input must be an object
   await assert.rejects(type.submitAll([{ input: { text: "" } }, { input: 1 }]), /tasks\[1\]/);
   assert.equal((await type.counts()).waiting, 0);
   await using _worker = type.start();

@@ -1,4 +1,4 @@
-/** Retrying tasks that other tasks depend on, on the simulated clock. Each worker has capacity 1. */
+/** Tests retrying tasks that other tasks depend on, on the simulated clock. Each worker has concurrency 1. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
@@ -9,7 +9,10 @@ const FAILED = { code: "TASK_FAILED" };
 const LIMIT = { timeoutMs: 30_000 };
 
 interface Graph extends Pick<TestClient, "sleep"> {
-  /** Fails until `repair()`. Then it runs for its input in ms, and returns the states of its dependencies. */
+  /**
+   * A task type that fails until `repair()` is called. After that, a task runs for as many milliseconds as its input
+   * specifies, and returns the states of its dependencies.
+   */
   readonly type: TaskDefinition<number, string[]>;
   readonly repair: () => void;
 }

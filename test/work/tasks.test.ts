@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { addClient, type TestClient } from "./program.ts";
 
-test("a task is done by another program, and its result comes back", async () => {
+test("another client runs a task, and the submitter receives its result", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   const double = two.q.tasks.define("double", (n: number) => n * 2);
@@ -25,7 +25,7 @@ test("a task is done by another program, and its result comes back", async () =>
   await world.runUntil(worker.drain());
 });
 
-test("there is one task of an id, however often it is submitted, and also when it is done", async () => {
+test("submitting the same ID again creates no new task, even after the task has finished", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   let runs = 0;
@@ -44,7 +44,7 @@ test("there is one task of an id, however often it is submitted, and also when i
   await world.runUntil(worker.drain());
 });
 
-test("another worker goes on from the last checkpoint, and the dead one's writes are fenced", async () => {
+test("another worker resumes from the last checkpoint, and the paused worker's writes are fenced", async () => {
   const world = new MemoryWorld();
   const clients = [addClient(world), addClient(world)];
   const steps: string[] = [];
@@ -97,7 +97,7 @@ test("another worker goes on from the last checkpoint, and the dead one's writes
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
-test("a task that waits is cancelled at once, one at work by its signal", async () => {
+test("a waiting task is cancelled immediately, and a running task is cancelled through its signal", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const type = q.tasks.define("sleep", async (_: null, { signal }) => {
@@ -121,7 +121,7 @@ test("a task that waits is cancelled at once, one at work by its signal", async 
   await world.runUntil(worker.drain());
 });
 
-test("a task that ends while somebody asks where it stands does not seem to wait", async () => {
+test("status() reports a task as done, not waiting, if it finishes during the call", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   const task = await world.runUntil(one.q.tasks.type<number, number>("double").submit(2));
@@ -135,7 +135,7 @@ test("a task that ends while somebody asks where it stands does not seem to wait
   await world.runUntil(worker.drain());
 });
 
-test("an attempt that fails is made again; after the last one the task fails", async () => {
+test("a failed attempt is retried, and the task fails after its last attempt", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const type = q.tasks.define(
@@ -154,7 +154,7 @@ test("an attempt that fails is made again; after the last one the task fails", a
   await world.runUntil(worker.drain());
 });
 
-test("a task that waits for its next attempt says why the last one failed", async () => {
+test("a task that is waiting for a retry reports why its last attempt failed", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const fail = (): never => {
@@ -170,13 +170,13 @@ test("a task that waits for its next attempt says why the last one failed", asyn
   await world.runUntil(worker.drain());
 });
 
-test("a handler does not begin what was lost behind one that let nothing else run", async () => {
+test("a worker does not start a task whose claim was lost while another handler blocked the event loop", async () => {
   const world = new MemoryWorld();
   const { q, rate } = addClient(world);
   const started: number[] = [];
   const type = q.tasks.define("job", (n: number) => {
     started.push(n);
-    // As one that computes for a minute.
+    // Simulate a handler that blocks the event loop for a minute.
     if (started.length === 1) rate.jump(60_000);
     return n;
   });
@@ -187,7 +187,7 @@ test("a handler does not begin what was lost behind one that let nothing else ru
   await world.runUntil(worker.drain());
 });
 
-test("a task that kills its workers ends, and takes none of those with it that they had beside it", async () => {
+test("a task that crashes its workers fails, and the other tasks that they held complete", async () => {
   const world = new MemoryWorld();
   const type = addClient(world).q.tasks.type<number, number>("job");
   const tasks = await world.runUntil(Promise.all([1, 2, 0, 3].map((n) => type.submit(n))));
@@ -208,7 +208,7 @@ test("a task that kills its workers ends, and takes none of those with it that t
   assert.deepEqual(values, [1, 2, "TASK_FAILED", 3]);
 });
 
-test("timeouts: of the queue, of a run, of signs of life", async () => {
+test("queue, heartbeat, start and run timeouts each fail the task", async () => {
   const world = new MemoryWorld();
   const { q, sleep } = addClient(world);
   const type = q.tasks.define(
@@ -252,7 +252,7 @@ test("timeouts: of the queue, of a run, of signs of life", async () => {
   await world.runUntil(Promise.all([worker.drain(), third.drain(), other.drain()]));
 });
 
-test("a worker that drains ends its tasks, and leaves the others; in time it gives up", async () => {
+test("drain() finishes running tasks and starts no others; on timeout it releases them without using an attempt", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   const type = one.q.tasks.define("job", async (ms: number) => {
@@ -274,7 +274,7 @@ test("a worker that drains ends its tasks, and leaves the others; in time it giv
   await world.runUntil(other.drain());
 });
 
-test("what a task had kept when its worker gave up draining is there for the next one", async () => {
+test("the next worker resumes from the checkpoint of a task that was released when drain() timed out", async () => {
   for (const attempts of [1, 2]) {
     const world = new MemoryWorld();
     const [one, two] = [addClient(world), addClient(world)];
@@ -324,14 +324,14 @@ test("no handler starts after drain(), even if its task was claimed and is loadi
   await world.runUntil(other.drain());
 });
 
-test("tasks are spread over workers that have room", async () => {
+test("tasks are distributed to workers with free capacity", async () => {
   const world = new MemoryWorld();
   const clients = [1, 2, 3].map(() => addClient(world));
   const counts = [0, 0, 0];
   const workers = clients.map(({ q, sleep }, at) =>
     q.tasks
       .define("job", async () => {
-        // One is slow: it must not hold back what others could do.
+        // The first worker is slow, and must not hold tasks that the others could run.
         await sleep(at === 0 ? 2_000 : 20);
         counts[at] = (counts[at] ?? 0) + 1;
       })
@@ -347,7 +347,7 @@ test("tasks are spread over workers that have room", async () => {
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
-test("workers register their capacities, and get tasks in proportion; an idle one takes what others have no room for", async () => {
+test("workers register their concurrency, and workers with higher concurrency run proportionally more tasks", async () => {
   const world = new MemoryWorld();
   const capacities = [1, 4, 16];
   const clients = capacities.map(() => addClient(world));
@@ -375,7 +375,7 @@ test("workers register their capacities, and get tasks in proportion; an idle on
   const began = world.timeline.now;
   const tasks = await world.runUntil(Promise.all(Array.from({ length: 420 }, () => type.submit(null))));
   await world.runUntil(Promise.all(tasks.map((task) => task.result())));
-  // 21 at once are 20 turns of 100 ms.
+  // With a total concurrency of 21, the 420 tasks need 20 rounds of 100 ms.
   assert.ok(world.timeline.now - began < 4_000, `${world.timeline.now - began} ms`);
   const [small = 0, middle = 0, large = 0] = counts;
   assert.ok(small >= 5 && middle > 2 * small && large > 2 * middle, counts.join());

@@ -23,7 +23,7 @@ async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   return list;
 }
 
-/** Receives and acknowledges so many. */
+/** Receives and acknowledges batches until it has at least `count` messages, and returns them. */
 async function take<T>(consumer: TopicConsumer<T>, count: number): Promise<TopicMessage<T>[]> {
   const got: TopicMessage<T>[] = [];
   while (got.length < count) {
@@ -34,7 +34,7 @@ async function take<T>(consumer: TopicConsumer<T>, count: number): Promise<Topic
   return got;
 }
 
-test("every group sees every message, and its members share them", async () => {
+test("every consumer group receives every message, and a group's members share the messages", async () => {
   const world = new MemoryWorld(2);
   const clients = [1, 2, 3].map(() => addClient(world));
   const seen = { billing: new Map<string, number>(), search: new Map<string, number>() };
@@ -69,7 +69,7 @@ test("every group sees every message, and its members share them", async () => {
   });
 });
 
-test("messages of a key come one at a time and in order, while members come, go and die", async () => {
+test("messages with the same key are delivered one at a time and in order while members join, leave and crash", async () => {
   for (const seed of [1, 2, 3, 4]) {
     const world = new MemoryWorld(seed);
     const codec = json<{ key: string; n: number }>();
@@ -127,7 +127,7 @@ test("messages of a key come one at a time and in order, while members come, go 
   }
 });
 
-test("publishers at once: places grow as acknowledgements come, and nothing is lost or doubled", async () => {
+test("with concurrent publishers and lost responses, each publisher's offsets increase and no message is lost or duplicated", async () => {
   const world = new MemoryWorld(7);
   const clients = [1, 2, 3, 4].map(() => addClient(world));
   clients[1]?.rate.jump(60_000);
@@ -159,7 +159,7 @@ test("publishers at once: places grow as acknowledgements come, and nothing is l
   }
 });
 
-test("what a member acknowledged is not seen again, also behind what it had not done; a dead one's acks are fenced", async () => {
+test("messages acknowledged out of order are not redelivered after a member's session expires, and its late acks are rejected", async () => {
   const world = new MemoryWorld(3);
   const [one, two, sender] = [addClient(world), addClient(world), addClient(world)];
   const topicOf = ({ q }: TestClient) => q.topic("orders", { partitions: 1 });
@@ -186,7 +186,7 @@ test("what a member acknowledged is not seen again, also behind what it had not 
   await world.runUntil(second.close());
 });
 
-test("what a member acknowledged is not seen again when it leaves, though something before it is not done", async () => {
+test("acknowledged messages are not redelivered after a member leaves, even if an earlier message is unacknowledged", async () => {
   const world = new MemoryWorld(17);
   const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 1 });
@@ -205,7 +205,7 @@ test("what a member acknowledged is not seen again when it leaves, though someth
   await world.runUntil(second.close());
 });
 
-test("a partition goes to others when a member's scope ends, whatever it has not settled", async () => {
+test("a partition is reassigned when its member is disposed, even with unsettled messages", async () => {
   const world = new MemoryWorld(20);
   const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 1 });
@@ -220,7 +220,7 @@ test("a partition goes to others when a member's scope ends, whatever it has not
   await world.runUntil(second[Symbol.asyncDispose]());
 });
 
-test("a group begins where it is told, and is sent back and forth", async () => {
+test("a group starts at its configured position, and can seek backwards and forwards", async () => {
   const world = new MemoryWorld(4);
   const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 2 });
@@ -251,7 +251,7 @@ test("a group begins where it is told, and is sent back and forth", async () => 
   await world.runUntil(consumer.close());
 });
 
-test("what is held when the group is sent back cannot be acknowledged", async () => {
+test("a message that was received before a seek cannot be acknowledged", async () => {
   const world = new MemoryWorld(5);
   const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 1 });
@@ -263,7 +263,7 @@ test("what is held when the group is sent back cannot be acknowledged", async ()
   assert.equal((await world.runUntil(group.lag())).messages, 1);
 });
 
-test("what fails too often is a dead letter of its group alone, and is tried again there", async () => {
+test("a message that exhausts its attempts becomes a dead letter of its consumer group, and can be replayed there", async () => {
   const world = new MemoryWorld(6);
   const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 2 });
@@ -296,7 +296,7 @@ test("what fails too often is a dead letter of its group alone, and is tried aga
   }
 });
 
-test("one that waits for its next attempt holds up no others of its partition, and is not lost when members change", async () => {
+test("a message that is waiting for a retry does not block its partition, and survives a change of members", async () => {
   const world = new MemoryWorld(16);
   const [one, two] = [addClient(world), addClient(world)];
   const seen: string[] = [];
@@ -328,7 +328,7 @@ test("one that waits for its next attempt holds up no others of its partition, a
   await world.runUntil(second.drain());
 });
 
-test("a message that kills its members is a dead letter in the end, and its neighbours are not", async () => {
+test("a message that crashes group members eventually becomes a dead letter, and adjacent messages do not", async () => {
   const world = new MemoryWorld(8);
   const sender = addClient(world).q.topic("orders", { partitions: 1 });
   await world.runUntil(sender.publishAll(["0", "1", "poison", "3", "4"]));
@@ -359,7 +359,7 @@ test("a message that kills its members is a dead letter in the end, and its neig
   assert.match(letters[0]?.reason ?? "", /delivered 3 times/);
 });
 
-test("large messages go in chunks, and retention takes these with them", async () => {
+test("large messages are stored in chunks, which retention deletes with the message", async () => {
   const world = new MemoryWorld(9);
   const { q } = addClient(world);
   const topic = q.topic("files", { codec: bytes, partitions: 2, retainMs: 5_000, trimMs: 3_600_000 });
@@ -381,7 +381,7 @@ test("large messages go in chunks, and retention takes these with them", async (
   await world.runUntil(consumer.close());
 });
 
-test("retention by time and size keeps what a group has not done", async () => {
+test("retention by age or size keeps messages that a group has not processed, unless retainUndone is false", async () => {
   const world = new MemoryWorld(10);
   const { q } = addClient(world);
   const options = { partitions: 1, trimMs: 3_600_000 };
@@ -406,7 +406,7 @@ test("retention by time and size keeps what a group has not done", async () => {
   assert.equal(await world.runUntil(q.kv.count({ prefix: "topic/orders//l/" })), 50);
 });
 
-test("retention takes all that is too old at once, however many large messages there are", async () => {
+test("one trim deletes all expired messages, however many of them are large", async () => {
   const world = new MemoryWorld(14);
   const { q } = addClient(world);
   const topic = q.topic("files", { partitions: 1, retainMs: 1_000, trimMs: 3_600_000 });
@@ -416,7 +416,7 @@ test("retention takes all that is too old at once, however many large messages t
   assert.equal(await world.runUntil(q.kv.count({ prefix: "topic/files//b/" })), 0);
 });
 
-test("what was too much while a group was slow goes when that has done it", async () => {
+test("messages beyond retainBytes are trimmed once a slow group has processed them", async () => {
   const world = new MemoryWorld(15);
   const { q } = addClient(world);
   const topic = q.topic("orders", { partitions: 1, retainBytes: 100, trimMs: 3_600_000 });
@@ -432,7 +432,7 @@ test("what was too much while a group was slow goes when that has done it", asyn
   await world.runUntil(consumer.close());
 });
 
-test("retention goes on however many groups there are, and takes nothing from one that has just come", async () => {
+test("retention works with many groups, and keeps messages for a group that is created during the trim", async () => {
   const world = new MemoryWorld(19);
   const { q, store } = addClient(world);
   const topic = q.topic("orders", { partitions: 1, retainMs: 1_000, trimMs: 3_600_000 });
@@ -443,7 +443,7 @@ test("retention goes on however many groups there are, and takes nothing from on
   await world.advance(5_000);
   const txn = store.txn.bind(store);
   let isFirst = true;
-  // It comes between the look at the groups and what is decided by that.
+  // Create a group after trim() has read the groups, but before it deletes messages.
   store.txn = async (...call) => {
     const reply = await txn(...call);
     if (isFirst) {
@@ -457,7 +457,7 @@ test("retention goes on however many groups there are, and takes nothing from on
   assert.equal(await world.runUntil(topic.trim()), 3);
 });
 
-test("a message of a clock that is behind is seen, also where retention has taken all before it", async () => {
+test("a message from a publisher whose clock is behind is delivered, even after retention deleted all earlier messages", async () => {
   const world = new MemoryWorld(18);
   const [one, two] = [addClient(world), addClient(world)];
   two.rate.wallShiftMs = -60_000;
@@ -477,7 +477,7 @@ test("a message of a clock that is behind is seen, also where retention has take
   await world.runUntil(worker.drain());
 });
 
-test("what retention takes before it was done is told", async () => {
+test("messages that retention deletes before they are processed are reported through onLost or MESSAGES_LOST", async () => {
   for (const hasOnLost of [true, false]) {
     const world = new MemoryWorld(11);
     const { q } = addClient(world);
@@ -507,7 +507,7 @@ test("what retention takes before it was done is told", async () => {
   }
 });
 
-test("a loss is told once, however late a member sees that the record of it is gone", async () => {
+test("a loss is reported once, however late the member sees the deletion of the loss record", async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const world = new MemoryWorld(seed);
     const { q, store } = addClient(world);
@@ -529,7 +529,7 @@ test("a loss is told once, however late a member sees that the record of it is g
   }
 });
 
-test("publishers and members trim by themselves", async () => {
+test("publishers and group members trim the topic automatically", async () => {
   const world = new MemoryWorld(12);
   const { q } = addClient(world);
   const topic = q.topic("orders", { retainMs: 1_000, trimMs: 1_000 });
@@ -540,7 +540,7 @@ test("publishers and members trim by themselves", async () => {
   await world.runUntil(worker.drain());
 });
 
-test("an outage that the session outlives leaves no partition behind", async () => {
+test("all partitions resume after an outage that is shorter than the session TTL", async () => {
   for (let beginsAt = 0; beginsAt < 16; beginsAt++) {
     const world = new MemoryWorld(beginsAt + 1);
     const { q, store } = addClient(world, 120_000);
@@ -560,7 +560,7 @@ test("an outage that the session outlives leaves no partition behind", async () 
   }
 });
 
-test("arguments that cannot be used are refused by name", () => {
+test("invalid arguments are rejected with INVALID_ARGUMENT", () => {
   const { q } = addClient(new MemoryWorld());
   const refused = { code: "INVALID_ARGUMENT" };
   assert.throws(() => q.topic("orders", { partitions: 0 }), refused);

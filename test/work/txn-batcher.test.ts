@@ -18,7 +18,7 @@ async function start(world: MemoryWorld) {
   return { store, session, exists, batcher: new TxnBatcher(store, session, "marks/", 1) };
 }
 
-test("a step that the store refuses costs the others nothing, wherever it is among them", async () => {
+test("a write that the store rejects does not fail the other writes in its batch, whatever its position", async () => {
   const world = new MemoryWorld();
   const { batcher, exists } = await start(world);
   const writes = Array.from({ length: 20 }, (_, at) => batchedWrite(putOp(`good/${at}`, "")));
@@ -34,7 +34,7 @@ test("a step that the store refuses costs the others nothing, wherever it is amo
   assert.ok(world.server.keyspace.revision - before < 12);
 });
 
-test("a step that deletes a range and one that puts a key of it are made in their order", async () => {
+test("a range delete and a put within that range are applied in submission order", async () => {
   const world = new MemoryWorld();
   const { batcher, exists } = await start(world);
   const clear = batchedWrite(deleteOp("a/", prefixEnd("a/")));
@@ -44,7 +44,7 @@ test("a step that deletes a range and one that puts a key of it are made in thei
   assert.equal(await world.runUntil(exists("a/2")), false);
 });
 
-test("a lease of a step that is gone refuses the step, and does not end the session", async () => {
+test("a write with an unknown lease is rejected without ending the session", async () => {
   const world = new MemoryWorld();
   const { batcher, session, exists } = await start(world);
   const adding = Promise.allSettled([
@@ -59,7 +59,7 @@ test("a lease of a step that is gone refuses the step, and does not end the sess
   assert.equal(session.check(), false);
 });
 
-test("who gives up a step that waits has not written it; of one that has left it does not know", async () => {
+test("a queued write that times out is not applied; an in-flight write that times out has an unknown outcome", async () => {
   const world = new MemoryWorld();
   const { batcher, store, exists } = await start(world);
   store.faults.refuse(3_000);

@@ -115,7 +115,7 @@ describe("the CLI on Consul", { skip: missing(CONSUL), timeout }, () => {
   lockAndElectionTests(() => env);
   semaphoreAndCounterTests(() => env);
 
-  test("--take is rejected by name", async () => {
+  test("--take is rejected with an error that names it", async () => {
     assert.match((await exits(2, env, "semaphore s --permits 3 --take 2")).stderr, /--take 2 is not supported/);
   });
 

@@ -9,13 +9,20 @@ export const LONG_TTL = "--ttl 2m";
 
 after(() => RunningCommand.killAll());
 
-/** @param line arguments without spaces @param script a shell command for `quorate` to run */
+/**
+ * Starts the CLI.
+ * @param line space-separated arguments
+ * @param script a shell command for `quorate` to run
+ */
 export function start(env: Variables, line: string, script?: string): RunningCommand {
   const words = [...line.split(" "), ...(script === undefined ? [] : ["--", "sh", "-c", script])];
   return new RunningCommand(words, { env: { QUORATE_COMMAND_TIMEOUT: "1m", ...env } });
 }
 
-/** Runs to the end, and checks the exit code and that no error shows a password. All test passwords contain "s3cret". */
+/**
+ * Runs the CLI until it exits, and checks the exit code and that no error shows a password. All test passwords contain
+ * "s3cret".
+ */
 export async function exits(code: number, env: Variables, line: string, script?: string): Promise<CommandOutcome> {
   const outcome = await start(env, line, script).ended();
   assert.equal(outcome.code, code, outcome.stderr);

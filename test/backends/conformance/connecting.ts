@@ -31,13 +31,13 @@ interface Target extends Pick<SuiteContext, "server" | "address" | "proxy"> {
 }
 
 export function connecting(suite: Target): void {
-  test("an absent server", { timeout }, async () => {
+  test("fails if the server is not running", { timeout }, async () => {
     const port = await freePort();
     const message = new RegExp(`^(?=.*${port})(?=.*refused)`, "is");
     await assert.rejects(suite.connect({ connectTimeoutMs: 5_000 }, port), { code: "UNAVAILABLE", message });
   });
 
-  test("a silent server, after which the program exits by itself", { timeout }, async () => {
+  test("fails if the server does not respond, and lets the process exit", { timeout }, async () => {
     using proxy = await suite.proxy();
     proxy.freeze();
     const address = suite.address(SHORT, proxy.port);
@@ -49,7 +49,7 @@ export function connecting(suite: Target): void {
     await child.succeeded();
   });
 
-  test("a server that speaks another protocol", { timeout }, async () => {
+  test("fails if the server speaks another protocol", { timeout }, async () => {
     const port = await freePort();
     await using server = createServer((socket) => {
       socket.on("error", () => undefined);
@@ -59,7 +59,7 @@ export function connecting(suite: Target): void {
     await assert.rejects(suite.connect(SHORT, port), { code: "UNAVAILABLE", message: new RegExp(String(port)) });
   });
 
-  test("an aborted attempt", { timeout }, async () => {
+  test("fails if the attempt is aborted", { timeout }, async () => {
     using proxy = await suite.proxy();
     proxy.freeze();
     const controller = new AbortController();
@@ -67,7 +67,7 @@ export function connecting(suite: Target): void {
     await assert.rejects(suite.connect({ signal: controller.signal }, proxy.port), { code: "ABORTED" });
   });
 
-  test("a wrong URL or wrong credentials", { timeout }, async () => {
+  test("fails if the URL or the credentials are wrong", { timeout }, async () => {
     const { port, wrongCredentials } = suite.server;
     const address = suite.address();
     const [scheme] = address.url.split(":");

@@ -7,7 +7,7 @@ import { type HoldRecord, monotonicMicros, violations } from "./history.ts";
 import { LIMIT } from "./steps.ts";
 
 const PROCESSES = 8;
-/** How often each process must acquire each lock between two faults. */
+/** How many times each process must acquire each lock between two faults. */
 const ROUNDS = 3;
 
 export interface ContentionOptions extends Address {
@@ -15,9 +15,11 @@ export interface ContentionOptions extends Address {
   readonly module: URL;
   /** The locks that each process contends for concurrently. Default: one. */
   readonly names?: readonly string[];
-  /** Run in turn. Every process must acquire every lock before the first fault and after each one. */
+  /**
+   * The faults to inject, in order. Every process must acquire every lock before the first fault and after each one.
+   */
   readonly faults: readonly (() => unknown)[];
-  /** How long that may take on an idle machine. Default 30 s. */
+  /** The time limit, on an idle machine, for every process to acquire every lock. Default 30 s. */
   readonly progressWithinMs?: number;
 }
 

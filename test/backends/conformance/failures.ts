@@ -35,7 +35,7 @@ function processFailures(suite: SuiteContext): void {
     return new ChildClient("holder", suite.fixture.module, address, [name, action]);
   };
 
-  /** Acquires everything that the child holds, within the take-over time that the child's client claims. */
+  /** Acquires everything that the child holds, within the takeover time that the child's client reports. */
   const takeOver = (name: string, report: HolderReport): Promise<HeldLock[]> => {
     assert.ok(report.state === "holding", JSON.stringify(report));
     const successors = report.holds.map(async ({ kind, fence }) => {

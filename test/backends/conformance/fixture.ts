@@ -18,7 +18,7 @@ export interface Address {
 export interface ServerFixture {
   /** Its client port on 127.0.0.1. */
   readonly port: number;
-  /** How to connect through `port` of 127.0.0.1, which is the server's own or a proxy's. */
+  /** Returns the address for connecting through `port` of 127.0.0.1, which is the server's own port or a proxy's. */
   address(port: number): Address;
   /** Credentials that the server rejects, if it checks any. `secret` must not appear in the error. */
   readonly wrongCredentials?: Address & { readonly secret: string };

@@ -3,7 +3,7 @@
 /** An interval during which a client's `held` was true. Times are from `monotonicMicros`. */
 export interface HoldRecord {
   readonly name: string;
-  /** In decimal, because tokens can exceed 2^53. */
+  /** The fencing token as a decimal string, because tokens can exceed 2^53. */
   readonly fence: string;
   readonly from: number;
   readonly to: number;

@@ -5,7 +5,10 @@ import type { CallOptions } from "../../../src/client/connection/store.ts";
 import type { ElectedLeader, HeldLock } from "../../../src/client/coordination/interfaces.ts";
 import type { Client } from "./fixture.ts";
 
-/** For calls that must succeed. It is shorter than the TTL, so an orphaned key fails the test before it expires. */
+/**
+ * The timeout for calls that must succeed. It is shorter than the TTL, so an orphaned key fails the test before it
+ * expires.
+ */
 export const LIMIT: { readonly timeoutMs: number } = { timeoutMs: 60_000 };
 
 /** The primitives that can be held exclusively. Most scenarios run once for each. */

@@ -1,4 +1,6 @@
-/** What the conformance suite leaves out: `consul lock`, the stored layout, ACLs, TLS and several agents. */
+/**
+ * Covers the cases that the conformance suite omits: `consul lock`, the stored layout, ACLs, TLS and several agents.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -44,7 +46,7 @@ function lockCommand(...args: string[]): string[] {
   return ["lock", `-http-addr=${server.origin}`, `-token=${token}`, ...args];
 }
 
-/** Resolves when `consul lock` holds, with a function that makes it release. */
+/** Resolves once `consul lock` holds the lock, with a function that makes it release the lock. */
 async function nativeHolder(t: TestContext, name: string, permits: number): Promise<() => Promise<void>> {
   const args = lockCommand(`-n=${permits}`, "-pass-stdin", name, "echo held; cat");
   const child = spawn(CONSUL_BINARY, args, { stdio: ["pipe", "pipe", "inherit"] });
@@ -110,7 +112,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     await (await nativeHolder(t, "pool", 2))();
   });
 
-  test("a key that a native holder left behind gives a new token", async () => {
+  test("acquiring a key that a native holder left behind yields a new fencing token", async () => {
     await using q = await open();
     await server.call("PUT", "kv/left/.lock?flags=3304740253564472344", "");
     const [left] = await entries("left");
@@ -218,7 +220,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     assert.equal(await output(process.execPath, ["--input-type=module", "-e", program, module], { env }), "7\n");
   });
 
-  test("the client skips an absent agent and leaves one that goes silent", async () => {
+  test("the client skips an unreachable agent and fails over from one that stops responding", async () => {
     using first = await FaultProxy.start(server.port);
     using second = await FaultProxy.start(server.port);
     second.freeze();

@@ -13,7 +13,7 @@ describe("three Consul servers", { skip: missing(CONSUL), timeout: 900_000 }, ()
   });
   after(() => Promise.all(servers.map((server) => server.remove())));
 
-  /** Waits until all three vote, so that the cluster survives the loss of its leader. */
+  /** Returns the leader once all three servers are voters, so that the cluster can survive the leader's loss. */
   function leader(): Promise<ConsulServer> {
     const find = async (): Promise<ConsulServer> => {
       const found = servers[(await Promise.all(servers.map((server) => server.isLeader()))).indexOf(true)];

@@ -94,7 +94,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       assert.deepEqual(await server.call("GET", "health/checks/steady"), checks);
     });
 
-    test("IDs are per service and case-sensitive, and a live one is TAKEN", async () => {
+    test("IDs are per service and case-sensitive, and registering a live ID fails with TAKEN", async () => {
       await using other = await connect(server.url, OPTIONS);
       const ids = ["../é ?\0", "A", "a", "a:state"];
       for (const service of ["ids", "ids/é %41?"]) {

@@ -13,7 +13,7 @@ function pause(): void {
   process.kill(process.pid, "SIGSTOP");
 }
 
-// Pausing here is after every check in the client, so only the cluster can refuse the commit.
+// A pause here comes after every client-side check, so only the cluster can reject the commit.
 const txn = q.store.txn.bind(q.store);
 q.store.txn = (request, options) => {
   if (

@@ -83,7 +83,7 @@ test("a failed get keeps the destination, and verify repairs the copy", async ()
   assert.deepEqual(await json(`verify damage ${both}`), { files: 1, bytes: bytes.length, problems: [] });
 });
 
-test("ls pages, and escapes names", async () => {
+test("ls paginates and escapes names", async () => {
   const first = await json("put names a\u001b[2J\n\t\u009b --storage s");
   const second = await json("put names b/ü --storage s");
   assert.deepEqual(await json("ls names --limit 1"), { files: [first] });

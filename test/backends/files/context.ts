@@ -1,4 +1,4 @@
-/** What the parts of the files conformance suite share. */
+/** Helpers shared by the parts of the files conformance suite. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import type { ConnectOptions } from "../../../src/client/api/connect.ts";
@@ -18,11 +18,11 @@ export interface Subject {
   readonly q: Quorate;
   readonly url: string;
   readonly name: string;
-  /** Opens `storage`. */
+  /** The recipe for opening `storage`. */
   readonly recipe: StorageRecipe;
   readonly storage: FileStorage;
   readonly mirror: FileStorage;
-  /** The file set on `storage` alone. */
+  /** The file set that uses only `storage`. */
   readonly files: Files;
 }
 
@@ -83,7 +83,7 @@ export async function objectsInFolderOf(storage: FileStorage, file: FileInfo): P
   return (await all(storage.list(file.object.split("/")[0] ?? ""))).map(({ name }) => name).sort();
 }
 
-/** Unlike `deepEqual`, does not compute a diff of megabytes. */
+/** Asserts that the bytes are equal. Unlike `deepEqual`, it does not compute a diff of megabytes. */
 export function assertBytes(actual: Uint8Array, expected: Uint8Array): void {
   assert.equal(actual.length, expected.length);
   assert.ok(Buffer.compare(actual, expected) === 0, "the contents differ");

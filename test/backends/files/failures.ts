@@ -32,7 +32,7 @@ export function uploadFailureTests(fresh: () => Subject): void {
     await assertOnlyOldRemains(subject, old);
   });
 
-  test("a stream of another length than announced is rejected", async () => {
+  test("a stream whose length differs from the declared size is rejected", async () => {
     const subject = fresh();
     const old = await subject.files.put("a", "old");
     for (const size of [2, 4]) {
@@ -158,7 +158,7 @@ export function garbageTests(fresh: () => Subject): void {
     assert.deepEqual(await objectsInFolderOf(storage, current), [current.object]);
   });
 
-  test("a running upload is invisible, and is spared", async () => {
+  test("an upload in progress is invisible and is not garbage-collected", async () => {
     const { q, name, files, storage } = fresh();
     const bytes = randomBytes(12 * MIB);
     const check = async (): Promise<void> => {

@@ -21,7 +21,7 @@ const FUSE: Program = {
   optional: true,
 };
 
-/** The reason to skip, or false. */
+/** Returns the reason to skip the GlusterFS tests, or false if they can run. */
 export function missingGluster(): string | false {
   return missing(FUSE) || missing(GLUSTERFS);
 }
@@ -84,7 +84,7 @@ export class GlusterVolume {
     return this.#brick.kill();
   }
 
-  /** A new client with its own mount point and caches. */
+  /** Starts a new client with its own mount point and caches. */
   async mount(): Promise<GlusterMount> {
     const path = await realpath(await mkdtemp(join(tmpdir(), "quorate-mount-")));
     const mount = new GlusterMount(path, join(this.#brick.folder, "client.vol"));
@@ -108,7 +108,7 @@ export class GlusterMount {
   constructor(path: string, volumeFile: string) {
     this.path = path;
     this.#volumeFile = volumeFile;
-    // The watchdog unmounts when its input closes, so also after the test process is killed.
+    // The watchdog unmounts when its input closes, which also happens if the test process is killed.
     const watchdog = spawn("sh", ["-c", 'read _; umount -l "$1"; rm -rf --one-file-system "$1"', "sh", path], {
       detached: true,
       stdio: ["pipe", "ignore", "ignore"],
@@ -130,7 +130,7 @@ export class GlusterMount {
     await eventually("the volume is mounted", isMounted, { withinMs: 15_000 });
   }
 
-  /** Leaves a mount whose every operation fails with ENOTCONN. */
+  /** Kills the FUSE client. Every later operation on the mount fails with ENOTCONN. */
   killClient(): Promise<void> {
     return this.#client.kill();
   }

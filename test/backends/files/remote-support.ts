@@ -1,4 +1,4 @@
-/** For tests that call an HDFS or S3 storage directly. */
+/** Helpers for tests that call an HDFS or S3 storage directly. */
 import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import type { TestContext } from "node:test";

@@ -43,7 +43,7 @@ test("explains a Kerberos challenge", async (t) => {
   await assert.rejects(namesIn(hdfs(url, LONG_TIMEOUTS), "f"), { code: "AUTH_FAILED", message: /Kerberos/ });
 });
 
-test("does not take another web server's response for an empty folder", async (t) => {
+test("does not mistake another web server's response for an empty folder", async (t) => {
   for (const status of [200, 404]) {
     const url = await mockServer(t, (_request, response) => response.writeHead(status).end("{}"));
     await assert.rejects(namesIn(hdfs(url, LONG_TIMEOUTS), "f"), {
@@ -53,7 +53,7 @@ test("does not take another web server's response for an empty folder", async (t
   }
 });
 
-test("names each NameNode that is silent or absent", async (t) => {
+test("names each NameNode that is unresponsive or not running", async (t) => {
   const urls = [await mockServer(t, () => undefined), await freeUrl()];
   await assert.rejects(namesIn(hdfs(urls, { connectTimeoutMs: 200 }), "f"), {
     code: "UNAVAILABLE",

@@ -42,9 +42,9 @@ export interface NameNode {
 }
 
 export class HdfsCluster implements AsyncDisposable {
-  /** The first one is active after `start`. */
+  /** The first NameNode is active after `start`. */
   readonly nameNodes: readonly [NameNode, ...NameNode[]];
-  /** Its folder also holds the configuration. */
+  /** The DataNode's folder also holds the cluster's configuration. */
   readonly #dataNode = new ServerProcess({ name: "DataNode", env: ENV });
 
   static async start(options: ClusterOptions = {}): Promise<HdfsCluster> {

@@ -16,7 +16,7 @@ export interface Context {
   readonly server: KafkaServer;
   readonly client: KafkaClient;
   readonly admin: Admin;
-  /** Options for the peer's own clients. */
+  /** Options for clients created directly with the Kafka library (the peer dependency). */
   readonly native: { clientId: string; bootstrapBrokers: string[] };
   /** The listener on `proxied` advertises `proxy`. */
   readonly ports: Readonly<Record<"proxied" | "proxy" | "sasl" | "mtls", number>>;

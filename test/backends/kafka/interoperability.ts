@@ -154,7 +154,7 @@ export function interoperability(context: () => Context): void {
     assert.equal((await topic.publishAll(numbered(10).map((value) => value.padEnd(900)))).at(-1)?.offset, "0:9");
   });
 
-  test("a new topic keeps messages unless told otherwise, and never gets fewer replicas than requested", async () => {
+  test("a new topic retains messages by default, and never gets fewer replicas than requested", async () => {
     const { admin, client } = context();
     await client.topic("settings", { retainBytes: 8_000 }).publish("x");
     const configurationKeys = ["retention.ms", "retention.bytes"];

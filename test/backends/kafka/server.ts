@@ -28,7 +28,7 @@ export interface Listener {
 }
 
 export interface KafkaSettings {
-  /** In addition to the plaintext listener at `url`. */
+  /** Listeners in addition to the plaintext one at `url`. */
   readonly listeners?: readonly Listener[];
   readonly properties?: Readonly<Record<string, string | number>>;
   /** Arguments for formatting the data directory. */

@@ -55,7 +55,7 @@ export async function grant(
   await untilAllowed(server, user, "default", rules[0]?.verbs[0]);
 }
 
-/** The authorizer learns of new roles asynchronously. */
+/** Waits until `user` is allowed to use `verb` on Leases. The authorizer learns of new roles asynchronously. */
 export function untilAllowed(server: ApiServer, user: string, namespace: string, verb = "get"): Promise<void> {
   const spec = { user, resourceAttributes: { namespace, verb, group: "coordination.k8s.io", resource: "leases" } };
   const path = "/apis/authorization.k8s.io/v1/subjectaccessreviews";

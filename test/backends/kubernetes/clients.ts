@@ -8,7 +8,7 @@ import type { ApiServer, KubeconfigFields } from "./server.ts";
 
 export const LEASES = "/apis/coordination.k8s.io/v1/namespaces/default/leases";
 
-/** Limits that a stalled machine does not reach. */
+/** Timeouts that are long enough not to expire on a stalled machine. */
 export const LONG_LIMITS = { sessionTtlMs: 120_000, connectTimeoutMs: 60_000 };
 export const CALL = { timeoutMs: 60_000 };
 

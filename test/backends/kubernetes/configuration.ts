@@ -146,7 +146,7 @@ export function configurationTests(server: ApiServer, authority: CertificateAuth
     );
   });
 
-  it("verifies the server's certificate unless told not to", async () => {
+  it("verifies the server's certificate unless verification is disabled", async () => {
     const cluster = { "certificate-authority": authority.cacert };
     await fails(connectTo(server, { cluster }), "UNAVAILABLE", /self-signed certificate/);
     await fails(connectTo(server, { cluster: { "tls-server-name": "other.test" } }), "UNAVAILABLE", /other\.test/);

@@ -1,4 +1,4 @@
-/** What the conformance suite does not cover. The groups share one API server, because it is slow to start. */
+/** Covers the cases that the conformance suite omits. The groups share one API server, because it is slow to start. */
 import { after, describe } from "node:test";
 import { CertificateAuthority } from "../../e2e/certificates.ts";
 import { configurationTests } from "./configuration.ts";

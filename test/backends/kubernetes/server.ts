@@ -33,7 +33,7 @@ export class ApiServer {
   readonly port: number;
   readonly #etcd = new ServerProcess({ name: "etcd" });
   readonly #process = new ServerProcess({ name: "kube-apiserver", env: { GOGC: "400" } });
-  /** Null: the caller runs the storage. */
+  /** The flags of the server's own etcd, or null if the caller runs the storage. */
   readonly #etcdFlags: readonly string[] | null;
   readonly #flags: readonly string[];
 
@@ -44,7 +44,7 @@ export class ApiServer {
   }
 
   /**
-   * Also points the environment at the server, so that no client of this process finds the machine's own cluster.
+   * Starts a server and points the environment at the server, so that no client of this process finds the machine's own cluster.
    * @param flags additional flags of kube-apiserver
    */
   static async start(flags: readonly string[] = []): Promise<ApiServer> {
@@ -59,7 +59,7 @@ export class ApiServer {
     return ApiServer.#start(etcdFlags, [`--etcd-servers=${clientUrl}`, ...flags]);
   }
 
-  /** Like `start`, over a running cluster. */
+  /** Like `start`, but stores the data in a cluster that is already running. */
   static startOn(endpoints: readonly string[], flags: readonly string[]): Promise<ApiServer> {
     return ApiServer.#start(null, [`--etcd-servers=${endpoints.join(",")}`, ...flags]);
   }

@@ -1,4 +1,6 @@
-/** One view of a queue, or of a topic with one consumer group, so that a scenario is written once for both. */
+/**
+ * A common interface for a queue and for a topic with one consumer group, so that a scenario is written once for both.
+ */
 import type { Codec } from "../../../src/client/kv/codec.ts";
 import type * as neutral from "../../../src/client/work/interfaces.ts";
 import type { Kind, MessageClient } from "./fixture.ts";
@@ -6,7 +8,7 @@ import type { Kind, MessageClient } from "./fixture.ts";
 export interface ChannelOptions<T> {
   readonly codec: Codec<T>;
   readonly attempts?: number;
-  /** For a topic; default 1. */
+  /** The number of partitions, for topics only. Default 1. */
   readonly partitions?: number;
 }
 

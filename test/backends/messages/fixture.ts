@@ -4,7 +4,7 @@ import type { Address, ServerFixture } from "../conformance/fixture.ts";
 
 export type Kind = "queue" | "topic";
 
-/** Tests use only the kind that the backend has. */
+/** A client with queues and topics. Tests use only the kind that the backend supports. */
 export type MessageClient = QueueProvider & TopicProvider & AsyncDisposable & { close(): Promise<void> };
 
 export interface BrokerFixture extends Omit<ServerFixture, "embeddedClient"> {

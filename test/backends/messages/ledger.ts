@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 export interface SoakReport {
   readonly sent: number;
   readonly confirmed: number;
-  /** Distinct messages, including unconfirmed ones that were stored. */
+  /** The number of distinct messages handled, including unconfirmed ones that were stored. */
   readonly handled: number;
   readonly duplicates: number;
-  /** Confirmed but not handled. */
+  /** The number of messages that were confirmed but not handled. */
   readonly missing: number;
 }
 

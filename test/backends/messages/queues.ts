@@ -1,4 +1,4 @@
-/** What only queues have. */
+/** Tests of features that only queues have. */
 import assert from "node:assert/strict";
 import type { MessageSuite } from "./context.ts";
 import { becomes, HOUR_MS, INVALID, LIMIT, next, numbered, take, valuesOf } from "./steps.ts";

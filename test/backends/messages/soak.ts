@@ -18,7 +18,10 @@ export interface SoakOptions extends Address {
   readonly module: URL;
   /** The minimum number of confirmed messages; default 100,000. */
   readonly messages?: number;
-  /** Run in turn under load, each with the kill of a consumer. The cluster must be able to recover after each. */
+  /**
+   * The faults to inject under load, in order. Each is combined with killing a consumer. The cluster must be able to
+   * recover after each.
+   */
   readonly faults: readonly (() => unknown)[];
 }
 
@@ -62,7 +65,10 @@ export async function soak({
     if (await isConfirmed(channel.send(value, options))) ledger.confirm(value);
   }
 
-  /** Slows down beyond the target, but does not stop, so that a long fault also meets sends in flight. */
+  /**
+   * Sends messages. After reaching the target count it slows down but continues, so that sends are in flight even
+   * during a long fault.
+   */
   async function send(): Promise<void> {
     while (sending) {
       const behind = ledger.report.confirmed < target;

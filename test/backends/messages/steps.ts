@@ -50,7 +50,7 @@ export function becomes<T>(description: string, read: () => T | Promise<T>, expe
   });
 }
 
-/** Brokers update their counts asynchronously. */
+/** Waits until the channel reports these counts. Brokers update their counts asynchronously. */
 export function countsBecome<T>(channel: Channel<T>, pending: number, dead = 0): Promise<void> {
   return becomes("the message counts", () => channel.counts(), { pending, dead });
 }
@@ -67,7 +67,7 @@ export function collect(
   });
 }
 
-/** Whether a send was confirmed. Rethrows an error that an outage does not explain. */
+/** Returns true if the send was confirmed. Rethrows an error that an outage does not explain. */
 export async function isConfirmed(send: Promise<unknown>): Promise<boolean> {
   try {
     await send;

@@ -11,7 +11,7 @@ import { queues } from "./queues.ts";
 import { retries } from "./retries.ts";
 import { topics } from "./topics.ts";
 
-/** All groups share one server and run in turn. */
+/** Registers the suite. All groups share one server and run sequentially. */
 function conformance(kind: Kind, fixture: MessageFixture, specific: (suite: MessageSuite) => void): void {
   describe(`${kind} conformance of ${fixture.name}`, { skip: fixture.skip ?? false }, () => {
     const suite = new MessageSuite(kind, fixture);

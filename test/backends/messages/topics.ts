@@ -1,4 +1,4 @@
-/** What only topics have: consumer groups, partitions and positions. */
+/** Tests of features that only topics have: consumer groups, partitions and positions. */
 import assert from "node:assert/strict";
 import type { MessageSuite } from "./context.ts";
 import { becomes, HOUR_MS, INVALID, LIMIT, next, numbered, take, valuesOf } from "./steps.ts";

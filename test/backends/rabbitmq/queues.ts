@@ -80,7 +80,7 @@ export function queueTests(setup: () => Setup): void {
     assert.deepEqual(await Array.fromAsync(queue.deadLetters.list(), ({ token }) => ({ token })), sent);
   });
 
-  test("a poison message does not take prefetched messages with it", async (t) => {
+  test("a poison message does not cause prefetched messages to be dead-lettered", async (t) => {
     const queue = (await open(t, url())).queue("poison");
     await queue.sendAll(["poison", ...numbers(4)]);
     using proxy = await FaultProxy.start(setup().server.port);
@@ -100,7 +100,7 @@ export function queueTests(setup: () => Setup): void {
     await hasLength(queue, { dead: 1 });
   });
 
-  test("sendAll keeps each token with its body across batches", async (t) => {
+  test("sendAll keeps each message ID with its body across batches", async (t) => {
     const queue = (await open(t, url())).queue("batches");
     const values = ["", ...numbers(2_100)];
     const sent = await queue.sendAll(values);
@@ -161,7 +161,7 @@ export function queueTests(setup: () => Setup): void {
     await assert.rejects(first.ack(), { code: "FENCED" });
   });
 
-  test("refuses headers and bodies that the broker cannot take", async (t) => {
+  test("rejects headers and bodies that the broker cannot accept", async (t) => {
     const queue = (await open(t, url(), { maxMessageBytes: 2 ** 25 })).queue("refusals");
     for (const headers of [
       { CC: "other" },

@@ -108,7 +108,7 @@ export class RabbitServer implements AsyncDisposable {
     await this.start();
   }
 
-  /** Also stops the port mapper of the node's cluster. */
+  /** Stops the node and the port mapper of its cluster. */
   async stop(): Promise<void> {
     await this.#process.remove();
     await this.#epmd.remove();

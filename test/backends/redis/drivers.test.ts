@@ -1,4 +1,4 @@
-/** What the Redis drivers guarantee beyond the conformance suite. */
+/** Guarantees of the Redis drivers beyond the conformance suite. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -210,7 +210,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     assert.deepEqual(await redis.lrange("list", 0, -1), ["item"]);
   });
 
-  test("at maxmemory, holders can renew and hand over", async (t) => {
+  test("at maxmemory, holders can renew a lock and pass it to a waiter", async (t) => {
     t.after(() => redis.config("SET", "maxmemory", 0));
     const cases = [
       { acquire: ACQUIRE_LOCK, renew: RENEW_LOCK, release: RELEASE_LOCK, keys: [queueOf("full"), "full"] },

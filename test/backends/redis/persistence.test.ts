@@ -34,7 +34,10 @@ describe("a busy Redis lock", { skip: missing(REDIS), timeout: 300_000 }, () => 
     redis = new Redis(server.url);
   }
 
-  /** 0 holds, 1 waits, and 2 to 4 wait unsaved. Starts over if the server stalled, because the queue is then not busy. */
+  /**
+   * Fills the queue: contender 0 holds the lock, 1 waits, and 2 to 4 wait without being persisted. Starts over if the
+   * server stalled, because the queue then does not count as busy.
+   */
   function fill(): Promise<void> {
     const attempt = async (): Promise<void> => {
       await redis.flushall();

@@ -21,7 +21,7 @@ export function until<T>(description: string, check: () => T | Promise<T>): Prom
   return eventually(description, check, { withinMs: 15_000 });
 }
 
-/** A connection that is closed after the test. */
+/** Opens a connection that is closed after the test. */
 export async function open(t: TestContext, target: RedisTarget, options: RedisOptions = {}): Promise<RedisConnection> {
   const connection = await openConnection(target, { ...PATIENT, ...options });
   t.after(() => connection.close());
@@ -39,7 +39,7 @@ export async function set(connection: RedisConnection, value: string, ...keys: s
   }
 }
 
-/** Subscribes. `delivers` publishes a message until it arrives. */
+/** Subscribes to a channel. The returned `delivers` publishes a message repeatedly until it arrives. */
 export function listen(
   connection: RedisConnection,
   channel: string,

@@ -14,7 +14,7 @@ test("8 processes contend while a Cluster gains a node and reshards", { skip: mi
       if (owner === target) continue;
       await owner.cli("CONFIG", "RESETSTAT");
       const migration = await cluster.migrate(name, target);
-      // Keep the lock and its queue on different nodes until a contender has run into that.
+      // Keep the lock and its queue on different nodes until a contender has encountered the split.
       await migration.moveKeys(1);
       await untilOutput(owner, "INFO errorstats", /TRYAGAIN|ASK/);
       await migration.finish();

@@ -1,4 +1,4 @@
-/** What the table in docs/backends.md says about a Redis failover: only replicated locks survive it. */
+/** Verifies the table in docs/backends.md: only replicated locks survive a Redis failover. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { connect } from "../../../src/client/backends/redis/index.ts";

@@ -63,7 +63,7 @@ export class RedisServer {
     return stdout.trim();
   }
 
-  /** kill -9. The data stays. */
+  /** Kills the server with SIGKILL and keeps its data. */
   kill(): Promise<void> {
     return this.process.kill();
   }

@@ -137,7 +137,7 @@ describe("Redis topologies", { skip: missing(REDIS), concurrency: 4 }, () => {
     await untilOutput(owner, "DBSIZE", /^0$/);
   });
 
-  test("says what to write when a URL does not fit the server", async (t) => {
+  test("suggests the correct URL when the URL does not match the server's topology", async (t) => {
     await using group = await startSentinelGroup();
     const { primary, replica, sentinel } = group;
     for (const [url, message] of [
@@ -153,7 +153,7 @@ describe("Redis topologies", { skip: missing(REDIS), concurrency: 4 }, () => {
     }
   });
 
-  test("Sentinel: has its own credentials, and is not needed while the primary stays", async (t) => {
+  test("Sentinel: has its own credentials, and is not needed while the primary is unchanged", async (t) => {
     await using primary = await RedisServer.start({ password: "data" });
     const config = [`sentinel monitor main ${host} ${primary.port} 1`, "sentinel auth-pass main data"];
     await using sentinel = await RedisServer.start({ sentinel: true, password: "watch", config });

@@ -10,7 +10,7 @@ export function untilOutput(server: RedisServer, command: string, pattern: RegEx
   return eventually(`${command} on ${server.address}`, check, { withinMs: 20_000, everyMs: 100 });
 }
 
-/** A slot on its way to another node. */
+/** A slot that is being migrated to another node. */
 export interface Migration {
   moveKeys(count?: number): Promise<void>;
   finish(): Promise<void>;
@@ -95,7 +95,7 @@ export class RedisCluster implements AsyncDisposable {
 
 export interface SentinelGroup extends AsyncDisposable {
   readonly url: string;
-  /** The roles at the start. */
+  /** The initial primary. `primary` and `replica` are not swapped after a failover. */
   readonly primary: RedisServer;
   readonly replica: RedisServer;
   readonly sentinel: RedisServer;
@@ -103,7 +103,7 @@ export interface SentinelGroup extends AsyncDisposable {
   failOver(): Promise<void>;
 }
 
-/** A primary named `main`, a replica and a sentinel. */
+/** Starts a primary named `main`, a replica and a sentinel. */
 export async function startSentinelGroup(): Promise<SentinelGroup> {
   const primary = await RedisServer.start();
   const replica = await RedisServer.start({ config: [`replicaof 127.0.0.1 ${primary.port}`] });

@@ -153,7 +153,7 @@ describe("S3", { skip: missing(MINIO) }, () => {
     assert.equal(proxy.lostResponses, 2);
   });
 
-  test("does not take a missing bucket for a missing object", async () => {
+  test("does not mistake a missing bucket for a missing object", async () => {
     const storage = open("", { bucket: "absent" });
     const expected = { code: "FAILED_PRECONDITION", message: /absent.*create the bucket/ };
     await assert.rejects(storage.write("f/a", chunked(contents.subarray(0, 8 * MIB))), expected);
@@ -180,7 +180,7 @@ describe("S3", { skip: missing(MINIO) }, () => {
     await assert.rejects(namesIn(silent, "f"), { code: "UNAVAILABLE", message: /no response within 200 ms/ });
   });
 
-  test("does not take another web server's 200 for a stored object", async (t) => {
+  test("does not mistake another web server's 200 for a stored object", async (t) => {
     const endpoint = await mockServer(t, (_request, response) => response.end());
     await assert.rejects(open("", { endpoint }).write("f/a", chunked("x")), /is not an S3 bucket/);
   });

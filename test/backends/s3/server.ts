@@ -6,7 +6,7 @@ import { fromConda, type Installable } from "../../support/install.ts";
 import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 
-// Child processes inherit it.
+// Child processes inherit this variable.
 process.env["AWS_EC2_METADATA_DISABLED"] = "true";
 
 export const MINIO: Installable = fromConda("MinIO", ["minio-server=2025.01.20"]);

@@ -28,7 +28,7 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
   });
   after(() => Promise.all(servers.map((server) => server.remove())));
 
-  test("8 processes never overlap, and no token goes back, while leaders are killed", async (t) => {
+  test("8 processes never overlap, and tokens never decrease, while leaders are killed", async (t) => {
     let leader: ZooKeeperServer;
     const kill = async (): Promise<void> => {
       leader = await find("leader");

@@ -92,7 +92,7 @@ export class ZooKeeperServer {
     await eventually("ZooKeeper serves requests", () => this.mode(), { withinMs: 30_000, everyMs: 100 });
   }
 
-  /** `standalone`, `leader` or `follower`. Throws if the server is not serving. */
+  /** Returns `standalone`, `leader` or `follower`. Throws if the server is not serving. */
   async mode(): Promise<string> {
     const socket = connect({ host: "127.0.0.1", port: this.port, signal: AbortSignal.timeout(5_000) });
     socket.write("srvr");

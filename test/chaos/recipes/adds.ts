@@ -1,16 +1,16 @@
 /**
- * The book of all adds. Each has a number, and adds a digit of its own to one of a row of counters, so that the sums
- * tell of each add how often it was made.
+ * Records the outcome of every counter add. Each add has a number that selects its own base-4 digit in one of a series
+ * of counters, so the final sums show how many times each add was applied.
  *
- *     add 513, 256 adds a counter  ─▶  counter 2, digit 1: adds 4^1
- *     sum of counter 2 = …0000121 (base 4)  ─▶  add 513 was made twice
+ *     add 513, 256 adds per counter  ─▶  counter 2, digit 1: adds 4^1
+ *     sum of counter 2 = …0000121 (base 4)  ─▶  add 513 was applied twice
  */
 import type { CounterKind, IncrementOutcome } from "./messages.ts";
 
 const BASE = 4n;
 const ADDS_PER_COUNTER = 256;
 
-/** Where the add with a number goes. */
+/** The counter and the delta that an add's number maps to. */
 export interface AddTarget {
   readonly counter: string;
   readonly delta: bigint;
@@ -21,21 +21,23 @@ export function targetOf(kind: CounterKind, number: number): AddTarget {
   return { counter: `${kind}/${Math.trunc(number / ADDS_PER_COUNTER)}`, delta: BASE ** digit };
 }
 
-/** How often an add is in a sum. */
+/** Returns how many times an add is included in a sum. */
 export function timesApplied(sum: bigint, { delta }: AddTarget): number {
   return Number((sum / delta) % BASE);
 }
 
 export class AddLedger {
   readonly kind: CounterKind;
-  /** By number; one that nobody told of is unknown: its process may have died. */
+  /**
+   * The outcome of each add, by number. It stays unknown until it is reported, because the process may be killed first.
+   */
   readonly #outcomes: IncrementOutcome[] = [];
 
   constructor(kind: CounterKind) {
     this.kind = kind;
   }
 
-  /** Somebody is about to add. Returns the add's number. */
+  /** Registers an add that a competitor is about to send, and returns its number. */
   begin(): number {
     return this.#outcomes.push("unknown") - 1;
   }
@@ -48,12 +50,12 @@ export class AddLedger {
     return this.#outcomes.filter((each) => each === outcome).length;
   }
 
-  /** All counters that were added to. */
+  /** The names of all counters that an add has targeted. */
   get counters(): readonly string[] {
     return [...new Set(this.#outcomes.map((_, number) => targetOf(this.kind, number).counter))];
   }
 
-  /** What is wrong with the sums; how many of the unknown were made. */
+  /** Checks the final sums. Returns the violations, and the number of adds of unknown outcome that were applied. */
   audit(sums: ReadonlyMap<string, bigint>): { readonly faults: readonly string[]; readonly unknownApplied: number } {
     const faults: string[] = [];
     const remainders = new Map(sums);

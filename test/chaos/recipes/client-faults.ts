@@ -1,17 +1,20 @@
-/** What goes wrong for clients: each fault strikes and is undone before it returns. Faults of members: `nemesis.ts`. */
+/**
+ * The faults that are injected into clients. Each fault is undone before `inject` returns. See `nemesis.ts` for member
+ * faults.
+ */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Seeded } from "../../support/seeded.ts";
 import { type Competition, TTL_MS } from "./competition.ts";
 import type { CompetitorProcess } from "./competitor-process.ts";
 import type { Domain } from "./messages.ts";
 
-/** Beyond this a session is certainly over, at the store too. */
+/** After this long without renewal, a session has certainly expired, on the server too. */
 const BEYOND_LEASE_MS = 2 * TTL_MS;
 const DOMAINS_WITH_WRITES: readonly Domain[] = ["lock", "book", "office"];
 
 export interface ClientFault {
   readonly name: string;
-  /** Returns what it did, in words. */
+  /** Injects the fault, undoes it, and returns a description for the log. */
   inject(competition: Competition, random: Seeded): Promise<string>;
 }
 
@@ -28,7 +31,7 @@ function randomCompetitor({ competitors }: Competition, random: Seeded): Competi
   return random.pick(competitors);
 }
 
-/** In the order in which they take turns. */
+/** The test cycles through the faults in this order. */
 export const CLIENT_FAULTS: readonly ClientFault[] = [
   {
     name: "SIGSTOP of a writing holder until another holder writes",
@@ -36,7 +39,8 @@ export const CLIENT_FAULTS: readonly ClientFault[] = [
       const { referee } = competition;
       const domain = random.pick(DOMAINS_WITH_WRITES);
       const pausedMs = BEYOND_LEASE_MS + random.below(1_000);
-      // Before its write is answered: the next one comes when it wakes up, without another look.
+      // Pause the holder before its first write gets a response. On resuming, it sends its second write without
+      // checking that it is still the holder.
       const name = await referee.nextWriter(domain, (writer) => competition.findByName(writer)?.pause());
       try {
         await Promise.all([delay(pausedMs), referee.nextWriter(domain)]);

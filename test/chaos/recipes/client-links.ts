@@ -1,24 +1,24 @@
 /**
- * The network between one client and the members: a proxy in front of each member, for this client alone. A cut is silent,
- * as in `proxied-links.ts`: bytes stop without a reset, and go on when it heals.
+ * The network between one client and the members, with a dedicated proxy in front of each member. As in
+ * `proxied-links.ts`, a cut link stops forwarding without resetting its connections, and resumes when it is healed.
  */
 import { connect, createServer, type Server, type Socket } from "node:net";
 
 export class ClientLinks {
-  /** To be used instead of the members' own, in the same order. */
+  /** The proxies' endpoints, which the client uses instead of the members' own. They are in the same order. */
   readonly endpoints: string[] = [];
   readonly #servers: Server[] = [];
   readonly #connections = new Set<Connection>();
   readonly #cut = new Set<number>();
 
-  /** @param members host:port of each */
+  /** @param members the `host:port` of each member */
   static async open(members: readonly string[]): Promise<ClientLinks> {
     const links = new ClientLinks();
     for (const [index, member] of members.entries()) links.endpoints.push(await links.#startProxy(index, member));
     return links;
   }
 
-  /** Between the client and the member at an index; without one: all. */
+  /** Cuts the link to the member with this index, or to all members if it is omitted. */
   cut(member?: number): void {
     for (const index of this.#servers.keys()) if (member === undefined || member === index) this.#cut.add(index);
     this.#applyLinkState();
@@ -74,10 +74,10 @@ class Connection {
     this.#propagateClose(clientSocket);
   }
 
-  /** Brings both flows in line with the cut of this moment. */
+  /** Pauses or resumes both directions, depending on whether the link is cut. */
   applyLinkState(): void {
     const open = this.#isOpen();
-    // That one side has closed is news that does not pass a cut.
+    // A close is not propagated to the other side while the link is cut.
     if (this.#ended && open) return this.destroy();
     if (this.#memberSocket === null && open) this.#memberSocket = this.#dial();
     for (const socket of [this.#clientSocket, this.#memberSocket]) {

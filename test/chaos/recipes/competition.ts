@@ -1,4 +1,4 @@
-/** Several competitors and the referee; a competitor that dies is replaced by a new one. */
+/** Manages the competitor processes and the referee, and replaces each competitor that the test kills. */
 import { assert } from "../../../src/errors.ts";
 import type { ClusterUnderTest } from "../../support/cluster.ts";
 import { eventually, within } from "../../support/eventually.ts";
@@ -7,18 +7,21 @@ import { CompetitorProcess } from "./competitor-process.ts";
 import { Referee } from "./fenced-resource.ts";
 import { type Domain, WORKLOADS } from "./messages.ts";
 
-/** Of the sessions on which everything hangs that is held. */
+/** The TTL of the competitors' sessions, to which all their holds are attached. */
 export const TTL_MS = 3_000;
 
 const COMPETITORS = 4;
-/** A program that has been told to stop ends what it is at, and waits for others to do so. */
+/**
+ * The time limit for a competitor to exit. It first finishes its current operations, which may wait for other
+ * competitors.
+ */
 const STOPPED_WITHIN_MS = 60_000;
 
 export class Competition {
   readonly referee: Referee;
   readonly #cluster: ClusterUnderTest;
   readonly #random: Seeded;
-  /** Ends of competitors that nobody asked for. */
+  /** Descriptions of competitors that exited unexpectedly. */
   readonly unexpectedExits: string[] = [];
   competitors: CompetitorProcess[] = [];
   #startedCount = 0;
@@ -35,7 +38,7 @@ export class Competition {
     return competition;
   }
 
-  /** `kill -9` of one; another one comes for it. */
+  /** Kills a competitor with SIGKILL and starts a replacement. */
   async replace(competitor: CompetitorProcess): Promise<void> {
     this.competitors = this.competitors.filter((other) => other !== competitor);
     await competitor.kill();
@@ -46,13 +49,13 @@ export class Competition {
     return this.competitors.find((competitor) => competitor.name === name) ?? null;
   }
 
-  /** Who was the last to get something; null: that one is dead, or nobody got it yet. */
+  /** Returns the most recent holder in `domain`, or null if it has been killed or there has been no holder yet. */
   holderOf(domain: Domain): CompetitorProcess | null {
     const [name = ""] = this.referee.holdings.newest(domain)?.grant.split("#") ?? [];
     return this.findByName(name);
   }
 
-  /** Waits until each competitor has used everything once more from now on. */
+  /** Waits until each competitor has used every recipe at least once more. */
   async waitForProgress(withinMs: number): Promise<void> {
     const uses = (competitor: CompetitorProcess): number[] =>
       WORKLOADS.map((use) => this.referee.uses(competitor.name, use));
@@ -73,7 +76,7 @@ export class Competition {
     this.assertNoViolations();
   }
 
-  /** @throws an error if something was said or has happened that never should, without waiting for the end. */
+  /** Throws if a competitor has reported a violation or exited unexpectedly, so that the test can fail early. */
   assertNoViolations(): void {
     assert(this.#violations.length === 0, this.#violations.slice(0, 5).join("\n"));
   }
@@ -82,7 +85,7 @@ export class Competition {
     return [...this.unexpectedExits, ...this.referee.violations];
   }
 
-  /** Tells all to stop: each must come to an end by itself, with exit code 0. */
+  /** Asks all competitors to stop, and asserts that each exits with code 0. */
   async stop(): Promise<void> {
     const { competitors } = this;
     this.competitors = [];
@@ -93,7 +96,7 @@ export class Competition {
     }
   }
 
-  /** Ends everything at once. */
+  /** Kills all competitors and closes the referee. */
   async kill(): Promise<void> {
     const { competitors } = this;
     this.competitors = [];

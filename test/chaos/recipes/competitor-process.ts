@@ -1,4 +1,6 @@
-/** A competitor as an operating-system process, with a network of its own: killed, stopped, cut off. */
+/**
+ * Runs a competitor as a child process with its own network links, so that it can be killed, paused and partitioned.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
@@ -8,7 +10,7 @@ import type { CompetitorSettings } from "./competitor.ts";
 const MAX_LOG_LINES = 60;
 const program = fileURLToPath(new URL("competitor.ts", import.meta.url));
 
-/** Processes that must not outlive us: one that is stopped could not end by itself. */
+/** The child processes to kill when the test process exits. A paused child cannot exit by itself. */
 const running = new Set<ChildProcess>();
 
 process.once("exit", () => {
@@ -18,7 +20,7 @@ process.once("exit", () => {
 export class CompetitorProcess {
   readonly name: string;
   readonly links: ClientLinks;
-  /** How it ended: `SIGKILL`, `exit code 0`. */
+  /** Resolves with the exit status, such as `SIGKILL` or `exit code 0`. */
   readonly ended: Promise<string>;
   readonly #child: ChildProcess;
   #log: string[] = [];
@@ -54,12 +56,12 @@ export class CompetitorProcess {
     return running.has(this.#child);
   }
 
-  /** What it said last, which is nothing unless something went wrong. */
+  /** The last lines of the process's output. It is empty unless something went wrong. */
   get log(): string {
     return this.#log.join("\n");
   }
 
-  /** SIGSTOP: it freezes, its connections stay open. */
+  /** Pauses the process with SIGSTOP. Its connections stay open. */
   pause(): void {
     this.#child.kill("SIGSTOP");
   }
@@ -68,7 +70,7 @@ export class CompetitorProcess {
     this.#child.kill("SIGCONT");
   }
 
-  /** kill -9. */
+  /** Kills the process with SIGKILL and waits for it to exit. */
   async kill(): Promise<void> {
     this.#child.kill("SIGKILL");
     await this.ended;

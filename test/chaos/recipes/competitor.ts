@@ -1,10 +1,10 @@
 /**
- * A program that competes for everything at once, over and over, and tells the referee of it: run as a process of its own,
- * which is killed, stopped and cut off while it is at it.
+ * A client that uses all recipes concurrently in a loop, and reports to the referee. It runs as a separate process,
+ * which the test kills, pauses and partitions.
  *
- *   node competitor.ts '{"name":"c1","endpoints":["127.0.0.1:2379"],"referee":4000,"seed":7,"ttlMs":3000}'
+ *     node competitor.ts '{"name":"c1","endpoints":["127.0.0.1:2379"],"referee":4000,"seed":7,"ttlMs":3000}'
  *
- * Told to stop, it ends what it is at, closes its store, and must then end by itself.
+ * When asked to stop, it finishes its current operations and closes its client. The process must then exit by itself.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "../../../src/client/api/connect.ts";
@@ -19,17 +19,17 @@ import { ResourceClient } from "./resource-client.ts";
 export interface CompetitorSettings {
   readonly name: string;
   readonly endpoints: readonly string[];
-  /** Port of 127.0.0.1. */
+  /** The referee's port on 127.0.0.1. */
   readonly referee: number;
   readonly seed: number;
   readonly ttlMs: number;
 }
 
-/** What a call may be rejected with while things go wrong; anything else is a fault. */
+/** The error codes that are expected during faults. Any other error is reported as a violation. */
 const EXPECTED = new Set(
   "TIMEOUT ABORTED UNAVAILABLE NO_LEADER OUTCOME_UNKNOWN SESSION_LOST RELEASED FENCED".split(" "),
 );
-/** One in three waits for something no longer than this, ms. */
+/** One call in three gets a random timeout of up to this length. */
 const MAX_TIMEOUT_MS = 4_000;
 const MAX_DELAY_MS = 80;
 
@@ -43,7 +43,7 @@ const refereeConnection = await ResourceClient.open(
   () => {
     stopping = true;
   },
-  // Nobody is left who could end this.
+  // The test process is gone, so nothing else would stop this process.
   () => process.exit(1),
 );
 refereeConnection.notify({ type: "hello", name });
@@ -104,13 +104,16 @@ function grantOf(domain: Domain, hold: Hold, weight: number): Grant {
   return { domain, grant: `${name}#${++grants}`, fence: Number(hold.fence), weight };
 }
 
-/** Tells that it holds it, if it does. The clock is read first: what comes between can only make the time too early. */
+/**
+ * Reports the hold to the referee if it is still held. The clock is read first, so a pause before the check can only
+ * make the reported time too early.
+ */
 function reportIfHeld(grant: Grant, hold: Hold): void {
   const at = Number(process.hrtime.bigint());
   if (hold.held) refereeConnection.notify({ type: "held", at, ...grant });
 }
 
-/** Has it for a while, and looks again and again whether it has. */
+/** Keeps the hold for a random number of steps, reporting it before and after each one, and then releases it. */
 async function holdAndRelease(grant: Grant, hold: Hold, act: (step: number) => Promise<void>): Promise<void> {
   try {
     reportIfHeld(grant, hold);
@@ -126,8 +129,8 @@ async function holdAndRelease(grant: Grant, hold: Hold, act: (step: number) => P
 }
 
 /**
- * Without a look at whether it is held, as programs do: who is stopped between the two comes too late with the second, and
- * it is the resource that must refuse.
+ * Writes to the resource twice without checking the hold, as real applications do. If the process is paused between the
+ * writes, the second one carries a stale fencing token and the resource must reject it.
  */
 async function writeTwice(grant: Grant): Promise<void> {
   await refereeConnection.request({ type: "write", ...grant });
@@ -183,7 +186,7 @@ interface Adder {
   add(delta: bigint, options: { readonly timeoutMs?: number }): Promise<bigint>;
 }
 
-/** The same object each time: it combines adds, and remembers the number. */
+/** Caches one counter object per name, because the object batches adds and remembers the counter's value. */
 function memoize(make: (counter: string) => Adder): (counter: string) => Adder {
   const cache = new Map<string, Adder>();
   return (counter) => {
@@ -211,7 +214,7 @@ async function addOnce(kind: CounterKind, counterOf: (name: string) => Adder): P
   }
 }
 
-/** Several at once: they are combined where they go to the same counter. */
+/** Sends several adds concurrently. Adds to the same counter are batched. */
 async function addMany(): Promise<void> {
   const adds = Array.from({ length: 1 + random.below(6) }, () => addOnce("high-rate", highRateCounter));
   for (const result of await Promise.allSettled(adds)) if (result.status === "rejected") throw result.reason;

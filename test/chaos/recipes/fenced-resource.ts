@@ -1,8 +1,8 @@
 /**
- * The world outside the cluster: a resource that refuses a smaller fence than it has seen, as a program's database
- * should, and the books in which everything is written down that competitors do.
+ * The referee, which runs outside the cluster. It acts as a fenced resource that rejects a token lower than the highest
+ * it has seen, as an application's database should. It also records everything that the competitors report.
  *
- * It lives in the test's process, which is never stopped, and is reached by a connection that is never cut.
+ * It runs in the test process, which is never paused, and its connections are never cut.
  */
 import { createServer, type Server, type Socket } from "node:net";
 import { AddLedger } from "./adds.ts";
@@ -34,9 +34,9 @@ export class Referee {
     "high-rate": new AddLedger("high-rate"),
   };
   readonly guarded: GuardedWrite[] = [];
-  /** To the resource, by domain. */
+  /** The counts of writes to the fenced resource, by domain. */
   readonly writes: Map<Domain, WriteCounts> = new Map();
-  /** What competitors say that should never happen. */
+  /** The violations that competitors have reported. */
   readonly violations: string[] = [];
   readonly #server: Server;
   readonly #sockets = new Map<Socket, string>();
@@ -64,17 +64,20 @@ export class Referee {
     return address.port;
   }
 
-  /** Guarded writes that the store refused. */
+  /** The number of guarded writes that the store rejected. */
   get fenced(): number {
     return this.#fenced;
   }
 
-  /** How often a competitor has used something. */
+  /** Returns how many times a competitor has used a recipe. */
   uses(name: string, use: Workload): number {
     return this.#uses.get(`${name} ${use}`) ?? 0;
   }
 
-  /** The name of whoever writes next with a fence that is new; `meet` is called before that one gets its answer. */
+  /**
+   * Resolves with the name of the next competitor that writes with a new fencing token. `beforeResponse` is called
+   * before the response to that write is sent.
+   */
   nextWriter(domain: Domain, beforeResponse: (name: string) => void = () => undefined): Promise<string> {
     const { promise, resolve } = Promise.withResolvers<string>();
     this.#awaited.set(domain, (name) => {
@@ -84,7 +87,7 @@ export class Referee {
     return promise;
   }
 
-  /** Tells all competitors to end what they are at, and then themselves. */
+  /** Asks all competitors to finish their current operations and exit. */
   stopAll(): void {
     for (const socket of this.#sockets.keys()) send(socket, { type: "stop" });
   }
@@ -98,7 +101,7 @@ export class Referee {
     this.#sockets.set(socket, "?");
     socket.setNoDelay(true);
     socket.setEncoding("utf8");
-    // One that was killed is no error here.
+    // Socket errors are expected when a competitor is killed.
     socket.on("error", () => undefined);
     socket.on("close", () => this.#sockets.delete(socket));
     socket.on(

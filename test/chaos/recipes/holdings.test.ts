@@ -1,4 +1,4 @@
-/** The books of the chaos of recipes find what they are there to find. */
+/** Tests that the checkers of the recipes chaos test detect violations. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { AddLedger, targetOf } from "./adds.ts";
@@ -12,7 +12,7 @@ const grant = (fence: number, weight = 1, name = `c${fence}`) => ({
 });
 
 describe("holdings", () => {
-  test("one after the other is no fault", () => {
+  test("accepts consecutive grants that do not overlap", () => {
     const holdings = new Holdings();
     for (const [fence, times] of [
       [4, [10, 20]],
@@ -26,7 +26,7 @@ describe("holdings", () => {
     assert.equal(holdings.newest("lock")?.fence, 9);
   });
 
-  test("two at once are found, also when one was in between only", () => {
+  test("detects a grant that is held within the interval of another", () => {
     const holdings = new Holdings();
     for (const at of [10, 40]) holdings.record(grant(4), at);
     holdings.record(grant(9), 20);
@@ -34,7 +34,7 @@ describe("holdings", () => {
     assert.deepEqual(findLimitViolations(holdings.of("lock"), 2), []);
   });
 
-  test("weights count: two readers may, a reader and a writer may not", () => {
+  test("sums weights: two readers may overlap, but a reader and a writer may not", () => {
     const holdings = new Holdings();
     holdings.record(grant(1), 5);
     holdings.record(grant(1), 9);
@@ -44,7 +44,7 @@ describe("holdings", () => {
     assert.equal(findLimitViolations(holdings.of("lock"), 10).length, 1);
   });
 
-  test("a fence of two grants, and a smaller fence after a larger one, are found", () => {
+  test("detects a duplicate fencing token, and a smaller token after a larger one", () => {
     const holdings = new Holdings();
     holdings.record(grant(4), 10);
     holdings.record(grant(4, 1, "another"), 20);
@@ -54,8 +54,8 @@ describe("holdings", () => {
   });
 });
 
-describe("adds", () => {
-  test("sums tell of each add how often it was made", () => {
+describe("counter increments", () => {
+  test("the counter totals reveal how many times each increment was applied", () => {
     const log = new AddLedger("plain");
     const numbers = Array.from({ length: 300 }, () => log.begin());
     for (const number of numbers)

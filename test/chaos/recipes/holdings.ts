@@ -1,9 +1,9 @@
 /**
- * The book of all grants: who held what from when to when, by the times at which the holders themselves found that they
- * hold it. Between the first and the last of these it was held: what was lost is never held again.
+ * Records every grant with the first and last time at which its holder confirmed that it was held. A lost grant is
+ * never regained, so it was held for the whole interval.
  *
- *     fence 4   ├──────┤                 first and last time at which its holder looked, and held it
- *     fence 9       ├─────────┤          for a lock: a fault
+ *     token 4   ├──────┤                 first and last confirmation by the holder
+ *     token 9       ├─────────┤          for a lock, this overlap is a violation
  */
 import type { Domain, Grant } from "./messages.ts";
 
@@ -14,10 +14,10 @@ export interface Holding extends Grant {
 
 export class Holdings {
   readonly #held = new Map<Domain, Map<number, Holding>>();
-  /** Fences with which two grants came. */
+  /** Violations in which two grants had the same fencing token. */
   readonly duplicateTokens: string[] = [];
 
-  /** A holder has found at `at` that it holds it. */
+  /** Records that the grant's holder confirmed it at time `at`. */
   record({ domain, grant, fence, weight }: Grant, at: number): void {
     const byToken = this.#held.get(domain) ?? new Map<number, Holding>();
     this.#held.set(domain, byToken);
@@ -30,12 +30,12 @@ export class Holdings {
     byToken.set(fence, { domain, grant: known?.grant ?? grant, fence, weight, first, last });
   }
 
-  /** In the order of their fences. */
+  /** Returns the domain's grants, sorted by fencing token. */
   of(domain: Domain): readonly Holding[] {
     return [...(this.#held.get(domain)?.values() ?? [])].sort((a, b) => a.fence - b.fence);
   }
 
-  /** The newest grant that is known; null: there was none. */
+  /** Returns the grant with the highest fencing token, or null if the domain has no grants. */
   newest(domain: Domain): Holding | null {
     let newest: Holding | null = null;
     for (const holding of this.#held.get(domain)?.values() ?? []) {
@@ -45,7 +45,7 @@ export class Holdings {
   }
 }
 
-/** Times at which more was held than `limit`. */
+/** Returns a violation for each time that the total weight held exceeded `limit`. */
 export function findLimitViolations(holdings: readonly Holding[], limit: number): string[] {
   const violations: string[] = [];
   let held: Holding[] = [];
@@ -58,7 +58,10 @@ export function findLimitViolations(holdings: readonly Holding[], limit: number)
   return violations;
 }
 
-/** Grants that exclude each other but came in another order than their fences. */
+/**
+ * Returns a violation for each pair of mutually exclusive grants that were not held in the order of their fencing
+ * tokens.
+ */
 export function findOrderViolations(holdings: readonly Holding[], limit: number): string[] {
   const violations: string[] = [];
   const chronological = holdings.toSorted((a, b) => a.first - b.first);
@@ -71,7 +74,7 @@ export function findOrderViolations(holdings: readonly Holding[], limit: number)
   return violations;
 }
 
-/** Looked back this far for one that is out of its order: all others are compared with these. */
+/** The number of preceding grants that each grant is compared with in the order check. */
 const ORDER_WINDOW = 50;
 
 function formatHolding({ grant, fence, first, last }: Holding): string {

@@ -1,59 +1,66 @@
 /**
- * What competitors and the referee say to each other: one JSON value a line.
+ * Messages between the competitor processes and the fenced resource, sent as one JSON value per line.
  *
- * Times are nanoseconds of the machine's monotonic clock (`process.hrtime`), which all processes share and which goes on
- * while one is stopped: that of two processes can be compared.
+ * Times are nanoseconds on the machine's monotonic clock (`process.hrtime`). All processes share that clock and it
+ * keeps running while a process is paused, so times from different processes are comparable.
  */
 
-/** What is competed for, with how much of it there is. Who writes the book takes all of it, a reader takes 1. */
+/**
+ * The capacity of each contended resource. `office` is an election. `book` is a read-write lock: a writer takes the
+ * whole capacity, and a reader takes 1.
+ */
 export const LIMITS = { lock: 1, book: 1_000, permits: 3, office: 1 } as const;
 
 export type Domain = keyof typeof LIMITS;
 
-/** A way to use something: each competitor does all of these at once. */
+/** The workloads. Each competitor runs all of them concurrently. */
 export const WORKLOADS = ["lock", "read", "write", "permits", "office", "plain", "high-rate"] as const;
 
 export type Workload = (typeof WORKLOADS)[number];
 
 export type CounterKind = "plain" | "high-rate";
 
-/** What became of an add, as its caller was told: surely made, surely not, or nobody knows. */
+/**
+ * The outcome of a counter increment as reported to its caller: definitely applied, definitely not applied, or unknown.
+ */
 export type IncrementOutcome = "made" | "not made" | "unknown";
 
-/** Something that a competitor got. */
+/** A lock, permit or leadership that a competitor acquired. */
 export interface Grant {
   readonly domain: Domain;
-  /** Of this grant alone: `c3#17`. */
+  /** The grant's unique ID, such as `c3#17`. */
   readonly grant: string;
   readonly fence: number;
   readonly weight: number;
 }
 
-/** Of a competitor to the referee. `call` numbers what wants an answer. */
+/**
+ * A message from a competitor to the fenced resource. Messages that expect a response have a request number in `call`.
+ */
 export type CompetitorMessage =
   | { readonly type: "hello"; readonly name: string }
-  /** `at` was read before it was looked whether it is held, and it was. */
+  /** The competitor confirmed that it holds the grant. It read the time `at` before checking. */
   | ({ readonly type: "held"; readonly at: number } & Grant)
-  /** Writes without a look at whether it is held still. Answer: whether it was taken. */
+  /** A write made without checking that the grant is still held. The response is true if the resource accepted it. */
   | ({ readonly type: "write"; readonly call: number } & Grant)
-  /** Is about to add. Answer: the add's number. */
+  /** The competitor is about to increment a counter. The response is the increment's sequence number. */
   | { readonly type: "add"; readonly call: number; readonly kind: CounterKind }
   | { readonly type: "added"; readonly kind: CounterKind; readonly number: number; readonly outcome: IncrementOutcome }
-  /** A guarded write was made at a revision. */
+  /** A guarded write was applied at `revision`. */
   | { readonly type: "guarded"; readonly fence: number; readonly revision: number }
   /** A guarded write was refused. */
   | { readonly type: "fenced" }
-  /** Has used it from beginning to end. */
+  /** The competitor completed one iteration of a workload. */
   | { readonly type: "used"; readonly use: Workload }
-  /** Something happened that never should. */
+  /** The competitor hit an unexpected error or an invariant violation. */
   | { readonly type: "broken"; readonly message: string };
 
-/** Of the referee to a competitor. */
+/** A message from the fenced resource to a competitor. */
 export type ResourceMessage =
   | { readonly type: "answer"; readonly call: number; readonly response: number | boolean }
   | { readonly type: "stop" };
 
-/** Cuts what comes on a stream into lines, and gives each one's value. */
+/** Returns a listener that splits a text stream into lines and passes each line's parsed JSON value to `handle`. */
 export function jsonLineReader(handle: (value: unknown) => void): (text: string) => void {
   let rest = "";
   return (text) => {

@@ -1,4 +1,6 @@
-/** Members cut apart while clients still reach all of them, for as long as sessions live or longer. */
+/**
+ * Network partitions between members. Clients can still reach every member. A partition may outlast the session TTL.
+ */
 import { setTimeout as delay } from "node:timers/promises";
 import { assert } from "../../../src/errors.ts";
 import type { ClusterUnderTest } from "../../support/cluster.ts";
@@ -9,7 +11,10 @@ import type { Fault } from "../nemesis.ts";
 const MIN_DURATION_MS = 2_000;
 const MAX_EXTRA_MS = 4_000;
 
-/** A partition that heals. @param cut makes it, and says whom it met */
+/**
+ * Returns a fault that partitions the cluster and heals it after a random time.
+ * @param cut creates the partition and returns the names of the affected members
+ */
 function partition(name: string, cut: (cluster: ClusterUnderTest, links: ProxiedLinks) => Promise<string>): Fault {
   return {
     name,
@@ -25,7 +30,7 @@ function partition(name: string, cut: (cluster: ClusterUnderTest, links: Proxied
   };
 }
 
-/** In the order in which they take turns. */
+/** The faults are injected in this order. */
 export const PARTITION_FAULTS: readonly Fault[] = [
   partition("leader isolated from all members", async (cluster, links) => {
     const leader = await cluster.leader();

@@ -1,8 +1,8 @@
-/** A competitor's connection to the referee. */
+/** A competitor's connection to the fenced resource. */
 import { connect, type Socket } from "node:net";
 import { type CompetitorMessage, jsonLineReader, type ResourceMessage } from "./messages.ts";
 
-/** What wants an answer. */
+/** The messages that expect a response. */
 type ResourceRequest = Extract<CompetitorMessage, { readonly call: number }>;
 type WithoutCall<T> = T extends unknown ? Omit<T, "call"> : never;
 
@@ -25,7 +25,11 @@ export class ResourceClient {
     );
   }
 
-  /** @param onStop the referee wants an end. @param onLost there is no referee any more */
+  /**
+   * Connects to the fenced resource.
+   * @param onStop called when the resource asks the competitor to stop
+   * @param onLost called when the connection is lost
+   */
   static async open(port: number, onStop: () => void, onLost: () => void): Promise<ResourceClient> {
     const socket = connect({ host: "127.0.0.1", port, noDelay: true });
     const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -40,7 +44,7 @@ export class ResourceClient {
     this.#send(message);
   }
 
-  /** What the referee answers; never, if it is gone. */
+  /** Sends a request and resolves to the response. Never settles if the connection is lost. */
   request(message: WithoutCall<ResourceRequest>): Promise<number | boolean> {
     const call = ++this.#calls;
     const { promise, resolve } = Promise.withResolvers<number | boolean>();

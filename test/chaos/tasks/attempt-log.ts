@@ -1,21 +1,23 @@
 /**
- * What processes told of their attempts, and whether any began before a checkpoint that had been acknowledged to one before.
+ * Records the attempts that worker processes report, and checks that no attempt started from a checkpoint older than
+ * one acknowledged to an earlier attempt.
  *
- * Pipes of several processes are heard in any order; fences say which attempt came before which.
+ * Reports from different processes arrive in any order, so attempts are ordered by fencing token.
  */
 import type { AttemptReport } from "./messages.ts";
 
 interface TaskReports {
+  /** The step from which each attempt started, by fencing token. */
   readonly startSteps: Map<number, number>;
-  /** The last step that was acknowledged, by fence. */
+  /** The last checkpointed step that was acknowledged to each attempt, by fencing token. */
   readonly checkpointedSteps: Map<number, number>;
 }
 
 export class AttemptLog {
   readonly #tasks = new Map<string, TaskReports>();
-  /** Attempts behind the first. */
+  /** The number of attempts other than a task's first. */
   retries = 0;
-  /** Of these, such that began with a checkpoint. */
+  /** The number of attempts that resumed from a checkpoint. */
   resumed = 0;
 
   record({ type, task, fence, attempt, step }: AttemptReport): void {
@@ -30,7 +32,7 @@ export class AttemptLog {
     if (step > 0) this.resumed += 1;
   }
 
-  /** Checkpoints that went back. */
+  /** Returns a violation for each attempt that started from a stale checkpoint. */
   violations(): readonly string[] {
     const violations: string[] = [];
     for (const [task, { startSteps, checkpointedSteps }] of this.#tasks) {

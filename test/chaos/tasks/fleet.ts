@@ -1,4 +1,4 @@
-/** Processes of workers, as operating-system processes: killed and replaced, stopped and let go on. */
+/** Manages worker processes, which a test can kill and replace, or pause and resume. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
@@ -8,7 +8,7 @@ import type { AttemptReport, WorkerMessage, WorkersSettings } from "./messages.t
 const workerScript = fileURLToPath(new URL("workers.ts", import.meta.url));
 const MAX_LOG_LENGTH = 4_000;
 
-/** Processes that must not outlive us: one that is stopped could not end by itself. */
+/** The processes to kill when the test process exits. A paused process cannot exit on its own. */
 const running = new Set<ChildProcess>();
 
 process.once("exit", () => {
@@ -17,7 +17,7 @@ process.once("exit", () => {
 
 interface WorkerProcess {
   readonly child: ChildProcess;
-  /** Its workers have begun. */
+  /** Resolves once the process has started its workers. */
   readonly ready: Promise<void>;
   readonly ended: Promise<string>;
 }
@@ -26,7 +26,7 @@ export class Fleet {
   readonly #settings: WorkersSettings;
   readonly #onReport: (message: AttemptReport) => void;
   #processes: WorkerProcess[] = [];
-  /** Ends that nobody asked for. */
+  /** The exit status and log of each process that exited unexpectedly. */
   readonly unexpectedExits: string[] = [];
   kills = 0;
 
@@ -35,7 +35,10 @@ export class Fleet {
     this.#onReport = onReport;
   }
 
-  /** All are there: before that there is nobody to strike, and on a busy machine there would never be. */
+  /**
+   * Waits until every process is ready or has exited. Otherwise, on a busy machine, faults could keep killing processes
+   * before they start any work.
+   */
   async ready(): Promise<void> {
     await Promise.all(this.#processes.map(({ ready, ended }) => Promise.race([ready, ended])));
   }
@@ -67,7 +70,7 @@ export class Fleet {
     this.#processes.push({ child, ready, ended });
   }
 
-  /** `kill -9`; another one comes for it. */
+  /** Kills a process with SIGKILL and starts a replacement. */
   async replace(index: number): Promise<void> {
     const worker = this.#processes[index % this.#processes.length] as WorkerProcess;
     this.#processes = this.#processes.filter((other) => other !== worker);
@@ -77,14 +80,14 @@ export class Fleet {
     this.add();
   }
 
-  /** SIGSTOP; the result lets it go on. */
+  /** Pauses a process with SIGSTOP. Returns a function that resumes it. */
   pause(index: number): () => void {
     const { child } = this.#processes[index % this.#processes.length] as WorkerProcess;
     child.kill("SIGSTOP");
     return () => child.kill("SIGCONT");
   }
 
-  /** Each must come to an end by itself. Returns how each did. */
+  /** Sends SIGTERM to every process and waits for it to exit. Returns the exit statuses. */
   async drain(): Promise<readonly string[]> {
     const processes = this.#processes;
     this.#processes = [];

@@ -1,20 +1,23 @@
-/** What a process of workers tells: one JSON value a line. */
+/** Messages that a worker process prints, as one JSON value per line. */
 
-/** That its workers have begun, or of one of its attempts. */
+/** Reports that the workers have started, or the progress of an attempt. */
 export type WorkerMessage = { readonly type: "ready" } | AttemptReport;
 
 export interface AttemptReport {
   readonly task: string;
   readonly fence: number;
   readonly attempt: number;
-  /** Of the checkpoint that it begins with; 0: there was none. Or, of one that was made, that one's. */
+  /**
+   * For "begun", the step of the checkpoint that the attempt starts from, or 0 if there is none. For "checkpoint", the
+   * step that was saved.
+   */
   readonly step: number;
   readonly type: "begun" | "checkpoint";
 }
 
 export interface WorkersSettings {
   readonly endpoints: readonly string[];
-  /** In this process. */
+  /** The number of workers in the process. */
   readonly workers: number;
   readonly capacity: number;
   readonly ttlMs: number;
@@ -22,8 +25,8 @@ export interface WorkersSettings {
   readonly stall?: boolean;
 }
 
-/** Tasks whose number this divides have checkpoints. */
+/** A task saves checkpoints if its number is a multiple of this value. */
 export const CHECKPOINT_EVERY = 4;
 export const STEPS = 3;
-/** Tasks of a group are summed up by one that comes after them. */
+/** The number of tasks per group. A dependent task sums the results of each group. */
 export const GROUP_SIZE = 20;

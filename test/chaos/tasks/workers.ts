@@ -1,9 +1,9 @@
 /**
- * Several workers in a process of their own, which is killed and stopped while they are at it:
+ * A process that runs several workers. The chaos test kills and pauses it while tasks are running.
  *
  *   node workers.ts '{"endpoints":["127.0.0.1:2379"],"workers":5,"capacity":8,"ttlMs":3000}'
  *
- * Told to end (SIGTERM), it drains them and must then end by itself, with exit code 0.
+ * On SIGTERM it drains the workers, and must then exit on its own with code 0.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "../../../src/client/api/connect.ts";
@@ -41,7 +41,7 @@ const started = Array.from({ length: workers }, () => {
       let step = context.state?.step ?? 0;
       report({ type: "begun", task, fence, attempt, step });
       while (n % CHECKPOINT_EVERY === 0 && step < STEPS) {
-        // Long enough to die in.
+        // Gives the test time to kill the process during the task.
         await delay(30);
         step += 1;
         await context.checkpoint({ step });

@@ -1,4 +1,4 @@
-/** What fuzzing needs beyond the project's dependencies. Only the soak suite installs it. */
+/** The extra tools that fuzzing needs beyond the project's dependencies. Only the soak suite installs them. */
 import { execFileSync } from "node:child_process";
 import { globSync } from "node:fs";
 import { createRequire } from "node:module";

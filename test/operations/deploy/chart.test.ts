@@ -32,7 +32,7 @@ describe("the chart's values", { skip }, () => {
     it(`reject ${JSON.stringify(values)}`, () => assert.rejects(render(values), message));
   }
 
-  it("stay text", async () => {
+  it("keep their string type when rendered", async () => {
     const flag = `--initial-cluster-token=${AWKWARD}`;
     const values = { fullnameOverride: "on", extraArgs: [flag], podAnnotations: { no: AWKWARD } };
     const { metadata, spec } = find(await render(values, "true", "123"), "StatefulSet", "on");
@@ -55,7 +55,7 @@ describe("the chart's values", { skip }, () => {
 });
 
 describe("the chart's pods", { skip }, () => {
-  it("replace a member with a lost volume only when told to, and stay alive without a quorum", async () => {
+  it("replace a member with a lost volume only if configured to, and stay alive without a quorum", async () => {
     await using host = new Host();
     const release = await Release.create(host, {});
     await release.start();

@@ -148,7 +148,7 @@ describe("kube-apiserver on Quorate", { skip: missing(HELM) || missing(KUBE_APIS
     await rejects(() => release("upgrade", { replicas: 5 }), refusal);
     await rejects(() => api.call("PATCH", setPath, find(resized, "StatefulSet")), /updates to statefulset spec/);
 
-    // Only a claim is left, as after helm uninstall.
+    // Only a PersistentVolumeClaim is left, as after `helm uninstall`.
     namespace = "uninstalled";
     const claim = set?.volumeClaimTemplates?.[0];
     const metadata = Object.assign({}, claim?.metadata, { name: "data-quorate-1" });

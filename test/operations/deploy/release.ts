@@ -31,7 +31,7 @@ export function expand(text: string, env: Readonly<Record<string, string>>): str
 
 export class Release {
   readonly pods: readonly string[];
-  /** Assign a new rendering to upgrade the release. */
+  /** The rendered chart. Assign a new rendering to upgrade the release. */
   objects: readonly KubernetesObject[];
   readonly #host: Host;
   readonly #domain: string;

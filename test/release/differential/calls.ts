@@ -10,7 +10,7 @@ export interface Context {
   readonly q: Library.Quorate;
 }
 
-/** A call with a revision as its argument needs a new cluster. One that waits for WebCrypto needs real time. */
+/** A probe whose argument is a revision needs a new cluster. A probe that waits for WebCrypto needs real time. */
 export type Probe = readonly [
   kind: Kind,
   call: (context: Context, value: never) => unknown,
@@ -41,7 +41,7 @@ export function sleep({ q }: Context, ms: number): Promise<void> {
   return new Promise((resolve) => q.store.clock.after(ms, resolve));
 }
 
-/** When the promise settles, compared with a `short` time. */
+/** Returns how the promise settled, and whether it did so "at once" (within 900 ms) or "later". */
 export async function timed(c: Context, promise: Promise<unknown>): Promise<string> {
   const start = c.q.store.clock.now();
   const settled = promise.then(
@@ -67,7 +67,7 @@ export async function task(
   return await (await type.submit(value, submit)).result(WAIT);
 }
 
-/** How often `run` calls a function that always fails, up to 10 times. */
+/** Returns how many times `run` calls a function that always fails, up to 10. */
 export async function attemptsOf(run: (failing: () => Promise<void>) => Promise<unknown>): Promise<number> {
   let attempts = 0;
   await run(() => (++attempts < 10 ? fail() : noop())).catch((error: unknown) => {
@@ -91,7 +91,7 @@ export async function message({ q }: Context, send: object, consumer: object = {
   return first as Library.Delivery<string>;
 }
 
-/** The attempt that a processor completes, after its handler has failed once. */
+/** Returns the number of the attempt that succeeds after a handler fails once, or 0 if none does within 7 s. */
 export async function processed(c: Context, options: object, queueOptions: object = {}): Promise<number> {
   const queue = c.q.queue("q", queueOptions);
   const { promise, resolve } = Promise.withResolvers<number>();

@@ -1,4 +1,4 @@
-/** Runs generated calls on the releases and on today's code, each in an empty in-memory cluster on virtual time. */
+/** Runs generated calls on the releases and on the current code, each in an empty in-memory cluster on virtual time. */
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -92,7 +92,7 @@ export async function compareWithReleases(edgesPerProbe: number): Promise<void> 
       const broken: string[] = [];
       for (const { given, meant, label } of edges) {
         const now = await observe(current, probe, given());
-        // Where releases differ, the first one on which the call did its job decides.
+        // If the releases differ, the first release on which the call worked defines the expected result.
         for (const [release, version] of released) {
           const before = await observe(version, probe, given());
           if ("error" in before) continue;

@@ -1,4 +1,4 @@
-/** Edge-case arguments, each with the ordinary argument that its caller means. */
+/** Edge-case arguments, each paired with the ordinary argument that the caller intended. */
 import fc from "fast-check";
 
 export interface Edge {
@@ -12,13 +12,13 @@ export interface Edge {
 /** Generates all edge cases of one kind of argument. */
 export type Kind = fc.Arbitrary<readonly Edge[]>;
 
-/** Without `meant`, the argument means itself. */
+/** If `meant` is omitted, the intended argument is `given` itself. */
 function edge(given: unknown, ...meant: readonly [] | readonly [unknown]): Edge {
   return { given: () => given, meant: () => (meant.length === 0 ? given : meant[0]), label: fc.stringify(given) };
 }
 
 const ABSENT = [edge(undefined), edge(null, undefined)];
-/** From `condition && value`, where the value is an object or a function. */
+/** The falsy results of `condition && value`, where the value is an object or a function. */
 const FALSY = [false, 0, ""].map((given) => edge(given, undefined));
 const DAY_MS = 86_400_000;
 
@@ -31,7 +31,9 @@ export function count(min: number, max: number): Kind {
   return fc.integer({ min, max }).map((n) => [...spellingsOf(n), ...ABSENT, edge(n - 0.5, n), edge(Infinity, 1_000)]);
 }
 
-/** Includes a time that has passed (`dueAt - Date.now()`), and the ways to say "never". */
+/**
+ * Edge cases of a duration, including one that has already elapsed (`dueAt - Date.now()`) and values that mean "never".
+ */
 export function milliseconds(min: number, max: number): Kind {
   const never = [Infinity, Number.MAX_SAFE_INTEGER, Number.MAX_VALUE].map((ms) => edge(ms, 20 * DAY_MS));
   return fc
@@ -47,12 +49,15 @@ export const flag: Kind = fc.constant([
 
 export const falsy: Kind = fc.constant([...ABSENT, ...FALSY]);
 
-/** Database IDs are often numbers. */
+/** Edge cases of a string argument. They include numbers, because database IDs are often numeric. */
 export const text: Kind = fc
   .tuple(fc.string({ unit: "grapheme", minLength: 1, maxLength: 5 }), fc.integer({ min: 1, max: 999 }))
   .map(([word, n]) => [...ABSENT, edge(word), edge(""), edge(n, String(n)), edge(BigInt(n), String(n))]);
 
-/** Text that was cut in the middle of an emoji. Only for calls in which nothing depends on the damaged character. */
+/**
+ * Adds text that was truncated in the middle of an emoji. Use only for calls that do not depend on the damaged
+ * character.
+ */
 export const remark: Kind = text.map((edges) => [...edges, edge("cut \ud83d"), edge(new Error("why"), "Error: why")]);
 
 export function list(items: readonly unknown[]): Kind {
@@ -68,7 +73,10 @@ export function list(items: readonly unknown[]): Kind {
   ]);
 }
 
-/** What a method receives in place of its options when it is a callback of `Array.map` or `process.on`. */
+/**
+ * The arguments that a method receives in place of its options when it is used as a callback of `Array.map` or
+ * `process.on`.
+ */
 export const noOptions: Kind = fc
   .nat(100)
   .map((index) => [
@@ -76,7 +84,7 @@ export const noOptions: Kind = fc
     ...[0, index, false, "SIGTERM", { traceId: index }].map((given) => edge(given, undefined)),
   ]);
 
-/** An object of options that also serves another call. */
+/** An options object that is shared with another call. */
 export const sharedOptions: Kind = fc.constant(
   [{ timeoutMs: 30_000 }, { attempts: 5 }, { retry: { attempts: 5 } }, { name: "a", description: "b" }].map((given) =>
     edge(given, undefined),
@@ -88,7 +96,7 @@ class Row {
   save(): void {}
 }
 
-/** JSON changes these, but the receiver gets all of their data. */
+/** Values that JSON serialization changes without losing data. */
 const PRESERVED: readonly unknown[] = [
   Buffer.from("ab"),
   Uint8Array.of(1, 2),
@@ -101,7 +109,7 @@ const PRESERVED: readonly unknown[] = [
   2 ** 64,
 ];
 
-/** JSON loses the contents of these. */
+/** Values whose contents are lost in JSON serialization. */
 const EMPTIED: readonly unknown[] = [
   Number.NaN,
   Infinity,
@@ -116,7 +124,7 @@ const EMPTIED: readonly unknown[] = [
   undefined,
 ];
 
-/** Each value on its own, or inside a generated document. */
+/** Generates each value on its own, or nested inside a generated document. */
 function placed(values: readonly unknown[]): Kind {
   const place = fc.tuple(fc.nat(2), fc.jsonValue({ maxDepth: 1 }));
   return fc

@@ -3,7 +3,7 @@ import type * as Library from "../../../src/index.ts";
 export type Api = typeof Library;
 
 export interface Context {
-  /** The release's exports in `write`, today's in `resume`. */
+  /** The release's exports in `write`, and the current exports in `resume`. */
   readonly api: Api;
   readonly q: Library.Quorate;
   /** Unique to this run of the scenario. */
@@ -15,11 +15,11 @@ export interface ResumeContext extends Context {
   readonly hasLeases: boolean;
   /** True after restoring a backup, which gives leases new IDs and skips service registrations. */
   readonly isBackup: boolean;
-  /** What `write` returned. */
+  /** The value that `write` returned. */
   readonly saved: string;
 }
 
-/** State that a release writes and today's code continues from. The result must not depend on the date. */
+/** State that a release writes and the current code resumes from. The result must not depend on the date. */
 export interface Scenario {
   /** May leave work in flight: the client then disconnects as if it had crashed. */
   write(context: Context): Promise<string | void>;

@@ -190,7 +190,7 @@ export const work: Readonly<Record<string, Scenario>> = {
       assert.equal(await q.schedules.delete(name), true);
     },
   },
-  // Last, because a consumer that lives on clears its inbox after 250 ms.
+  // This scenario runs last, because a consumer that keeps running clears its inbox after 250 ms.
   "queue-handoff": {
     async write({ q, name }) {
       const queue = q.queue(name);

@@ -1,9 +1,9 @@
-/** Calls of a service in every order in which a network may deliver them, and what must have become of each. */
+/** Calls a service in every order in which a network may deliver the calls, and checks the outcome of each. */
 import assert from "node:assert/strict";
 import type { BarrierResult } from "../../../src/client/transactions/tcc/barrier.ts";
 
 export interface Service {
-  /** Adds to the sum, behind its barrier; resolves to the sum then. */
+  /** Adds `by` to the sum under the service's barrier. The result carries the new sum. */
   call(key: string, by: number): Promise<BarrierResult<number>>;
   sum(): Promise<number>;
 }
@@ -13,14 +13,14 @@ type Call = "try" | "confirm" | "cancel" | "run" | "compensate";
 const DELTAS: Readonly<Record<Call, number>> = { try: 1, confirm: 100, cancel: -1, run: 10, compensate: -10 };
 const UNDOES: Readonly<Partial<Record<Call, Call>>> = { cancel: "try", compensate: "run" };
 
-/** All sequences of up to `most` of the calls. */
+/** Yields all sequences of up to `maxLength` calls. */
 function* sequences(calls: readonly Call[], maxLength: number): Generator<readonly Call[]> {
   yield [];
   if (maxLength === 0) return;
   for (const call of calls) for (const rest of sequences(calls, maxLength - 1)) yield [call, ...rest];
 }
 
-/** What a call must come to, by what was called before. */
+/** Returns the outcome that a call must have, given the earlier calls. */
 function expected(call: Call, before: readonly Call[]): "done" | "duplicate" | "empty" | "refused" {
   const undoes = UNDOES[call];
   const undoneBy = Object.entries(UNDOES).find(([, origin]) => origin === call)?.[0] as Call | undefined;
@@ -40,7 +40,7 @@ function expected(call: Call, before: readonly Call[]): "done" | "duplicate" | "
 
 let branches = 0;
 
-/** Every order of up to four calls, then pairs at once. */
+/** Checks every sequence of up to four calls, and then pairs of concurrent calls. */
 export async function checkEveryOrder(service: Service): Promise<void> {
   const kinds: readonly (readonly Call[])[] = [
     ["try", "cancel"],
@@ -86,7 +86,7 @@ export async function checkEveryOrder(service: Service): Promise<void> {
         (error: { code: string }) => error.code,
       );
     await Promise.all(pair.map(call));
-    // Whoever asks again is told what it has come to; then it is undone, if it was done.
+    // Whichever call won the race, another cancel undoes the try if it took effect.
     await call("cancel");
     assert.equal(await service.sum(), before, `${pair.join(" and ")} concurrently`);
     assert.equal(await call("try"), (await call("try")) === "duplicate" ? "duplicate" : "STEP_REFUSED");

@@ -1,7 +1,8 @@
 /**
- * A process that goes on with sagas: takes from one account and gives to another, each once, and says which step it is at.
+ * A saga worker that moves money from one account to another, applying each step once. It prints the key of each step
+ * call.
  *
- *   node worker.ts http://127.0.0.1:2379
+ *     node worker.ts http://127.0.0.1:2379
  */
 import { connect } from "../../../src/client/api/connect.ts";
 import { saga } from "../../../src/client/transactions/saga/plan.ts";
@@ -14,7 +15,7 @@ const add = async (key: string, account: string, by: number): Promise<void> => {
   await barrier.once(key, async (tx) => {
     tx.put(account, String(Number((await tx.get(account))?.value ?? 0) + by));
   });
-  // Long enough to be killed in the midst of it.
+  // Makes the call long enough for the test to kill the process in the middle of it.
   await new Promise((resolve) => setTimeout(resolve, 50));
 };
 const retry = { baseMs: 50, mostMs: 1_000, attempts: 1_000 };

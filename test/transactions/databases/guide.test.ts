@@ -12,7 +12,7 @@ import { freeUrl } from "../../support/ports.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing, output } from "../../support/programs.ts";
 
-/** The page's snippet that needs PostgreSQL, with the client that snippets assume. */
+/** Returns the page's code snippet that needs PostgreSQL, together with the client setup that snippets assume. */
 function snippetOn(page: string): string {
   const [snippet, ...others] = codeOn(`docs/guide/${page}`).filter(({ notRun }) => notRun !== "");
   assert.ok(snippet !== undefined && others.length === 0);

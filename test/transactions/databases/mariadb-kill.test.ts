@@ -1,4 +1,6 @@
-/** The participant kills only the session that owns its branch, whatever connection IDs say. */
+/**
+ * Tests that the participant kills only the session that owns its branch, even if connection IDs are wrong or reused.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { type Connection, createConnection, type Pool, type RowDataPacket } from "mysql2/promise";
@@ -26,7 +28,10 @@ for (const kind of [MARIADB, MYSQL]) {
       return connection.on("error", () => undefined);
     }
 
-    /** Announces a connection ID that is not the server's, as a proxy does. */
+    /**
+     * Returns a pool whose connections report a connection ID that differs from the server's, as happens behind a
+     * proxy.
+     */
     const announcing = (threadId: number): MariadbPool => ({
       async getConnection() {
         const real = await pool.getConnection();
@@ -71,7 +76,7 @@ for (const kind of [MARIADB, MYSQL]) {
       await other.ping();
     });
 
-    test("a branch whose owner has no lock, as in earlier versions, is recovered", async (t) => {
+    test("a branch whose owner holds no named lock, as in earlier versions, is recovered", async (t) => {
       const owner = await bystander(t);
       const xid = `'old','db#${owner.threadId}',1364348244`;
       const statements = [`xa start ${xid}`, "insert into t values (2)", `xa end ${xid}`, `xa prepare ${xid}`];
@@ -82,7 +87,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.equal(await count("t where id = 2"), 1);
     });
 
-    test("a connection returns to the pool without the lock, and not at all while a KILL may be in flight", async (t) => {
+    test("a connection returns to the pool without its named lock, and is not returned while a KILL may be in flight", async (t) => {
       const single = server.pool({ connectionLimit: 1 });
       t.after(() => single.end());
       const id = async (): Promise<number> =>
@@ -99,7 +104,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.notEqual(await id(), thread);
     });
 
-    test("after a restart that the client has not noticed, the new user of its connection ID is left alone", async (t) => {
+    test("after an unnoticed server restart, a session that reuses the connection ID is not killed", async (t) => {
       using proxy = await FaultProxy.start(server.port);
       const [stale, fresh] = [server.pool({ port: proxy.port }), server.pool()];
       t.after(() => Promise.all([stale.end(), fresh.end()]));

@@ -1,4 +1,4 @@
-/** What Quorate assumes of MariaDB and MySQL, checked on real servers. */
+/** Checks Quorate's assumptions about MariaDB and MySQL on real servers. */
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, test } from "node:test";
 import type { Pool, PoolConnection, PoolOptions, ResultSetHeader, RowDataPacket } from "mysql2/promise";
@@ -92,7 +92,7 @@ for (const kind of [MARIADB, MYSQL]) {
       }
     });
 
-    test("a result can also be read as the driver's pair, as Drizzle does", async () => {
+    test("a result can also be read as the driver's [rows, fields] pair, as Drizzle does", async () => {
       await q.transaction(async (tx) => {
         const [written, read] = [await tx.on(db).query(INSERT), await tx.on(db).query("select id from t")];
         const [rows, fields] = read as unknown as [unknown, { name: string }[]];
@@ -160,7 +160,7 @@ for (const kind of [MARIADB, MYSQL]) {
       });
     }
 
-    test("a procedure that is interrupted after such a write is reported", async () => {
+    test("a procedure that is interrupted after writing to a non-transactional table is reported", async () => {
       const cancel = new AbortController();
       const outcome = outcomeOf(q.transaction((tx) => tx.on(db).query("call slow()"), { signal: cancel.signal }));
       await eventually("it has written", async () => assert.equal(await count("m"), 1), WITHIN);
@@ -168,7 +168,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.equal(await outcome, "PARTIALLY_COMMITTED/ABORTED");
     });
 
-    test("a procedure that loses a deadlock after such a write is reported", async () => {
+    test("a procedure that loses a deadlock after writing to a non-transactional table is reported", async () => {
       const branches = [await db.begin("noted-1", CALL), await db.begin("noted-2", CALL)];
       await Promise.all(
         branches.map(({ handle }, at) => handle.query("update u set n = n + 1 where id = ?", [1 + at])),
@@ -206,7 +206,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.equal(await count(), 0);
     });
 
-    test("the isolation level comes from the participant, tx.on or the first statement, and does not outlast it", async () => {
+    test("the isolation level comes from the participant, tx.on or the first statement, and applies only to that transaction", async () => {
       const seesNewRow = (
         database: MariadbParticipant,
         first: string,
@@ -233,7 +233,7 @@ for (const kind of [MARIADB, MYSQL]) {
       ["a connection", "do 1", "do 2", "root"],
       ["XA END", "do 1", "do 2", "XA END"],
     ] as const) {
-      test(`client and server each end a wait for ${resource} while the other is frozen`, async (t) => {
+      test(`client and server each time out a wait for ${resource} while the other is frozen`, async (t) => {
         const holder = await pool.getConnection();
         t.after(() => holder.destroy());
         await holder.query(held);
@@ -247,7 +247,7 @@ for (const kind of [MARIADB, MYSQL]) {
       });
     }
 
-    test("the timeout ends a wait for a pooled connection, and stricter limits of the session stay", async (t) => {
+    test("the timeout applies to waiting for a pooled connection, and stricter session limits are kept", async (t) => {
       const small = server.pool({ connectionLimit: 1 });
       t.after(() => small.end());
       const taken = await small.getConnection();
@@ -271,7 +271,7 @@ for (const kind of [MARIADB, MYSQL]) {
       });
     });
 
-    test("a barrier keeps similar keys apart, and reports work that ended its transaction", async () => {
+    test("a barrier distinguishes similar keys, and reports work that ended its transaction", async () => {
       const barrier = barrierOn(pool);
       for (const key of ["甲", "乙", "a", "a "]) assert.equal((await barrier.once(`${key}/try`, () => 1)).did, "done");
       const partial = { code: "PARTIALLY_COMMITTED" };

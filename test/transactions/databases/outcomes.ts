@@ -1,4 +1,4 @@
-/** Runs SQL in a two-phase transaction, and says what the caller was told. */
+/** Helpers that run SQL in a two-phase transaction and return the outcome that the caller sees. */
 import assert from "node:assert/strict";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -16,7 +16,7 @@ after(async () => {
   await rm(dataDir, { recursive: true });
 });
 
-/** "committed", or the codes of the error and of its cause. */
+/** Returns "committed", or the codes of the error and of its cause as `code/causeCode`. */
 export function outcomeOf(transaction: Promise<unknown>): Promise<string> {
   return transaction.then(
     () => "committed",
@@ -24,7 +24,11 @@ export function outcomeOf(transaction: Promise<unknown>): Promise<string> {
   );
 }
 
-/** @param end `throw`: the work fails. `veto`: the other participant votes no once the database has prepared. */
+/**
+ * Runs `statements` in a transaction with a second, stub participant, and returns the outcome.
+ *
+ * @param end `throw`: the transaction's callback throws. `veto`: the stub votes no once the database has prepared.
+ */
 export function run(
   database: Database,
   statements: readonly string[],
@@ -63,7 +67,10 @@ export function run(
   );
 }
 
-/** For a wait that nothing else ends. The client's timeout and the server's may expire in either order. */
+/**
+ * Asserts that a transaction whose statements block indefinitely is aborted. Either the client's timeout or the
+ * server's may expire first.
+ */
 export async function assertTimesOut(database: Database, statements: readonly string[]): Promise<void> {
   assert.match(
     await run(database, statements, "commit", 500),

@@ -1,4 +1,4 @@
-/** The PostgreSQL participant behind a real PgBouncer, next to other applications. */
+/** Tests the PostgreSQL participant behind a real PgBouncer that it shares with other applications. */
 import assert from "node:assert/strict";
 import { on } from "node:events";
 import { after, afterEach, before, beforeEach, describe, type TestContext, test } from "node:test";
@@ -56,7 +56,9 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     return db;
   }
 
-  /** A participant whose first connection goes through `proxy`. Its others reach the pooler whatever happens there. */
+  /**
+   * Returns a participant whose first connection goes through `proxy`. Its other connections go directly to the pooler.
+   */
   function withFirstConnectionProxied(
     t: TestContext,
     proxy: FaultProxy,
@@ -124,7 +126,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     });
   }
 
-  test("statement mode is refused at the start of a branch, and can still recover one", async (t) => {
+  test("in statement mode, beginning a branch is refused, but recovery still works", async (t) => {
     const db = participant(t, "statement");
     await assert.rejects(db.begin("refused", CALL), {
       code: "DATABASE_SETTINGS",
@@ -136,7 +138,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     assert.equal(await counter(), 1);
   });
 
-  test("a refused login names its cause", async (t) => {
+  test("a refused login reports its cause", async (t) => {
     for (const option of ["statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout"]) {
       await assert.rejects(participant(t, "transaction", { [option]: 1_000 }).begin("refused", CALL), {
         code: "DATABASE_SETTINGS",
@@ -154,7 +156,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     ["commitAlone", "COMMIT"],
     ["rollback", "ROLLBACK"],
   ] as const) {
-    test(`giving up on ${end} leaves the next user of the server connection alone`, async (t) => {
+    test(`abandoning ${end} does not affect the next user of the server connection`, async (t) => {
       const unlock = await holdLock(t);
       using proxy = await FaultProxy.start(pooler.port);
       const db = withFirstConnectionProxied(t, proxy, "one", "transaction", withoutPinning);
@@ -208,7 +210,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
         q.transaction(
           async (tx) => {
             await tx.on(db).query(ADD);
-            // Fails to prepare, so that the record's write has to go on without the branch's session.
+            // Makes PREPARE fail, so that the record must be written without the branch's session.
             if (id % 4 === 0) await tx.on(db).query("notify news");
             await tx.on(q.kv).put(`three-phase/${id}`, "");
           },
@@ -234,7 +236,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     assert.equal(await counter(), 2);
   });
 
-  test("a commit that cannot get a server connection warns with the remedy", async (t) => {
+  test("a commit that cannot get a server connection logs a warning with the remedy", async (t) => {
     const db = participant(t, "one", {}, "starved");
     await (await db.begin("first", CALL)).rollback(CALL);
     await direct.query(`begin; ${ADD}; prepare transaction 'quorate:orphan:starved'`);

@@ -1,4 +1,4 @@
-/** A program's own pools of `pg` and `mysql2` fit as they are, and stay its own. */
+/** Tests that participants work with an application's own `pg` and `mysql2` pools, and leave those pools usable. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Pool as MysqlPool } from "mysql2/promise";
@@ -39,7 +39,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
     await server?.stop();
   });
 
-  test("connections go back into the pool clean, whatever became of the branch", async () => {
+  test("connections return to the pool in a clean state after a commit, a failure or a rollback", async () => {
     const participant = postgres("t", pool);
     const committed = await participant.begin("a-1", CALL);
     await committed.handle.query("INSERT INTO t VALUES ($1, $2)", [1, 1]);
@@ -73,7 +73,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
     assert.deepEqual(rows, [{ id: 1 }]);
   });
 
-  test("a statement that fails can be gone back behind, to a savepoint", async () => {
+  test("a branch can roll back to a savepoint after a failed statement", async () => {
     const participant = postgres("t", pool);
     const branch = await participant.begin(nextName(), CALL);
     await branch.handle.query("INSERT INTO t VALUES (4, 4)");
@@ -84,7 +84,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
     assert.equal((await pool.query("SELECT v FROM t WHERE id = 4")).rows[0].v, 4);
   });
 
-  test("a read that changes something is no read", async () => {
+  test("a SELECT with side effects is not treated as read-only", async () => {
     const participant = postgres("t", pool);
     const transaction = nextName();
     const branch = await participant.begin(transaction, CALL);
@@ -93,7 +93,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
     await participant.abort(transaction, CALL);
   });
 
-  test("statements that begin or end transactions are not a program's to say", async () => {
+  test("statements that begin or end a transaction are rejected", async () => {
     const branch = await postgres("t", pool).begin(nextName(), CALL);
     for (const text of ["COMMIT", " begin", "END;", "rollback work", "PREPARE TRANSACTION 'x'", "start transaction"]) {
       await assert.rejects(branch.handle.query(text), hasCode("INVALID_ARGUMENT", /would begin or end/), text);
@@ -101,7 +101,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
     await branch.rollback(CALL);
   });
 
-  test("what others have prepared is left alone", async () => {
+  test("inDoubt() ignores transactions that other applications or participants prepared", async () => {
     const client = await pool.connect();
     for (const [index, gid] of ["mine", "quorate:t-1:others", "quorate:t-1:t:more"].entries()) {
       await client.query("BEGIN");
@@ -114,7 +114,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
     client.release();
   });
 
-  test("one that can't prepare says which setting forbids it", async () => {
+  test("begin() fails and names the setting if max_prepared_transactions is 0", async () => {
     const disabledServer = await PostgresServer.start({ preparedTransactions: 0 });
     const disabledPool = disabledServer.pool({ max: 1 });
     try {
@@ -126,7 +126,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
     }
   });
 
-  test("no room for another prepared transaction says so, too", async () => {
+  test("prepare() fails and names the setting when max_prepared_transactions is reached", async () => {
     const small = await PostgresServer.start({ preparedTransactions: 1 });
     const own = small.pool({ max: 3 });
     try {
@@ -144,7 +144,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 300_000 }, () => {
     }
   });
 
-  test("another user can't end what this one has prepared, and is told so", async () => {
+  test("committing a transaction that another user prepared fails with PERMISSION_DENIED", async () => {
     await pool.query("CREATE ROLE guest LOGIN");
     const other = server.pool({
       user: "guest",
@@ -178,7 +178,7 @@ for (const kind of [MARIADB, MYSQL]) {
       await server?.stop();
     });
 
-    test("connections go back into the pool clean, whatever became of the branch", async () => {
+    test("connections return to the pool in a clean state after a commit, a failure or a rollback", async () => {
       const participant = mysql("t", pool);
       const committed = await participant.begin("a-1", CALL);
       assert.equal((await committed.handle.query("INSERT INTO t VALUES (?, ?)", [1, 1])).affectedRows, 1);
@@ -206,7 +206,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.deepEqual(rows, [{ id: 1 }]);
     });
 
-    test("a statement that fails leaves the others their way", async () => {
+    test("a failed statement does not prevent the branch's other statements from committing", async () => {
       const branch = await mariadb("t", pool).begin(nextName(), CALL);
       await branch.handle.query("INSERT INTO t VALUES (4, 4)");
       await assert.rejects(branch.handle.query("INSERT INTO t VALUES (4, 5)"), { code: "ER_DUP_ENTRY" });
@@ -215,7 +215,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.deepEqual(rows, [{ v: 4 }]);
     });
 
-    test("a read that changes something is no read", async () => {
+    test("a SELECT with side effects is not treated as read-only", async () => {
       const participant = mariadb("t", pool);
       const transaction = nextName();
       const branch = await participant.begin(transaction, CALL);
@@ -224,7 +224,7 @@ for (const kind of [MARIADB, MYSQL]) {
       await participant.abort(transaction, CALL);
     });
 
-    test("what changed no row can be committed by another process, too", async () => {
+    test("another participant instance can commit a prepared branch that changed no rows", async () => {
       const [one, two] = [mariadb("t", pool), mariadb("t", pool)];
       const transaction = nextName();
       const branch = await one.begin(transaction, CALL);
@@ -234,7 +234,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.deepEqual(await two.inDoubt(CALL), []);
     });
 
-    test("statements that end transactions are refused by the server, and nothing else is", async () => {
+    test("the server rejects statements that would end the transaction, and the branch can still commit", async () => {
       const branch = await mariadb("t", pool).begin(nextName(), CALL);
       await branch.handle.query("INSERT INTO t VALUES (6, 6)");
       for (const text of ["COMMIT", "BEGIN", "CREATE TABLE u (id INT)"]) {
@@ -245,7 +245,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.deepEqual(rows, [{ v: 6 }]);
     });
 
-    test("what others have prepared is left alone", async () => {
+    test("inDoubt() ignores XA transactions that other applications prepared", async () => {
       const connection = await pool.getConnection();
       await connection.query("XA START 'a','t#1'");
       await connection.query("INSERT INTO t VALUES (7, 7)");
@@ -256,7 +256,7 @@ for (const kind of [MARIADB, MYSQL]) {
       connection.release();
     });
 
-    test("a user needs the rights that the guide names, and is told so before anything is done", async () => {
+    test("the privileges listed in the guide are sufficient, and begin() reports a missing one", async () => {
       await pool.query("CREATE USER guest");
       await pool.query("GRANT SELECT, INSERT ON bank.* TO guest");
       const pools = [1, 2].map(() => server.pool({ user: "guest", connectionLimit: 2 }));
@@ -277,7 +277,7 @@ for (const kind of [MARIADB, MYSQL]) {
       for (const own of pools) await own.end();
     });
 
-    test("one that may forget what it has prepared says which setting does that", async () => {
+    test("begin() fails and names the setting if prepared transactions are not durable", async () => {
       const nonDurableServer = await MariadbServer.start({ kind, flags: ["--innodb-flush-log-at-trx-commit=2"] });
       const own = nonDurableServer.pool({ connectionLimit: 1 });
       try {
@@ -291,7 +291,7 @@ for (const kind of [MARIADB, MYSQL]) {
   });
 }
 
-test("a database that is not there is unavailable", async () => {
+test("an unreachable database fails with UNAVAILABLE", async () => {
   const unreachable = [
     postgres("t", { connectionString: "postgres://x@127.0.0.1:1/x" }),
     mariadb("t", { host: "127.0.0.1", port: 1, user: "x" }),

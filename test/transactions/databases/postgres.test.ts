@@ -1,4 +1,4 @@
-/** What Quorate assumes of PostgreSQL, checked on a real server. */
+/** Checks Quorate's assumptions about PostgreSQL on a real server. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, beforeEach, describe, test } from "node:test";
@@ -19,7 +19,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
   let db: PostgresParticipant;
   const count = async (from = "t"): Promise<number> => (await pool.query(`select from ${from}`)).rows.length;
 
-  /** The real pool, with each query passed through `around`. */
+  /** Wraps the real pool so that each query passes through `around`. */
   const wrapped = (
     around: (text: string, send: (text: string) => Promise<unknown>) => Promise<unknown>,
   ): PostgresPool => ({
@@ -72,7 +72,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     assert.equal(await count("pg_prepared_xacts"), 0);
   });
 
-  test("transaction control is refused wherever it is in the text", async () => {
+  test("transaction control statements are refused anywhere in the SQL text", async () => {
     for (const sql of [
       "-- 001.sql\nBEGIN; select 1; COMMIT;",
       "/* a /* nested */ ' */ commit",
@@ -113,7 +113,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     assert.equal(await count(), 1);
   });
 
-  test("the isolation level comes from the participant, tx.on or the first statement, and does not outlast it", async () => {
+  test("the isolation level comes from the participant, tx.on or the first statement, and applies only to that transaction", async () => {
     const strict = postgres("db", pool, { isolation: "repeatable read" });
     const level = (database: PostgresParticipant, first: string, isolation?: "serializable"): Promise<unknown> =>
       q.transaction(async (tx) => {
@@ -144,7 +144,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     ["a connection", "", "table u", "user"],
     ["BEGIN", "", "table u", "BEGIN"],
   ] as const) {
-    test(`client and server each end a wait for ${resource} while the other is frozen`, async (t) => {
+    test(`client and server each time out a wait for ${resource} while the other is frozen`, async (t) => {
       const holder = await pool.connect();
       t.after(() => holder.release(true));
       await holder.query(`begin; ${held}`);
@@ -180,7 +180,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     });
   }
 
-  test("the timeout ends a wait for a pooled connection", async () => {
+  test("the timeout applies to waiting for a pooled connection", async () => {
     const small = server.pool({ max: 1 });
     const taken = await small.connect();
     await assertTimesOut(postgres("small", small), [INSERT]);
@@ -209,7 +209,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     });
   });
 
-  test("a barrier does not report work as done that caught an error and was rolled back", async (t) => {
+  test("a barrier does not report success for work that caught an error and was rolled back", async (t) => {
     const client = await pool.connect();
     t.after(() => client.release(true));
     const barrier = sqlBarrier<pg.PoolClient>({

@@ -1,6 +1,6 @@
 /**
- * What takes part in transactions, each behind the same face: accounts with a balance, on a real server, which can be
- * killed. The suite is the same for all of them.
+ * A common interface to the databases that take part in transactions, so that one test suite runs against all of them.
+ * Each is a real server that holds a table of account balances and can be killed.
  */
 
 import { MARIADB, MariadbServer, MYSQL } from "../../support/mariadb-server.ts";
@@ -8,12 +8,12 @@ import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import type { Program } from "../../support/programs.ts";
 import { type AnyParticipant, type DatabaseKind, participantAt } from "./participant-at.ts";
 
-/** A server, with a table of accounts. */
+/** A database server with a table of accounts. */
 export interface AccountsDatabase {
   readonly port: number;
-  /** One process's way to it, with a pool of its own. @param port of something that stands before the server */
+  /** Creates a participant with its own pool, as a separate process would. Set `port` to connect through a proxy. */
   participant(options?: { readonly name?: string; readonly port?: number }): AnyParticipant;
-  /** Sees what is committed. */
+  /** Runs a query outside any branch, so it sees only committed data. */
   query(text: string): Promise<readonly object[]>;
   kill(): Promise<void>;
   restart(): Promise<void>;
@@ -23,12 +23,12 @@ export interface AccountsDatabase {
 export interface Kind {
   readonly name: DatabaseKind;
   readonly program: Program;
-  /** In the text of the statement that prepares. */
+  /** Text that identifies the statement that prepares a transaction. */
   readonly prepareStatement: string;
   start(): Promise<AccountsDatabase>;
 }
 
-/** How many connections a participant of the suite has: more than one test keeps busy. */
+/** Pool size of each participant. It exceeds the number of connections that any test uses at once. */
 const CONNECTIONS = 5;
 
 const ACCOUNTS: readonly string[] = [

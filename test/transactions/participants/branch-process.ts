@@ -1,6 +1,6 @@
 /**
- * A process that has a branch: it changes account 1 by 7, prepares if it is told to, says how far it is, and waits to be
- * killed or stopped.
+ * A child process that owns a transaction branch. It adds 7 to account 1 and prepares if `prepare` is set. It then
+ * prints its vote (or `changed` if it did not prepare) and waits to be killed or paused.
  *
  *   node branch-process.ts '{"kind":"MariaDB","name":"accounts","port":3306,"transaction":"t-1","prepare":true}'
  */

@@ -1,4 +1,7 @@
-/** A door before a server that closes when a certain text has gone through: the server has it, its answer is lost. */
+/**
+ * A TCP proxy that cuts a connection after forwarding a given text. The server receives the statement, but its response
+ * is lost.
+ */
 import { connect, createServer, type Server, type Socket } from "node:net";
 
 export class CuttingProxy {
@@ -12,7 +15,7 @@ export class CuttingProxy {
     this.port = port;
   }
 
-  /** @param until the first statement with it ends its connection; later ones go through */
+  /** @param cutAfter the first statement that contains this text cuts its connection; later ones pass through */
   static async open(serverPort: number, cutAfter: string): Promise<CuttingProxy> {
     const sockets = new Set<Socket>();
     let hasCut = false;

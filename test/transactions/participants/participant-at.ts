@@ -1,4 +1,7 @@
-/** A process's way to a database of the tests. It starts nothing, and handles no signals: programs that are killed use it. */
+/**
+ * Creates participants for the test databases. This module starts no servers and installs no signal handlers, so child
+ * processes that tests kill can use it.
+ */
 import type { CallOptions } from "../../../src/client/connection/store.ts";
 import { mariadb } from "../../../src/client/transactions/databases/mariadb/mariadb.ts";
 import { postgres } from "../../../src/client/transactions/databases/postgres/postgres.ts";
@@ -6,14 +9,14 @@ import type { Participant } from "../../../src/client/transactions/participant.t
 
 export type DatabaseKind = "PostgreSQL" | "MariaDB" | "MySQL";
 
-/** All handles of databases have this. */
+/** The part of a branch handle that all the databases have in common. */
 export interface Statements {
   query(text: string, values?: readonly unknown[], call?: CallOptions): Promise<{ readonly rows: readonly object[] }>;
 }
 
 export type AnyParticipant = Participant<Statements> & { close(): Promise<void> };
 
-/** With a pool of its own. @param port of 127.0.0.1 */
+/** Creates a participant with its own pool, for the database at `port` on 127.0.0.1. */
 export function participantAt(kind: DatabaseKind, name: string, port: number, connections: number): AnyParticipant {
   switch (kind) {
     case "PostgreSQL":

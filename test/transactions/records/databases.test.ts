@@ -31,7 +31,10 @@ async function assertStores(participant: AnyParticipant, record = "x"): Promise<
   assert.equal(await records.read("c", CALL), record);
 }
 
-/** Three-phase commit is rejected by name, while the recovery sweep of two-phase users gets no error. */
+/**
+ * Asserts that three-phase operations fail with an error that names the participant and `reason`. `list()` must still
+ * succeed, because recovery also calls it for two-phase users.
+ */
 async function assertRejected(participant: AnyParticipant, reason: string): Promise<void> {
   const records = recordsOf(participant);
   const expected = { code: "DATABASE_SETTINGS", message: new RegExp(`^orders cannot .*${reason}`) };
@@ -83,7 +86,7 @@ function sqlContract(database: Database, makeVolatile: string): void {
     }
   });
 
-  test("records are written while a branch holds the pool's only connection, and outlive its rollback", async () => {
+  test("records are written while a branch holds the pool's only connection, and survive its rollback", async () => {
     await using orders = database.open();
     const branch = await orders.begin("a", { timeoutMs: 600_000 });
     await branch.handle.query("INSERT INTO items VALUES (1)");
@@ -118,7 +121,7 @@ function sqlContract(database: Database, makeVolatile: string): void {
     await assertRejected(orders, "ALTER TABLE");
   });
 
-  test("a program exits normally after ending its pool, with or without closing the participant", async () => {
+  test("a process exits normally after ending its pool, with or without closing the participant", async () => {
     for (const ending of ["close", "keep"]) {
       const args = [join(import.meta.dirname, "own-pool.ts"), database.url(), ending];
       assert.equal((await promisify(execFile)(process.execPath, args, { timeout: 120_000 })).stdout, "true");

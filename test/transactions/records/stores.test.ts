@@ -88,7 +88,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
   });
 }
 
-describe("a service without records is rejected by name, and lists none", () => {
+describe("a service that cannot store records is rejected with an error that names it, and lists no records", () => {
   const unused = () => assert.fail("no branch is involved");
   const twoPhaseOnly: Participant<object> = {
     name: "stock",

@@ -32,7 +32,7 @@ import { BALANCES, type CoordinatorSettings, type KillPoint, type Step } from ".
 interface Case {
   readonly when: string;
   readonly point: KillPoint;
-  /** Null: it depends on which majority responds first. */
+  /** Null if the outcome depends on which majority responds first. */
   readonly outcome: keyof typeof BALANCES | null;
 }
 
@@ -111,7 +111,7 @@ describe("three-phase commit without the coordinator and its cluster", { skip, t
     return cluster;
   }
 
-  /** Runs one transfer per case on an account of its own, then kills the coordinator and `cluster`. */
+  /** Runs one transfer per case, each on its own account, then kills the coordinator and `cluster`. */
   async function crash(
     cluster: ClusterUnderTest,
     cases: readonly Case[],
@@ -172,7 +172,7 @@ describe("three-phase commit without the coordinator and its cluster", { skip, t
     }
   }
 
-  test("transfers killed in each phase finish and keep their total", async (t) => {
+  test("transfers whose coordinator is killed in each phase finish and preserve the total balance", async (t) => {
     const transfers = await crash(await startCluster(t, 3), EVERY_PHASE);
     for (const [index, participant] of [postgres, mariadb, store].entries()) {
       const prepared = transfers.filter(({ point }) => point[index]?.includes("prepare") && point[index] !== COMMITTED);
@@ -194,7 +194,7 @@ describe("three-phase commit without the coordinator and its cluster", { skip, t
     await assertAtomic(transfers, q);
   });
 
-  test("quorate txn lists, shows and resolves them", async (t) => {
+  test("quorate txn lists, shows and resolves in-doubt transactions", async (t) => {
     const cluster = await startCluster(t);
     await using q = await connect(cluster.endpoints, CLIENT);
     const transfers = await crash(cluster, [ALL_PREPARED, ALL_PRE_COMMITTED], q);
@@ -242,7 +242,7 @@ describe("three-phase commit without the coordinator and its cluster", { skip, t
     await assertAtomic(transfers, q);
   });
 
-  test("a minority waits, a majority finishes, and a restarted participant follows it", async (t) => {
+  test("a minority of participants waits, a majority decides, and a restarted participant adopts the decision", async (t) => {
     const transfers = await crash(await startCluster(t), IN_DOUBT_EVERYWHERE);
     await Promise.all([servers.postgres.kill(), servers.mariadb.kill()]);
     await using recovery = threePhaseRecovery([postgres, mariadb, store], BACKGROUND);

@@ -10,7 +10,7 @@ export interface CoordinatorSettings {
   readonly cluster: readonly string[];
   readonly postgresPort: number;
   readonly mariadbPort: number;
-  /** Null: the third participant is the coordinator's own cluster. */
+  /** Endpoints of the third participant, or null if it is the coordinator's own cluster. */
   readonly store: readonly string[] | null;
   readonly transfers: readonly { readonly account: number; readonly point: KillPoint }[];
 }

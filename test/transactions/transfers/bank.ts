@@ -1,4 +1,7 @@
-/** Accounts in PostgreSQL, MariaDB and a cluster of Quorate, and the workers that move money between them. */
+/**
+ * Test fixture with accounts in PostgreSQL, MariaDB and a Quorate cluster, and worker processes that transfer money
+ * between them.
+ */
 
 import type { Pool as MysqlPool } from "mysql2/promise";
 import type pg from "pg";
@@ -16,10 +19,10 @@ import { ACCOUNTS_PER_PARTICIPANT, INITIAL_BALANCE, type ParticipantName, type W
 import { WorkerProcess } from "./worker-process.ts";
 
 const WORKERS = 3;
-/** Of the sessions on which coordinators' transactions hang. */
+/** TTL of the sessions to which the coordinators' transactions are attached. */
 export const TTL_MS = 3_000;
 const STOPPED_WITHIN_MS = 90_000;
-/** A process that starts on a busy machine, while members and databases are being killed. */
+/** Time allowed for a worker to start. The machine may be busy, and members and databases may be down. */
 const READY_WITHIN_MS = 240_000;
 
 export class Bank {
@@ -27,7 +30,7 @@ export class Bank {
   readonly postgres: PostgresServer;
   readonly mariadb: MariadbServer;
   readonly ledger: Ledger = new Ledger();
-  /** What never should have happened. */
+  /** Unexpected errors and exits of workers. Any entry fails the test. */
   readonly unexpectedErrors: string[] = [];
   readonly #random: Seeded;
   readonly #pools: { readonly postgres: pg.Pool; readonly mariadb: MysqlPool };
@@ -61,7 +64,7 @@ export class Bank {
     return bank;
   }
 
-  /** kill -9 of a worker; another one comes for it. */
+  /** Kills a worker with SIGKILL and starts a replacement. */
   async replace(worker: WorkerProcess): Promise<void> {
     this.workers = this.workers.filter((other) => other !== worker);
     await worker.kill();
@@ -72,7 +75,7 @@ export class Bank {
     assert(this.unexpectedErrors.length === 0, this.unexpectedErrors.slice(0, 3).join("\n"));
   }
 
-  /** All workers end what they are at. Each must come to an end by itself. */
+  /** Asks all workers to finish their current transfers, and asserts that each exits with code 0. */
   async stopWorkers(): Promise<void> {
     const { workers } = this;
     this.workers = [];
@@ -83,7 +86,7 @@ export class Bank {
     }
   }
 
-  /** A program that finishes what others have left, and does nothing else. */
+  /** Connects a client that only recovers the transactions that workers left unfinished. */
   async connectAuditor(): Promise<{ readonly q: Quorate; readonly participants: readonly AnyParticipant[] }> {
     const q = await connect(this.cluster.endpoints);
     const participants = [
@@ -94,7 +97,10 @@ export class Bank {
     return { q, participants };
   }
 
-  /** All that is prepared, whoever's it is, locks in the store, and what operators see that is not over. */
+  /**
+   * Lists all prepared transactions in both databases, the branch and lock keys in the store, and the unfinished
+   * transactions that `transactions.list()` reports.
+   */
   async leftovers(q: Quorate): Promise<readonly string[]> {
     const { rows } = await this.#pools.postgres.query<{ gid: string }>("SELECT gid FROM pg_prepared_xacts");
     const [xids] = await this.#pools.mariadb.query("XA RECOVER");

@@ -1,16 +1,19 @@
-/** What goes wrong: each fault strikes and is undone before it returns; recovery may still be under way then. */
+/**
+ * The faults that the chaos test injects. Each is undone before `inject` returns, but recovery may still be in
+ * progress.
+ */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Seeded } from "../../support/seeded.ts";
 import { type Bank, TTL_MS } from "./bank.ts";
 
-/** Something that was killed is away for up to this long, ms. */
+/** Maximum time for which a killed server stays down. */
 const MAX_DOWNTIME_MS = 1_500;
-/** Beyond this a frozen worker's session is over, and others finish what it has left in doubt. */
+/** A pause of this length expires a worker's session, so that other workers resolve its in-doubt transactions. */
 const BEYOND_LEASE_MS = 2 * TTL_MS;
 
 export interface Fault {
   readonly name: string;
-  /** Returns what it did, in words. */
+  /** Injects the fault and undoes it. Returns a description for the log. */
   inject(bank: Bank, random: Seeded): Promise<string>;
 }
 
@@ -25,7 +28,7 @@ async function killAndRestart(
   return `down for ${downtimeMs} ms`;
 }
 
-/** Of workers, databases and members in turn. */
+/** Ordered so that faults alternate between workers, databases and members. */
 export const FAULTS: readonly Fault[] = [
   {
     name: "kill -9 of a worker",

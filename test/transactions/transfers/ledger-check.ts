@@ -1,4 +1,4 @@
-/** What workers said of their transfers, and whether that is what the accounts say. */
+/** Records the transfer outcomes that workers report, and checks them against the final state of the accounts. */
 import {
   ACCOUNTS_PER_PARTICIPANT,
   INITIAL_BALANCE,
@@ -11,21 +11,21 @@ import {
 
 interface Entry {
   readonly transfer: Transfer;
-  /** Null: its worker was killed before it heard. */
+  /** Null if the worker has reported no outcome, for example because it was killed first. */
   outcome: Outcome | null;
 }
 
-/** What is in one place at the end. */
+/** The final state of one participant. */
 export interface Contents {
-  /** By account. */
+  /** Balances by account number. */
   readonly balances: ReadonlyMap<number, number>;
-  /** Transfers that have touched it. */
+  /** IDs of the transfers that were applied in this participant. */
   readonly applied: ReadonlySet<string>;
 }
 
 export class Ledger {
   readonly #entries = new Map<string, Entry>();
-  /** Why transfers were aborted, or are unknown. */
+  /** Number of aborted or unknown outcomes, by reason. */
   readonly reasons: Map<string, number> = new Map();
 
   recordStart(transfer: Transfer): void {
@@ -41,12 +41,15 @@ export class Ledger {
     this.reasons.set(reason, (this.reasons.get(reason) ?? 0) + 1);
   }
 
-  /** `null`: of those who were killed. */
+  /**
+   * Counts the transfers with this outcome. `null` counts those without a reported outcome, such as those of killed
+   * workers.
+   */
   count(outcome: Outcome | null): number {
     return [...this.#entries.values()].filter((entry) => entry.outcome === outcome).length;
   }
 
-  /** How many committed transfers have touched so many places. */
+  /** Counts the committed transfers that involved exactly `participantCount` participants. */
   countCommittedAcross(participantCount: number): number {
     const matching = [...this.#entries.values()].filter(
       ({ outcome, transfer }) => outcome === "committed" && participantsOf(transfer).size === participantCount,
@@ -54,7 +57,7 @@ export class Ledger {
     return matching.length;
   }
 
-  /** Each is a sentence; none: all is well. */
+  /** Returns a description of each inconsistency between the reported outcomes and `contents`, or an empty array. */
   findViolations(contents: ReadonlyMap<ParticipantName, Contents>): readonly string[] {
     const violations: string[] = [];
     const applied: Transfer[] = [];
@@ -84,7 +87,7 @@ export class Ledger {
     return violations;
   }
 
-  /** Of the accounts of all places together. */
+  /** Returns the sum of all account balances in all participants. */
   static total(contents: ReadonlyMap<ParticipantName, Contents>): number {
     return [...contents.values()]
       .flatMap(({ balances }) => [...balances.values()])

@@ -1,6 +1,6 @@
-/** What is moved, and what workers say of it: one JSON value a line. */
+/** Transfers, and the messages in which workers report them to the test. Each message is one line of JSON. */
 
-/** Where accounts are. */
+/** The participants that hold accounts. */
 export const PARTICIPANTS = ["postgres", "mariadb", "kv"] as const;
 
 export type ParticipantName = (typeof PARTICIPANTS)[number];
@@ -8,25 +8,25 @@ export type ParticipantName = (typeof PARTICIPANTS)[number];
 export const ACCOUNTS_PER_PARTICIPANT = 24;
 export const INITIAL_BALANCE = 1_000;
 
-/** What one account gets, or gives if it is negative. */
+/** A change to one account's balance: a credit if `delta` is positive, a debit if it is negative. */
 export interface Move {
   readonly participant: ParticipantName;
   readonly account: number;
   readonly delta: number;
 }
 
-/** A transfer: its moves come to 0. Each place that it touches notes its id with it. */
+/** A set of balance changes that sum to 0. Each participant records the transfer's ID in the same transaction. */
 export interface Transfer {
   readonly id: string;
   readonly moves: readonly Move[];
 }
 
-/** What became of a transfer, as its worker was told. */
+/** The outcome of a transfer, as its worker saw it. */
 export type Outcome = "committed" | "aborted" | "unknown";
 
 export type WorkerMessage =
   | { readonly type: "ready" }
   | { readonly type: "begins"; readonly transfer: Transfer }
   | { readonly type: "ended"; readonly id: string; readonly outcome: Outcome; readonly cause: string }
-  /** Something happened that never should. */
+  /** The worker got an unexpected error. */
   | { readonly type: "broken"; readonly message: string };

@@ -1,4 +1,4 @@
-/** A worker as an operating-system process: killed, frozen, told to stop. */
+/** Runs a worker as a child process that the test can kill, pause or stop gracefully. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
@@ -8,7 +8,7 @@ import type { WorkerSettings } from "./worker.ts";
 const MAX_LOG_LINES = 60;
 const program = fileURLToPath(new URL("worker.ts", import.meta.url));
 
-/** Processes that must not outlive us: one that is frozen could not end by itself. */
+/** Child processes to kill when this process exits. A paused child could not exit on its own. */
 const running = new Set<ChildProcess>();
 
 process.once("exit", () => {
@@ -17,7 +17,10 @@ process.once("exit", () => {
 
 export class WorkerProcess {
   readonly name: string;
-  /** How it ended: `SIGKILL`, `exit code 0`. What it said before was heard. */
+  /**
+   * Resolves with the exit status, such as `SIGKILL` or `exit code 0`, after all of the worker's messages have been
+   * handled.
+   */
   readonly ended: Promise<string>;
   readonly ready: Promise<void>;
   readonly #child: ChildProcess;
@@ -49,12 +52,12 @@ export class WorkerProcess {
     });
   }
 
-  /** What it complained of last. */
+  /** The last lines that the worker wrote to stderr. */
   get log(): string {
     return this.#log.join("\n");
   }
 
-  /** SIGSTOP: it freezes, its connections stay open. */
+  /** Pauses the process with SIGSTOP. Its connections stay open. */
   freeze(): void {
     this.#child.kill("SIGSTOP");
   }
@@ -63,12 +66,12 @@ export class WorkerProcess {
     this.#child.kill("SIGCONT");
   }
 
-  /** Tells it to end by itself. */
+  /** Asks the worker to finish its current transfers and exit. */
   stop(): void {
     this.#child.kill("SIGTERM");
   }
 
-  /** kill -9. */
+  /** Kills the process with SIGKILL and waits for it to exit. */
   async kill(): Promise<void> {
     this.#child.kill("SIGKILL");
     await this.ended;

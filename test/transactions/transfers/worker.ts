@@ -1,6 +1,6 @@
 /**
- * A process that transfers money over and over, several transfers at once, and coordinates them: it is killed and frozen
- * while it is at it. Told to stop (SIGTERM), it ends what it is at, and must then end by itself.
+ * A worker process that continuously runs and coordinates several concurrent transfers, while the test kills and pauses
+ * it. On SIGTERM it finishes its current transfers, and must then exit on its own.
  *
  *   node worker.ts '{"name":"w1","endpoints":["127.0.0.1:2379"],"postgres":5432,"mariadb":3306,"seed":7,"ttlMs":3000}'
  */
@@ -24,7 +24,7 @@ import {
 export interface WorkerSettings {
   readonly name: string;
   readonly endpoints: readonly string[];
-  /** Ports of 127.0.0.1. */
+  /** The databases' ports on 127.0.0.1. */
   readonly postgres: number;
   readonly mariadb: number;
   readonly seed: number;
@@ -34,7 +34,7 @@ export interface WorkerSettings {
 const CONCURRENCY = 4;
 const MAX_PAUSE_MS = 40;
 const MAX_AMOUNT = 50;
-/** Of a transfer: also how long one waits for another that waits for it in another database. */
+/** Timeout of a transfer. It also bounds how long a deadlock that spans two databases lasts. */
 const TRANSFER_TIMEOUT_MS = 5_000;
 const OUTCOME_BY_ERROR_CODE: ReadonlyMap<string, Outcome> = new Map([
   ["OUTCOME_UNKNOWN", "unknown"],
@@ -61,7 +61,7 @@ await Promise.all(Array.from({ length: CONCURRENCY }, runTransfers));
 await q.close();
 await Promise.all(Object.values(databases).map((database) => database.close()));
 
-/** At once, and to the end: what is said before a `kill -9` is heard. */
+/** Writes synchronously, so that the test receives every message that was reported before a `kill -9`. */
 function report(message: WorkerMessage): void {
   writeSync(1, `${JSON.stringify(message)}\n`);
 }
@@ -83,7 +83,10 @@ async function runTransfers(): Promise<void> {
   }
 }
 
-/** Between two accounts or three, wherever they are; in an order that all keep, or not. */
+/**
+ * Returns random balance changes for up to three accounts in any participants. They are usually in a global lock order,
+ * but one transfer in six reverses it and so may deadlock.
+ */
 function randomMoves(): readonly Move[] {
   const amount = 1 + random.below(MAX_AMOUNT);
   const shares = random.below(3) === 0 ? [-2 * amount, amount, amount] : [-amount, amount];

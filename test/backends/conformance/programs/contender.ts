@@ -21,7 +21,7 @@ async function contendFor(name: string): Promise<never> {
     await hold.release(LIMIT).catch((error: QuorateError) => {
       if (!error.retryable) throw error;
     });
-    // Gives the other processes a chance on a backend that is not fair.
+    // Lets the other processes acquire the lock on a backend that is not fair.
     await delay(randomInt(50));
   }
 }
