@@ -1,6 +1,6 @@
-// `npm run docs:api`: writes the reference of what the package exports, from its doc comments, into docs/api (not kept in
-// Git). Fails when an exported symbol has no doc comment, when a type that is part of the interface has no name that a
-// user could import, and when a link of a comment leads nowhere. With --check it writes nothing.
+// `npm run docs:api`: generates the API reference from doc comments into docs/api, which is not in Git. Fails if an
+// exported symbol has no doc comment, if the public API uses a type that is not exported, or if a comment has a broken
+// link. With --check, it writes nothing.
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -8,13 +8,16 @@ import { Application, LogLevel } from "typedoc";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-/** What the package exports, where it is written. */
+/** The source files of the package's entry points. */
 const entryPoints = Object.values(exports)
   .filter((target) => typeof target !== "string")
   .map((target) => join(root, target.default.replace("dist/", "src/").replace(/\.js$/, ".ts")));
 const check = process.argv.includes("--check");
 
-/** Parameters of constructors that only the library calls, and what only it needs of what it gives. */
+/**
+ * Types that are deliberately not exported. They appear only in constructors and members that the library uses
+ * internally.
+ */
 const INTERNAL_TYPES = [
   "Entrance",
   "GroupReplica",
@@ -42,7 +45,7 @@ const application = await Application.bootstrap({
   excludeProtected: true,
   intentionallyNotExported: INTERNAL_TYPES,
   validation: { notDocumented: false, notExported: true, invalidLink: true, invalidPath: true },
-  // tsc has done that, with the TypeScript of the project.
+  // tsc already checks the types, with the project's TypeScript version.
   skipErrorChecking: true,
   logLevel: LogLevel.Warn,
 });
@@ -50,7 +53,7 @@ const project = await application.convert();
 if (project === undefined) process.exit(1);
 application.validate(project);
 if (!check) await application.generateOutputs(project);
-// Of members, those have words that need some; every exported symbol does.
+// Every exported symbol needs a doc comment. For its members, doc comments are optional.
 for (const module of project.children ?? []) {
   for (const symbol of module.children ?? []) {
     if (isDocumented(symbol)) continue;
@@ -63,7 +66,7 @@ if (symbols < 500) application.logger.error(`only ${symbols} symbols and members
 console.log(`api: ${symbols} symbols and members, ${errorCount + warningCount} problems`);
 process.exitCode = application.logger.errorCount + warningCount > 0 ? 1 : 0;
 
-/** One that is told elsewhere again (quorate and quorate/core export the same) counts there. */
+/** A re-export counts as documented, because its original is checked (quorate and quorate/core share exports). */
 function isDocumented(symbol) {
   if (symbol.variant === "reference" || symbol.hasComment()) return true;
   return (symbol.signatures ?? []).some((signature) => signature.hasComment());

@@ -1,5 +1,5 @@
-// `npm run check:layers`: fails on an import that breaks the layering, on a side effect in a pure module, and if there was nothing
-// to check.
+// `npm run check:layers`: fails if an import breaks the layering, if a pure module has a side effect, or if no files
+// were checked.
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { checkImports } from "./imports.mjs";

@@ -1,6 +1,6 @@
-// Which file imports which: reads every module under src/ with dependency-cruiser and checks the imports against the table in
-// layers.mjs. It must run from here, where TypeScript 6 is installed: without its parser dependency-cruiser reads
-// nothing, or misses type imports, and calls that a success.
+// Reads every file under src/ with dependency-cruiser, and checks its imports against the table in layers.mjs. It must
+// run from tools/, where TypeScript 6 is installed. Without that parser, dependency-cruiser reads nothing or misses
+// type imports, and still reports success.
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { cruise } from "dependency-cruiser";
@@ -10,8 +10,9 @@ const TEST_CODE = "(\\.test\\.ts$|/testing/)";
 const NPM = ["npm", "npm-dev", "npm-optional", "npm-peer", "npm-bundled", "npm-no-pkg", "npm-unknown"];
 
 /**
- * @param {string} root folder that holds src/
- * @returns {Promise<{ problems: string[], modules: number, arrows: number }>} each problem is one line
+ * @param {string} root the directory that contains src/
+ * @returns {Promise<{ problems: string[], modules: number, imports: number }>} one line per problem, and the numbers of
+ * files and imports checked
  */
 export async function checkImports(root) {
   const files = globSync("src/**/*.ts", { cwd: root }).map((file) => file.replaceAll("\\", "/"));
@@ -83,7 +84,7 @@ function rules() {
       { path: "^src/", pathNot: [TEST_CODE, "^src/dashboard/build-app\\.ts$"] },
       { dependencyTypes: ["npm-dev", "npm-no-pkg", "npm-unknown"], dependencyTypesNot: ["npm-peer"] },
     ),
-    // A peer may be absent, so only its types can be imported. `loadPeer` loads the code.
+    // A peer dependency may not be installed, so only its types can be imported. `loadPeer` loads the code.
     forbidden(
       "peer-package",
       { path: "^src/", pathNot: TEST_CODE },

@@ -1,4 +1,5 @@
-// The checks of the layers are checked: each offence, alone in a small tree, must be found, and a clean tree must pass.
+// Tests the import checks. Each violation must be reported when added to a small source tree, and the clean tree must
+// pass.
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -38,7 +39,9 @@ const CLEAN = {
   "src/shared/node/disk.ts": 'import "node:fs";',
 };
 
-/** @returns {Promise<string[]>} the problems of the clean tree with `changes` laid over it */
+/**
+ * @returns {Promise<string[]>} the problems reported for the clean tree with the files in `changes` added or replaced
+ */
 async function problemsWith(changes) {
   const root = mkdtempSync(join(tmpdir(), "quorate-imports-"));
   tempDirs.push(root);
@@ -49,7 +52,7 @@ async function problemsWith(changes) {
   return (await checkImports(root)).problems;
 }
 
-test("a tree that keeps the rules has no problems", async () => {
+test("reports no problems for a tree that follows the rules", async () => {
   assert.deepEqual(await problemsWith({}), []);
 });
 
@@ -142,14 +145,14 @@ const VIOLATIONS = [
   ["an import of a missing file", "src/server/persistence/a.ts", 'import "./gone.ts";', "unresolved"],
 ];
 for (const [name, path, text, rule] of VIOLATIONS) {
-  test(`${name} is found`, async () => {
+  test(`reports ${name}`, async () => {
     const problems = await problemsWith({ [path]: text });
     assert.equal(problems.length, 1, problems.join("\n"));
     assert.ok(problems[0].startsWith(`${path} -> `) && problems[0].includes(`: ${rule} (`), problems[0]);
   });
 }
 
-test("a cycle of type imports is found", async () => {
+test("reports a cycle of type imports", async () => {
   const problems = await problemsWith({
     "src/server/persistence/a.ts": 'import type { B } from "./b.ts"; export type A = B[];',
     "src/server/persistence/b.ts": 'import type { A } from "./a.ts"; export type B = A | 1;',
@@ -157,20 +160,20 @@ test("a cycle of type imports is found", async () => {
   assert.ok(problems.length > 0 && problems.every((problem) => problem.includes(": cycle (")), problems.join("\n"));
 });
 
-test("a module without a layer is found", async () => {
+test("reports a module without a layer", async () => {
   assert.deepEqual(await problemsWith({ "src/utils/a.ts": "export {};" }), [
     "src/utils/a.ts: its folder has no layer; add it to tools/layers.mjs",
   ]);
 });
 
-test("a tree without sources is no success", async () => {
+test("reports a tree without sources", async () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-imports-"));
   tempDirs.push(root);
   mkdirSync(join(root, "src"));
   assert.match((await checkImports(root)).problems.join(), /there are no sources/);
 });
 
-test("the table itself has no cycle of neighbours and names only modules of one layer", () => {
+test("the same-layer imports in the table have no cycle and stay within one layer", () => {
   const reach = (name, seen) => {
     assert.ok(!seen.includes(name), `${[...seen, name].join(" -> ")} is a cycle`);
     for (const next of MODULES[name].sameLayer ?? []) {

@@ -2,9 +2,9 @@
 
 /**
  * Each module and its layer. A module imports (types included) only from lower layers, and from the modules of its own
- * layer that `beside` lists. A subfolder may have a lower layer of its own, as `client/transactions/protocol` does.
+ * layer that `sameLayer` lists. A subfolder may have a lower layer of its own, as `client/transactions/protocol` does.
  *
- * @type {Readonly<Record<string, { layer: number, pure?: true, usesEntryPoints?: true, beside?: readonly string[], npm?: readonly string[] }>>}
+ * @type {Readonly<Record<string, { layer: number, pure?: true, usesEntryPoints?: true, sameLayer?: readonly string[], npm?: readonly string[] }>>}
  */
 export const MODULES = {
   cli: { layer: 10 },
@@ -41,12 +41,12 @@ export const MODULES = {
   "shared/collections": { layer: 0, pure: true },
 };
 
-/** Files directly in src/ that are the package's entry points, above all layers; the others there are layer 0 and pure. */
+/** The package's entry points, which are above all layers. The other files directly in src/ are layer 0 and pure. */
 export const ENTRY_POINTS = ["index.ts", "core.ts"];
 
 /**
- * Modules that reach the world only through the ports of environment.ts, so that the simulator can be the world: they may
- * wait for promises, but import nothing of Node and touch no clock, timer or chance.
+ * Modules that do I/O only through the interfaces (ports) of environment.ts, so that the simulator can run them. They
+ * may use promises, but must not import Node built-ins or use global clocks, timers or randomness.
  */
 export const THROUGH_PORTS = [
   "server/replica",
@@ -66,18 +66,18 @@ export const THROUGH_PORTS = [
   "client/connection/remote",
 ];
 
-/** Layer 0's file of ports: types only, so it may speak of promises, which the edges keep. */
+/** The layer 0 file that declares the I/O interfaces. It contains only types, so it may use the `Promise` type. */
 export const PORTS = "src/environment.ts";
 
-/** Globals that a pure file may name all the same, each with the reason. */
+/** Forbidden globals that specific files may use, each with the reason. */
 export const EXCEPTIONS = {
   "src/shared/arguments/warning.ts": ["globalThis"], // warns about an unknown option; no result depends on it
-  "src/simulator/cluster/settle.ts": ["process", "setImmediate"], // waits until no promise has anything left to do: only the host knows
-  "src/client/work/schedules/calendar.ts": ["Date"], // croner speaks in dates; the time is given, none is the present
+  "src/simulator/cluster/settle.ts": ["process", "setImmediate"], // waits for all pending promise callbacks, which needs the real event loop
+  "src/client/work/schedules/calendar.ts": ["Date"], // croner's API takes dates; the current time is never read
   "src/shared/wire/byte-string.ts": ["globalThis"], // looks for a faster byte conversion with the same result as its own
 };
 
-/** What tests may import beyond node:*. */
+/** The packages that tests of pure modules may import, in addition to node:*. */
 export const TEST_PACKAGES = ["fast-check"];
 
 /** @param {string} path relative to the project, with slashes */
@@ -87,7 +87,7 @@ export function isTestCode(path) {
 
 /**
  * @param {string} path relative to the project, with slashes
- * @returns {boolean} whether the file belongs to a pure module and is no test code
+ * @returns {boolean} whether the file belongs to a pure module and is not test code
  */
 export function isPure(path) {
   if (isTestCode(path)) return false;
@@ -106,7 +106,7 @@ export function moduleOf(path) {
 
 /**
  * @param {string} path relative to the project, with slashes
- * @returns {boolean} whether the file knows the world only through the ports and is no test code
+ * @returns {boolean} whether the file must do I/O through environment.ts; false for test code
  */
 export function isThroughPorts(path) {
   return !isTestCode(path) && THROUGH_PORTS.some((module) => path.startsWith(`src/${module}/`));

@@ -1,14 +1,14 @@
-// What needs nothing of Node is built as a browser would get it: an import of Node, direct or deep inside, does not
-// resolve there.
+// Bundles code for the browser to check that it does not depend on Node. Any direct or transitive import of a Node
+// built-in fails to resolve.
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { isTestCode, MODULES } from "./layers.mjs";
 
 /**
- * @param {string} root folder that holds src/
- * @param {string} source a module of its own, whose imports are relative to the root
- * @returns {Promise<{ code: string, problems: string[] }>} a script that runs by itself
+ * @param {string} root the directory that contains src/
+ * @param {string} source the source of the entry module, whose imports are relative to `root`
+ * @returns {Promise<{ code: string, problems: string[] }>} a self-contained script, or empty code and the build errors
  */
 export async function buildForBrowsers(root, source) {
   try {
@@ -21,7 +21,7 @@ export async function buildForBrowsers(root, source) {
       minify: true,
       write: false,
       logLevel: "silent",
-      // What the package promises of itself in `sideEffects` is not to hide anything here.
+      // Ignore `sideEffects` in package.json, so that tree shaking cannot hide an import.
       ignoreAnnotations: true,
     });
     return { code: outputFiles[0].text, problems: [] };
@@ -35,8 +35,8 @@ export async function buildForBrowsers(root, source) {
 }
 
 /**
- * @param {string} root folder that holds src/
- * @returns {string} a module that imports every file of the pure floors
+ * @param {string} root the directory that contains src/
+ * @returns {string} the source of a module that imports every non-test file of the pure modules
  */
 export function pureModulesEntry(root) {
   const modules = Object.keys(MODULES).filter((name) => MODULES[name].pure);

@@ -7,7 +7,7 @@ import { buildForBrowsers, pureModulesEntry } from "./pure-build.mjs";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
-test("the pure floors import nothing of Node, however deep", async () => {
+test("pure modules import no Node built-ins, directly or transitively", async () => {
   const source = pureModulesEntry(root);
   assert.ok(source.split("\n").length > 100, "most files of the pure modules were not found");
   const { problems, code } = await buildForBrowsers(root, source);
@@ -15,14 +15,14 @@ test("the pure floors import nothing of Node, however deep", async () => {
   assert.ok(code.length > 100_000, `the bundle is only ${code.length} bytes`);
 });
 
-test("an import of Node is noticed", async () => {
+test("reports a direct or transitive import of a Node built-in", async () => {
   for (const source of ['import "node:fs";', 'import { connect } from "./src/index.ts"; connect("a");']) {
     const { problems } = await buildForBrowsers(root, source);
     assert.match(problems[0] ?? "none", /Could not resolve "(node:)?\w+/);
   }
 });
 
-test("quorate/core runs where there is nothing but what browsers have", async () => {
+test("quorate/core runs with only browser globals", async () => {
   const { problems, code } = await buildForBrowsers(
     root,
     `
@@ -58,7 +58,8 @@ test("quorate/core runs where there is nothing but what browsers have", async ()
   `,
   );
   assert.deepEqual(problems, []);
-  // In a context of its own there is the language and what is put there: no process, no Buffer, no require.
+  // A new context has only the JavaScript built-ins and these globals, so `process`, `Buffer` and `require` are
+  // undefined.
   const web = { AbortController, AbortSignal, TextDecoder, TextEncoder, clearTimeout, crypto, performance };
   const context = createContext({ ...web, queueMicrotask, setTimeout, result: null });
   runInContext(code, context);

@@ -1,21 +1,22 @@
-// What a pure module must not touch although it needs no import: clocks, chance, timers, the process, promises. Modules that
-// know the world through the ports may wait for promises, nothing else of it. Read from the syntax tree, so that a comment,
-// a string or a property of the same name (`options.process`) is no offence.
+// Checks that pure modules do not use globals for time, randomness, timers, the process or promises. The same applies
+// to modules that do I/O through environment.ts, except that they may use promises. The check reads the syntax tree, so
+// it ignores comments, strings and properties of the same name (`options.process`).
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import ts from "typescript";
 import { EXCEPTIONS, isPure, isThroughPorts, PORTS } from "./layers.mjs";
 
-/** Globals that know the time, chance, the machine, or run something later. */
+/** Globals that expose time, randomness or the host, or that schedule callbacks. */
 const FORBIDDEN = new Set(
   `Date Temporal performance Intl crypto setTimeout setInterval setImmediate clearTimeout clearInterval clearImmediate
   queueMicrotask requestAnimationFrame Promise AsyncIterator process Buffer require module global globalThis window self
   console fetch WebSocket XMLHttpRequest Worker MessageChannel BroadcastChannel navigator WeakRef FinalizationRegistry
   SharedArrayBuffer Atomics eval Function`.split(/\s+/),
 );
-/** Of these, what modules behind the ports may use: to wait for the world is not to reach for it. */
+/** The forbidden globals that `THROUGH_PORTS` modules may use, because awaiting a result performs no I/O. */
 const ASYNC_GLOBALS = new Set(["Promise", "AsyncIterator"]);
-// A type needs no global at run time, so only those that bring time or asynchrony into a signature count.
+// Types have no effect at run time, so only those that put time, asynchrony or a Node API into a signature are
+// forbidden.
 const FORBIDDEN_TYPES = new Set([
   "Promise",
   "PromiseLike",
@@ -27,8 +28,9 @@ const FORBIDDEN_TYPES = new Set([
 ]);
 
 /**
- * @param {string} root folder that holds src/
- * @returns {{ problems: string[], files: number }} each problem is one line with its place
+ * @param {string} root the directory that contains src/
+ * @returns {{ problems: string[], files: number }} one line per problem, with its location, and the number of pure
+ * files
  */
 export function checkPurity(root) {
   const files = globSync("src/**/*.ts", { cwd: root }).map((file) => file.replaceAll("\\", "/"));
@@ -43,11 +45,12 @@ export function checkPurity(root) {
 }
 
 /**
- * What a module behind the ports does past them. A name that the file declares itself (a parameter `process`) is its own.
+ * Finds uses of globals that bypass the interfaces of environment.ts. Ignores names that the file declares itself, such
+ * as a parameter named `process`.
  *
- * @param {string} file name for the messages
+ * @param {string} file the path, for messages and for looking up exceptions
  * @param {string} text TypeScript source
- * @returns {string[]} one line for each offence
+ * @returns {string[]} one line per violation
  */
 export function findBypasses(file, text) {
   const source = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true);
@@ -70,7 +73,7 @@ export function findBypasses(file, text) {
   return problems;
 }
 
-/** Names that are bound somewhere in the file. */
+/** Returns the names of all variables and parameters that the file declares. */
 function declaredIn(source) {
   const names = new Set();
   const visit = (node) => {
@@ -82,7 +85,7 @@ function declaredIn(source) {
   return names;
 }
 
-/** The forbidden global that a node reaches for at run time, or null. */
+/** Returns the forbidden global that `node` uses at run time, or null if there is none. */
 function globalOf(node, source) {
   if (ts.isIdentifier(node)) {
     if (ts.isTypeReferenceNode(node.parent) || ts.isExpressionWithTypeArguments(node.parent)) return null;
@@ -102,9 +105,11 @@ function positionOf(node, source) {
 }
 
 /**
- * @param {string} file name for the messages
+ * Finds the globals, types and syntax that a pure module must not use, and exceptions that the file does not need.
+ *
+ * @param {string} file the path, for messages and for looking up exceptions
  * @param {string} text TypeScript source
- * @returns {string[]} one line for each offence
+ * @returns {string[]} one line per violation
  */
 export function findImpurities(file, text) {
   const source = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true);
@@ -143,7 +148,7 @@ export function findImpurities(file, text) {
   return problems;
 }
 
-/** Whether the identifier names a member, a label or the like and so does not reach for a global. */
+/** Returns true if the identifier is the name of a property or member, and so does not refer to a global. */
 function isMemberName(node) {
   const parent = node.parent;
   if (ts.isPropertyAccessExpression(parent) || ts.isMetaProperty(parent)) return parent.name === node;

@@ -29,14 +29,14 @@ const VIOLATIONS = {
   "inside a template": "export const s = `at ${Date.now()}`;",
 };
 for (const [name, text] of Object.entries(VIOLATIONS)) {
-  test(`${name} is found`, () => {
+  test(`reports a violation in a pure module: ${name}`, () => {
     const problems = findImpurities("src/server/consensus/a.ts", text);
     assert.ok(problems.length > 0);
     assert.match(problems[0], /^src\/server\/consensus\/a\.ts:1:\d+: .* is not allowed in a pure module/);
   });
 }
 
-test("words that only look alike are no offence", () => {
+test("ignores forbidden names in comments, strings and property names", () => {
   const text = `
     // Date.now() and Math.random() and await in a comment
     /* setTimeout */
@@ -52,12 +52,12 @@ test("words that only look alike are no offence", () => {
   assert.deepEqual(findImpurities("src/server/consensus/a.ts", text), []);
 });
 
-test("the ports may speak of promises, but not make one", () => {
+test("environment.ts may use the Promise type, but not create a promise", () => {
   assert.deepEqual(findImpurities("src/environment.ts", "export interface Disk { sync(): Promise<void> }"), []);
   assert.equal(findImpurities("src/environment.ts", "export const p = Promise.resolve();").length, 1);
 });
 
-test("an exception holds for its file and its name alone, and must be needed", () => {
+test("an exception applies only to its file and global, and is reported if unused", () => {
   const text = "export const g: unknown = globalThis;";
   assert.deepEqual(findImpurities("src/shared/wire/byte-string.ts", text), []);
   assert.equal(findImpurities("src/shared/wire/other.ts", text).length, 1);
@@ -65,7 +65,7 @@ test("an exception holds for its file and its name alone, and must be needed", (
   assert.match(findImpurities("src/shared/wire/byte-string.ts", "export {};")[0], /no longer uses globalThis/);
 });
 
-test("pure are layers 0 and 1 without their tests", () => {
+test("isPure accepts the files of pure modules and layer 0, but not test code or entry points", () => {
   const paths = {
     "src/server/consensus/raft/raft.ts": true,
     "src/shared/wire/gen/rpc_pb.ts": true,
@@ -79,7 +79,7 @@ test("pure are layers 0 and 1 without their tests", () => {
   for (const [path, pure] of Object.entries(paths)) assert.equal(isPure(path), pure, path);
 });
 
-test("behind the ports one may wait, but not know the time, draw or start a timer", () => {
+test("a module that does I/O through environment.ts may await, but not use global clocks, randomness or timers", () => {
   const waiting = "export async function f(): Promise<void> { await Promise.resolve(); }";
   assert.deepEqual(findBypasses("src/simulator/virtual/a.ts", waiting), []);
   assert.deepEqual(
