@@ -40,7 +40,7 @@ export const RULES = [
   ["integration", "test/e2e/cli-{dev,hold,repair,serve,services,task-management,transactions,commands,work}.test.ts"],
   ["integration", "test/{e2e/users,embedded/exhaustion,embedded/failure,embedded/shared,sagas/processes}.test.ts"],
   ["integration", "test/dashboard/commands.test.ts"],
-  ["integration", "src/server/persistence/rot.test.ts"],
+  ["integration", "src/server/persistence/corruption.test.ts"],
   ["integration", "src/simulator/cluster/determinism.test.ts"],
 ];
 

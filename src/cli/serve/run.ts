@@ -15,12 +15,12 @@ import { isStopAll, type ReportToParent } from "../dev/reports.ts";
 import { ExitCode, oneLine } from "../failure.ts";
 import { ShutdownSignals } from "../shutdown-signals.ts";
 import type { Terminal } from "../terminal.ts";
-import { compileSooner } from "./compiler.ts";
 import type { LogLevel, ServeConfig } from "./config.ts";
 import { openLogOutputs } from "./log-outputs.ts";
 import { createLogger } from "./logger.ts";
 import { type JoiningReplica, waitUntilJoined } from "./readiness.ts";
 import { logReady, logSettings } from "./startup-log.ts";
+import { compileSooner } from "./v8-flags.ts";
 
 /** The parts of `RunningMember` that this module uses. */
 export type ServedMember = Pick<

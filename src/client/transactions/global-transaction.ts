@@ -12,7 +12,7 @@ import { hasCode, type OperationContext } from "../context/operation-context.ts"
 import { Kv } from "../kv/kv.ts";
 import { partiallyCommitted, transactionEnded } from "./errors.ts";
 import { handleOf } from "./handle.ts";
-import { InFlightCalls } from "./in-flight-calls.ts";
+import { InFlightCalls } from "./handle-calls.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "./isolation.ts";
 import { participantName, validParticipant } from "./names.ts";
 import type { Branch, Participant, TransactionName } from "./participant.ts";

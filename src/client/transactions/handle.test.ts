@@ -5,8 +5,8 @@ import { inspect } from "node:util";
 import { mariadb } from "./databases/mariadb/mariadb.ts";
 import { postgres } from "./databases/postgres/postgres.ts";
 import { handleOf } from "./handle.ts";
+import { InFlightCalls } from "./handle-calls.ts";
 import { httpParticipant } from "./http/http-participant.ts";
-import { InFlightCalls } from "./in-flight-calls.ts";
 import type { Branch, Participant } from "./participant.ts";
 
 type Handle = Record<PropertyKey, ((...args: unknown[]) => Promise<unknown>) | undefined>;

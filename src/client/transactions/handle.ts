@@ -7,7 +7,7 @@
 
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
-import type { InFlightCalls } from "./in-flight-calls.ts";
+import type { InFlightCalls } from "./handle-calls.ts";
 import type { Branch, Participant } from "./participant.ts";
 
 type Method = (...args: unknown[]) => Promise<unknown>;

@@ -31,6 +31,7 @@ import type { CallOptions, MemberChange, MemberChanged, ProposeOptions, Replica,
 import { LeaderCalls } from "./leader-calls.ts";
 import { leaderHandlers } from "./leader-handlers.ts";
 import { LeaderTracker } from "./leader-tracker.ts";
+import { Transfers } from "./leadership-transfers.ts";
 import { Leasing } from "./leasing.ts";
 import { LogTrimmer, retainedIndexHandler } from "./log-trimmer.ts";
 import type { ReplicaOptions } from "./options.ts";
@@ -45,7 +46,6 @@ import { RecoveredAuth } from "./recovered-auth.ts";
 import { Rejections } from "./rejections.ts";
 import { Scheduler } from "./scheduler.ts";
 import { Snapshots } from "./snapshots.ts";
-import { Transfers } from "./transfers.ts";
 
 /** Limits per event-loop iteration on the changes replayed to lagging watchers and on the compacted records dropped. */
 const CATCH_UP_CHANGES = 5_000;

@@ -33,7 +33,7 @@ import type {
 } from "../../shared/wire/kv.ts";
 import { type AlarmRegistry, Alarms, AlarmType } from "./alarms.ts";
 import { Auth, type AuthRegistry } from "./auth/auth.ts";
-import { authorize } from "./auth/permit.ts";
+import { authorize } from "./auth/authorize.ts";
 import { type Command, decodeCommand, principalOf } from "./command.ts";
 import { LEASE_BYTES, type LeaseRegistry, Leases } from "./leases.ts";
 import { type LoadedState, SnapshotReader } from "./loader.ts";

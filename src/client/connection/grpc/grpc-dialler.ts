@@ -21,7 +21,7 @@ import type { Endpoint } from "./endpoint.ts";
 import { firstChannel } from "./first-channel.ts";
 import { GrpcChannel } from "./grpc-channel.ts";
 import { type GrpcOptions, type GrpcSettings, grpcSettings } from "./options.ts";
-import { reasonOf } from "./reasons.ts";
+import { reasonOf } from "./socket-errors.ts";
 import { connectEncrypted, type Encryption, encryptionOf } from "./tls.ts";
 import { connectUnix } from "./unix-socket.ts";
 

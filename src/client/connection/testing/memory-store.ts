@@ -11,14 +11,14 @@
  */
 import type { Clock, Random } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { isReadOnly } from "../../../server/state-machine/keyspace.ts";
 import {
   checkDeleteRangeRequest,
   checkPutRequest,
   checkRangeRequest,
   checkTxnRequest,
   DEFAULT_MAX_TXN_OPS,
-} from "../../../server/state-machine/check.ts";
-import { isReadOnly } from "../../../server/state-machine/keyspace.ts";
+} from "../../../server/state-machine/validate-request.ts";
 import type {
   DeleteRangeResult,
   LeaseId,

@@ -7,7 +7,7 @@ import { encodeWith } from "../../kv/codec.ts";
 import { LEASE, leaseIdOf, type Scope } from "../../kv/conditions.ts";
 import { Entry } from "../../kv/entry.ts";
 import { type Key, type Keys, keyIn, keysIn } from "../../kv/key-range.ts";
-import type { InFlightCalls } from "../in-flight-calls.ts";
+import type { InFlightCalls } from "../handle-calls.ts";
 import { type Locking, lockingOf, type StoreBranch } from "./store-branch.ts";
 
 /** Concurrency control options of `tx.on(kv)`. */

@@ -2,7 +2,7 @@
  * A member of a consumer group. It claims its share of the partitions and delivers their messages, in order for each
  * key.
  *
- *     group membership ─▶ assign partitions ─▶ claim and consume (`partition-run.ts`) ─▶ buffer ─▶ receive / for await
+ *     group membership ─▶ assign partitions ─▶ claim and consume (`partition-consumer.ts`) ─▶ buffer ─▶ receive / for await
  *     partition reassigned ─▶ wait until in-flight messages are settled ─▶ release
  *
  * Partitions are assigned by rendezvous hashing over the members. The assignment is only a hint, and the claims
@@ -29,7 +29,7 @@ import { Claim } from "../queue/claim.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
 import { formatOffset } from "./offset.ts";
-import { PartitionRun } from "./partition-run.ts";
+import { PartitionRun } from "./partition-consumer.ts";
 import { decodeLoss } from "./retention-loss.ts";
 import { TopicMessage } from "./topic-message.ts";
 import type { Entry } from "./window.ts";

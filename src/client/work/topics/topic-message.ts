@@ -18,7 +18,7 @@ import { fenced } from "../errors.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
 import { formatOffset, timeOfOffset } from "./offset.ts";
-import type { PartitionRun } from "./partition-run.ts";
+import type { PartitionRun } from "./partition-consumer.ts";
 import type { Entry } from "./window.ts";
 
 /** A topic message delivered to a consumer group. Settle it with `ack`, `retry` or `reject`. */

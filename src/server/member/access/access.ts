@@ -1,6 +1,6 @@
 /**
  * Identifies the caller and checks whether it may use a method. Key permissions are checked later, against the state
- * that the operation runs on: a command when it is applied (`server/state-machine/auth/permit.ts`), and a read when it
+ * that the operation runs on: a command when it is applied (`server/state-machine/auth/authorize.ts`), and a read when it
  * is served.
  *
  * `REQUIRED` follows etcd 3.7; `test/conformance/permissions.test.ts` compares every method with it.
@@ -17,7 +17,7 @@ import { decodeTxnRequest } from "../../../shared/wire/kv-codec.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import type { Replica } from "../../replica/interface.ts";
 import { type AuthRegistry, isUserName } from "../../state-machine/auth/auth.ts";
-import { authorize } from "../../state-machine/auth/permit.ts";
+import { authorize } from "../../state-machine/auth/authorize.ts";
 import { CLUSTER, type Command, type Principal, signed } from "../../state-machine/command.ts";
 import { isReadOnly } from "../../state-machine/keyspace.ts";
 import type { Call } from "../grpc-listener.ts";

@@ -4,8 +4,8 @@ import fc from "fast-check";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import { CLUSTER, type Command, encodeCommand, type Principal, signed } from "../command.ts";
 import { Keyspace, KeyspaceLoader } from "../keyspace.ts";
+import { authorize } from "./authorize.ts";
 import { Access, type AuthChange, AuthOperation as Op } from "./change.ts";
-import { authorize } from "./permit.ts";
 
 /** Wraps a keyspace, and applies commands on behalf of given users. */
 class AuthFixture {
