@@ -27,7 +27,7 @@ const { values } = parseArgs({
     check: { type: "boolean", default: false },
   },
 });
-const keys = parseIntegerOption("--keys", values.keys);
+const keys = parseIntegerOption("keys", values.keys);
 const tasks = parseIntegerOption("--tasks", values.tasks);
 const runs = parseIntegerOption("--runs", values.runs);
 

@@ -57,7 +57,7 @@ const methods = choose("--only", values.only, METHODS, (method) => method);
 const levels = choose("--rungs", values.levels, LOAD_LEVELS, levelName);
 
 console.log(describeEnvironment());
-const folder = mkdtempSync(join(tmpdir(), "quorate-ladder-"));
+const folder = mkdtempSync(join(tmpdir(), "quorate-kv-"));
 const clusters = new Map<"etcd" | "quorate", ClusterUnderTest>();
 try {
   for (const target of ["etcd", "quorate"] as const) clusters.set(target, await ClusterUnderTest.start({ target }));

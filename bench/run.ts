@@ -1,13 +1,13 @@
 /**
  * `npm run bench`: runs one of the benchmarks by name, with its own options.
  *
- *   npm run bench -- ladder --only put          npm run bench -- --engines
+ *   npm run bench -- kv --only put              npm run bench -- --engines
  */
 import { exitWithUsageError } from "./command-line.ts";
 
 const programs = [
   "compare",
-  "ladder",
+  "kv",
   "startup",
   "failover",
   "million",

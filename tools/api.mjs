@@ -19,15 +19,15 @@ const check = process.argv.includes("--check");
  * internally.
  */
 const INTERNAL_TYPES = [
-  "Entrance",
+  "Acquirer",
   "GroupReplica",
   "KeyRange",
   "Leaseholder",
-  "Place",
+  "WaiterKey",
   "Reading",
   "Scope",
-  "SettledWrites",
-  "Wait",
+  "ExactlyOnceWriter",
+  "OperationContext",
 ];
 
 const application = await Application.bootstrap({

@@ -189,7 +189,7 @@ describe("a watch", () => {
     members.flatMap(({ streams }) => streams)[0]?.send(response(2, 11, { events: [put("y", 11)] }));
     await world.advance(10);
     assert.deepEqual(good?.batches, ["11:y"]);
-    assert.equal(stream.length, 1);
+    assert.equal(members.flatMap(({ streams }) => streams).length, 1);
   });
 
   test("ends and is canceled on the server when its consumer stops, its signal is aborted or the store is closed", async () => {

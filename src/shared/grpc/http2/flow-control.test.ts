@@ -74,7 +74,7 @@ test("a large response arrives intact when the client raises SETTINGS_MAX_FRAME_
   client.allow(0, 1 << 20);
   client.send(client.script.call(1, "/t.T/Size", "300000"));
   assert.equal(client.response(1).messages[0]?.length, 300_000);
-  assert.ok(client.frames.some(({ payload }) => payload.length > 16_384 || payload.length < 20_000));
+  assert.ok(client.frames.every(({ payload }) => payload.length <= 20_000));
 });
 
 test("a large request is granted enough window to finish within two round trips", () => {
