@@ -28,8 +28,8 @@ const { values } = parseArgs({
   },
 });
 const keys = parseIntegerOption("keys", values.keys);
-const tasks = parseIntegerOption("--tasks", values.tasks);
-const runs = parseIntegerOption("--runs", values.runs);
+const tasks = parseIntegerOption("tasks", values.tasks);
+const runs = parseIntegerOption("runs", values.runs);
 
 console.log(`${describeEnvironment()}\nLoading ${keys} keys and ${tasks} tasks`);
 const cluster = await ClusterUnderTest.start({ size: 1 });

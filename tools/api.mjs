@@ -24,7 +24,7 @@ const INTERNAL_TYPES = [
   "KeyRange",
   "Leaseholder",
   "WaiterKey",
-  "Reading",
+  "DecodeOptions",
   "Scope",
   "ExactlyOnceWriter",
   "OperationContext",

@@ -19,7 +19,7 @@ const ONE_WAY: OneWayTypes = { inputs: /Options$/, outputs: /^(RunningMember|Tra
  * Internal classes that the releases' declarations mention only as parameters. No entry point exports them and no public
  * call returns one, so a program cannot have an instance.
  */
-const UNOBTAINABLE_CLASSES = ["Wait", "Entrance", "LocalInstance"];
+const UNOBTAINABLE_CLASSES = ["Wait", "Entrance"];
 
 /** Emits a checkout's published declarations. Returns the file for each import specifier. */
 async function emitDeclarations(checkout: string, outDir: string): Promise<Record<string, string>> {

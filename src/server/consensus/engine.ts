@@ -293,8 +293,8 @@ export interface Status {
   readonly membership: Membership;
   /** The value of `EngineOptions.flexibleQuorum.phase2`, or undefined if commits need a majority. */
   readonly phase2Quorum?: number | undefined;
-  /** Whether a leader has committed an entry of its own epoch (reads and reconfigurations are possible). */
-  readonly committedInEpoch: boolean;
+  /** Whether a leader has committed an entry of its own epoch, so that reads and reconfigurations are possible. */
+  readonly settled: boolean;
   readonly transferee: MemberId;
   readonly untrusted: boolean;
   readonly diskStalled: boolean;

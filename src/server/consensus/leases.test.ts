@@ -16,7 +16,7 @@ describe("a leader whose peers have longer election timeouts and make longer lea
         perMember: (id) => (id === 1n ? { priority: 1 } : { electionTimeoutMs: 5_000 }),
       });
       cluster.runUntil(
-        () => cluster.leader === 1n && cluster.engine(1n).status.committedInEpoch,
+        () => cluster.leader === 1n && cluster.engine(1n).status.settled,
         60_000,
         "member 1 is the leader",
       );

@@ -40,7 +40,7 @@ function start(name: string, peerUrl: string, overrides: Partial<MemberOptions>)
 }
 
 async function waitUntilSettled(member: RunningMember): Promise<void> {
-  while (!member.replica.status().engine.committedInEpoch) await new Promise((resolve) => setTimeout(resolve, 5));
+  while (!member.replica.status().engine.settled) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
 test("a cluster keeps its engine across restarts, and a joining member adopts it", async () => {

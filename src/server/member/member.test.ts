@@ -59,7 +59,7 @@ test("a member whose first start failed before it received the log joins on its 
   const stops = [() => firstMember.stop({ handOver: false })];
   const taken = await occupyPort();
   try {
-    await until(firstMember, () => firstMember.replica.status().engine.committedInEpoch);
+    await until(firstMember, () => firstMember.replica.status().engine.settled);
     await firstMember.replica.changeMembership({ type: "add", peerUrls: [second], learner: true });
     const options: MemberOptions = {
       ...optionsOf(directory, "b", second),
@@ -168,8 +168,8 @@ test("a stopping leader transfers leadership unless handOver is false", async ()
     );
     try {
       const isSettledLeader = (member: RunningMember): boolean => {
-        const { role, committedInEpoch } = member.replica.status().engine;
-        return role === "leader" && committedInEpoch;
+        const { role, settled } = member.replica.status().engine;
+        return role === "leader" && settled;
       };
       const leader = await Promise.any(
         members.map((member) => until(member, () => isSettledLeader(member)).then(() => member)),

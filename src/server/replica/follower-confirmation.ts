@@ -22,7 +22,7 @@ export function confirmableEpoch({ role, untrusted, epoch }: Status): number {
  * confirms its leadership, and all committed entries are applied.
  */
 export function confirmsLeadership(status: Status, from: MemberId, epoch: unknown): boolean {
-  if (status.role !== "leader" || status.epoch !== epoch || !status.committedInEpoch || status.applied < status.commit)
+  if (status.role !== "leader" || status.epoch !== epoch || !status.settled || status.applied < status.commit)
     return false;
   const { voters, outgoing } = status.membership;
   if (voters.length > 3 || outgoing.length > 0 || status.phase2Quorum !== undefined) return false;

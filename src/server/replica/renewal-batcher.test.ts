@@ -39,7 +39,7 @@ test("a follower confirms the leadership only if it is a trusted voter in the sa
   const doubts: Partial<Status>[] = [
     { role: "follower" },
     { epoch: epoch + 1 },
-    { committedInEpoch: false },
+    { settled: false },
     { commit: status.applied + 1 },
     { phase2Quorum: 3 },
     { membership: { ...membership, voters: [1n, 2n, 3n, 4n] } },

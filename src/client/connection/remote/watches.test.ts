@@ -153,7 +153,7 @@ describe("a watch", () => {
   });
 
   test("ends with the member's reason if it is rejected, whatever ID the rejection has, and other watches continue", async () => {
-    const { world, members, stream } = watchFixture();
+    const { world, members } = watchFixture();
     const store = world.store(members);
     for (const member of members) {
       member.onStream = (opened) => {

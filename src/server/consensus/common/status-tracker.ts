@@ -5,8 +5,8 @@ import type { Membership } from "../membership.ts";
 /** The status fields whose changes the replica reacts to. Commit and apply progress is reported separately. */
 export type TrackedStatus = Pick<
   Status,
-  "role" | "leader" | "epoch" | "membership" | "committedInEpoch" | "transferee" | "untrusted" | "diskStalled"
->;
+  "role" | "leader" | "epoch" | "membership" | "transferee" | "untrusted" | "diskStalled"
+> & { readonly committedInEpoch: boolean };
 
 /** Detects changes in the status fields that the replica reacts to. */
 export class StatusTracker {

@@ -18,7 +18,7 @@ export class EngineStatus implements Status {
   readonly firstIndex: number;
   readonly membership: Membership;
   readonly phase2Quorum: number | undefined;
-  readonly committedInEpoch: boolean;
+  readonly settled: boolean;
   readonly transferee: MemberId;
   readonly untrusted: boolean;
   readonly diskStalled: boolean;
@@ -39,7 +39,7 @@ export class EngineStatus implements Status {
     this.firstIndex = s.log.firstIndex;
     this.membership = s.membership;
     this.phase2Quorum = s.phase2Quorum;
-    this.committedInEpoch = s.committedInEpoch;
+    this.settled = s.committedInEpoch;
     this.transferee = s.transferee;
     this.untrusted = s.untrusted;
     this.diskStalled = s.diskStalled;

@@ -41,7 +41,7 @@ describe("membership", () => {
       c.runUntil(() => c.isCommitted(call), 1_000, "the old voters decide the change");
       c.crash(leader, survivors);
       c.heal();
-      c.runUntil(() => c.leader !== 0n && c.engine(c.leader).status.committedInEpoch, 10_000, "a leader is elected");
+      c.runUntil(() => c.leader !== 0n && c.engine(c.leader).status.settled, 10_000, "a leader is elected");
       const wanted = createMembership([4n, 5n, 6n]);
       c.runUntil(
         () => [4n, 5n, 6n].every((id) => c.member(id).membership.voters.length > 0),

@@ -59,9 +59,9 @@ describe("elections", () => {
     assert.equal(harness.tick(1).sent.length, 0);
     assert.equal(harness.engine.status.role, "candidate");
     harness.sync();
-    assert.deepEqual([harness.engine.status.role, harness.engine.status.committedInEpoch], ["leader", false]);
+    assert.deepEqual([harness.engine.status.role, harness.engine.status.settled], ["leader", false]);
     harness.sync();
-    assert.equal(harness.engine.status.committedInEpoch, true);
+    assert.equal(harness.engine.status.settled, true);
   });
 
   it("five voters that start at the same time elect a leader despite split votes", () => {
@@ -174,12 +174,12 @@ describe("priorities", () => {
   it("move leadership to the highest-priority member once it has caught up, and again after it restarts", () => {
     const c = preferring({ 3: 5 });
     c.elect();
-    c.runUntil(() => c.leader === 3n && c.engine(3n).status.committedInEpoch, 20_000, "leadership at member 3");
+    c.runUntil(() => c.leader === 3n && c.engine(3n).status.settled, 20_000, "leadership at member 3");
     c.crash(3n);
     c.run(5000);
     assert.ok(c.leader === 1n || c.leader === 2n);
     c.start(3n);
-    c.runUntil(() => c.leader === 3n && c.engine(3n).status.committedInEpoch, 30_000, "leadership back at member 3");
+    c.runUntil(() => c.leader === 3n && c.engine(3n).status.settled, 30_000, "leadership back at member 3");
     const { epoch } = c.engine(3n).status;
     c.run(60_000);
     assert.deepEqual([c.leader, c.engine(3n).status.epoch], [3n, epoch], "leadership stays at member 3");

@@ -257,7 +257,7 @@ export class Cluster {
 
   /** Waits for a leader that has committed an entry of its epoch. */
   elect(withinMs = 10_000): MemberId {
-    const isReady = (): boolean => this.leader !== 0n && this.engine(this.leader).status.committedInEpoch;
+    const isReady = (): boolean => this.leader !== 0n && this.engine(this.leader).status.settled;
     this.runUntil(isReady, withinMs, "a leader that has committed in its epoch");
     return this.leader;
   }

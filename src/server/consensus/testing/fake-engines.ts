@@ -51,7 +51,7 @@ export class FakeEngine implements Engine {
       durableIndex: 0,
       firstIndex: this.base + 1,
       membership: start.snapshot?.membership ?? initialMembership,
-      committedInEpoch: false,
+      settled: false,
       transferee: 0n,
       untrusted: start.untrusted,
       diskStalled: false,

@@ -97,7 +97,7 @@ export class ScenarioContext {
     }
     this.waitFor(() => {
       const { leader } = cluster;
-      return leader !== 0n && cluster.engine(leader).status.committedInEpoch;
+      return leader !== 0n && cluster.engine(leader).status.settled;
     }, 4_000);
     // Run for a random time, usually long enough for a heartbeat round to establish a lease.
     cluster.run(this.random.between(0, 400));

@@ -34,7 +34,7 @@ describe("a leader", () => {
     harness.take();
     const effects = harness.lead();
     assert.deepEqual(indexes(effects), [2, 3]);
-    assert.deepEqual([harness.engine.status.role, harness.engine.status.committedInEpoch], ["leader", false]);
+    assert.deepEqual([harness.engine.status.role, harness.engine.status.settled], ["leader", false]);
     assert.deepEqual(harness.engine.entryAt(4)?.epoch, 2);
   });
 

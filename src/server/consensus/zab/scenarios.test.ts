@@ -363,7 +363,7 @@ describe("elections", () => {
     cluster.elect();
     cluster.run(500);
     for (const a of ids) for (const b of ids) if (a > b && b > 1n) cluster.cutBetween(a, b);
-    cluster.runUntil(() => cluster.leader === 1n && cluster.engine(1n).status.committedInEpoch, 15_000, "1 leads");
+    cluster.runUntil(() => cluster.leader === 1n && cluster.engine(1n).status.settled, 15_000, "1 leads");
   });
 
   it("a leader that can send but not receive is replaced [Howard and Abraham 2020]", () => {

@@ -40,7 +40,7 @@ describe("Zab engine startup", () => {
     const harness = new ZabHarness({ voters: [1n] });
     harness.tick(1);
     for (let i = 0; i < 3; i++) harness.sync();
-    assert.deepEqual([harness.engine.status.role, harness.engine.status.committedInEpoch], ["leader", true]);
+    assert.deepEqual([harness.engine.status.role, harness.engine.status.settled], ["leader", true]);
   });
 
   it("rejects invalid options and limits with a CONFIG error that names them", () => {

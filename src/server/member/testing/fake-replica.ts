@@ -75,7 +75,7 @@ export class FakeReplica implements Replica {
         durableIndex: this.#commit,
         firstIndex: 1,
         membership: { ...emptyMembership, voters: [this.memberId], learners: this.#learners },
-        committedInEpoch: true,
+        settled: true,
         transferee: 0n,
         untrusted: false,
         diskStalled: false,

@@ -200,7 +200,7 @@ export class TestCluster {
     const currentLeader = (): MemberId | null => {
       for (const { id, replica } of this.up) {
         const status = replica?.status().engine;
-        if (status?.role !== "leader" || !status.committedInEpoch) continue;
+        if (status?.role !== "leader" || !status.settled) continue;
         const following = this.up.filter((member) => member.replica?.status().engine.leader === id).length;
         if (following > this.members.size / 2) return id;
       }

@@ -47,7 +47,7 @@ function hasState(cluster: ScriptedCluster, slots: Slots): boolean {
 }
 
 function expectCommittedInEpoch(cluster: ScriptedCluster, id: MemberId, expected: boolean): void {
-  expectEqual(cluster, cluster.engine(id).status.committedInEpoch, expected, `${id} having committed in its epoch`);
+  expectEqual(cluster, cluster.engine(id).status.settled, expected, `${id} having committed in its epoch`);
 }
 
 const leadership: readonly Command<ScriptedCluster>[] = [

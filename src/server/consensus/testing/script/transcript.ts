@@ -65,9 +65,9 @@ function formatWrite({ write }: Effects, format: ProtocolFormat): string | null 
 
 /** Formats a status, such as `leader in epoch 2, last index 5, commit 4`. */
 export function formatStatus(status: Status): string {
-  const { role, leader, epoch, lastIndex, commit, committedInEpoch, untrusted, diskStalled } = status;
+  const { role, leader, epoch, lastIndex, commit, settled, untrusted, diskStalled } = status;
   const roleText = role === "follower" ? (leader === 0n ? "follower with no leader" : `follower of ${leader}`) : role;
-  const noCommit = role === "leader" && !committedInEpoch ? ", no commit in epoch" : "";
+  const noCommit = role === "leader" && !settled ? ", no commit in epoch" : "";
   const flags = `${noCommit}${untrusted ? ", untrusted" : ""}${diskStalled ? ", disk stalled" : ""}`;
   return `${roleText} in epoch ${epoch}, last index ${lastIndex}, commit ${commit}${flags}`;
 }

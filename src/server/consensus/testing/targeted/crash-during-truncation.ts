@@ -21,7 +21,7 @@ export function crashDuringTruncation(context: ScenarioContext): void {
   context.reportLinkLost(old);
   const replaced = (): boolean => {
     const { leader } = cluster;
-    return leader !== old && leader !== 0n && cluster.engine(leader).status.committedInEpoch;
+    return leader !== old && leader !== 0n && cluster.engine(leader).status.settled;
   };
   if (!context.waitFor(replaced, 4_000)) return;
   for (let i = random.below(4); i > 0; i--) context.propose(cluster.leader, random.below(400));
