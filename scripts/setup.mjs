@@ -35,10 +35,10 @@ if (script !== undefined) {
 }
 
 /** Runs `npm ci` in `folder` unless its installation is up to date. Exits the process on failure. */
-function install(folder, what) {
+function install(folder, description) {
   const problem = problemIn(folder);
   if (problem === undefined) return;
-  process.stderr.write(`quorate: installing the pinned ${what} in ${folder} (${problem})\n`);
+  process.stderr.write(`quorate: installing the pinned ${description} in ${folder} (${problem})\n`);
   // Override the flags that a parent npm passes through the environment: `npm pack --dry-run`, `--omit`, `-g`.
   const overrides = ["--include=dev", "--include=optional", "--dry-run=false", "--global=false"];
   // npm skips the tools' native binaries if it runs on a Node that is too old for them.

@@ -33,9 +33,9 @@ export async function measureSizes(project) {
 /** @param {Record<string, number>} sizes the result of `measureSizes` */
 export function compareWithDocs(sizes) {
   const page = readFileSync(join(root, PAGE), "utf8");
-  const row = (what) => {
-    const found = page.match(new RegExp(`^\\| ${what} \\| (.*) \\|$`, "m"));
-    assert.ok(found !== null, `${PAGE} has no row "${what}" in its table of sizes`);
+  const row = (label) => {
+    const found = page.match(new RegExp(`^\\| ${label} \\| (.*) \\|$`, "m"));
+    assert.ok(found !== null, `${PAGE} has no row "${label}" in its table of sizes`);
     return [...found[1].matchAll(/[0-9]+/g)].map(Number);
   };
   const [connect, connectGzipped] = row('`import \\{ connect \\} from "quorate"`');

@@ -82,7 +82,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, 
 
   /** A slow machine runs longer instead of failing the minimum counts. */
   function hasEnoughLoad(): boolean {
-    const { holdings, adds } = competition.referee;
+    const { holdings, adds } = competition.resource;
     const ledgers = Object.values(adds);
     return (
       DOMAINS.every((domain) => holdings.of(domain).length > MINUTES * MIN_GRANTS) &&
@@ -124,7 +124,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, 
 
   async function collectFinalState(): Promise<void> {
     for (const [kind, sumsOfKind] of Object.entries(sums)) {
-      const ledger = competition.referee.adds[kind as keyof typeof sums];
+      const ledger = competition.resource.adds[kind as keyof typeof sums];
       for (const name of ledger.counters) sumsOfKind.set(name, await q.counter(name).get());
     }
     // Wait until the observer has seen the last leadership end.
@@ -136,7 +136,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, 
   }
 
   test("the workload is sufficient: it includes grants of every recipe, adds, rejected stale writes and unknown outcomes", (t) => {
-    const { holdings, adds, writes, guarded, fenced } = competition.referee;
+    const { holdings, adds, writes, guarded, fenced } = competition.resource;
     const granted = DOMAINS.map((domain) => [domain, holdings.of(domain).length] as const);
     const refused = [...writes.values()].reduce((all, counts) => all + counts.refused, 0);
     const made = { plain: adds.plain.count("made"), highRate: adds["high-rate"].count("made") };
@@ -152,28 +152,28 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, 
   });
 
   test("no competitor reported a violation or exited unexpectedly", () => {
-    assert.deepEqual(competition.referee.violations, []);
+    assert.deepEqual(competition.resource.violations, []);
     assert.deepEqual(competition.unexpectedExits, []);
   });
 
   test("no fencing token is used by two holders", () => {
-    assert.deepEqual(competition.referee.holdings.duplicateTokens, []);
+    assert.deepEqual(competition.resource.holdings.duplicateTokens, []);
   });
 
   for (const domain of DOMAINS) {
     test(`concurrent holders never exceed the limit: ${domain}`, () => {
-      assert.deepEqual(findLimitViolations(competition.referee.holdings.of(domain), LIMITS[domain]), []);
+      assert.deepEqual(findLimitViolations(competition.resource.holdings.of(domain), LIMITS[domain]), []);
     });
   }
 
   for (const domain of ORDERED) {
     test(`fencing tokens increase over time: ${domain}`, () => {
-      assert.deepEqual(findOrderViolations(competition.referee.holdings.of(domain), LIMITS[domain]), []);
+      assert.deepEqual(findOrderViolations(competition.resource.holdings.of(domain), LIMITS[domain]), []);
     });
   }
 
   test("the fencing tokens of guarded writes never decrease in revision order", () => {
-    const inOrder = competition.referee.guarded.toSorted((a, b) => a.revision - b.revision);
+    const inOrder = competition.resource.guarded.toSorted((a, b) => a.revision - b.revision);
     for (const [index, write] of inOrder.entries()) {
       const before = inOrder[index - 1];
       assert.ok((before?.fence ?? 0) <= write.fence, `${JSON.stringify(before)} came before ${JSON.stringify(write)}`);
@@ -191,7 +191,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, 
 
   for (const kind of ["plain", "high-rate"] as const) {
     test(`each acknowledged add counts once, each of unknown outcome at most once: ${kind}`, (t) => {
-      const ledger = competition.referee.adds[kind];
+      const ledger = competition.resource.adds[kind];
       const { faults, unknownApplied } = ledger.audit(sums[kind]);
       assert.deepEqual(faults.slice(0, 10), [], `${faults.length} faults`);
       const outcomeCounts = (["made", "not made", "unknown"] as const).map(

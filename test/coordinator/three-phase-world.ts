@@ -21,7 +21,7 @@ export class ThreePhaseWorld extends MemoryWorld {
   readonly a: MemoryDatabase = new MemoryDatabase("a");
   readonly b: MemoryDatabase = new MemoryDatabase("b");
   readonly c: MemoryDatabase = new MemoryDatabase("c");
-  readonly places: readonly MemoryDatabase[] = [this.a, this.b, this.c];
+  readonly databases: readonly MemoryDatabase[] = [this.a, this.b, this.c];
 
   spawn(): Process {
     const client = this.client();
@@ -70,11 +70,11 @@ export class ThreePhaseWorld extends MemoryWorld {
       if (values.has(key)) return "committed";
       return inDoubt.length > 0 ? "prepared" : "aborted";
     };
-    return this.places.map(stateAt).join(" ");
+    return this.databases.map(stateAt).join(" ");
   }
 
   get records(): number {
-    return this.places.reduce((sum, { records }) => sum + records.size, 0);
+    return this.databases.reduce((sum, { records }) => sum + records.size, 0);
   }
 }
 

@@ -70,9 +70,9 @@ function clientOf(target: string, options: grpc.ClientOptions = {}) {
     });
 }
 
-const collectResponders = async (ask: () => Promise<string>): Promise<string[]> => {
+const collectResponders = async (send: () => Promise<string>): Promise<string[]> => {
   const ids = new Set<string>();
-  for (let n = 0; n < 12; n++) ids.add(await ask());
+  for (let n = 0; n < 12; n++) ids.add(await send());
   return [...ids].sort();
 };
 
@@ -80,20 +80,20 @@ describe("grpc-js resolver for service names", { timeout: 600_000 }, () => {
   test("balances calls across instances as they join and leave, and lets in-flight calls finish", async () => {
     const services = realServices();
     registerQuorateResolver(grpc, services);
-    const ask = clientOf("quorate:shop");
-    const early = ask();
+    const send = clientOf("quorate:shop");
+    const early = send();
     const a = await startInstance(services, "a");
     assert.equal(await early, "a");
     await startInstance(services, "b");
-    await eventually("both instances respond", async () => assert.deepEqual(await collectResponders(ask), ["a", "b"]));
-    const long = [ask("wait"), ask("wait")];
+    await eventually("both instances respond", async () => assert.deepEqual(await collectResponders(send), ["a", "b"]));
+    const long = [send("wait"), send("wait")];
     await a.registration.drain();
-    await eventually("only b receives calls", async () => assert.deepEqual(await collectResponders(ask), ["b"]));
+    await eventually("only b receives calls", async () => assert.deepEqual(await collectResponders(send), ["b"]));
     const c = await startInstance(services, "c");
-    await eventually("c receives calls", async () => assert.deepEqual(await collectResponders(ask), ["b", "c"]));
+    await eventually("c receives calls", async () => assert.deepEqual(await collectResponders(send), ["b", "c"]));
     await c.registration.drain();
     c.server.forceShutdown();
-    await eventually("c no longer receives calls", async () => assert.deepEqual(await collectResponders(ask), ["b"]));
+    await eventually("c no longer receives calls", async () => assert.deepEqual(await collectResponders(send), ["b"]));
     a.respond();
     assert.ok((await Promise.race(long)) === "a");
     for (const call of long) call.catch(() => undefined);
@@ -102,20 +102,20 @@ describe("grpc-js resolver for service names", { timeout: 600_000 }, () => {
   test("fails immediately when no instance is up, unless waitForReady is set", async () => {
     const services = realServices();
     registerQuorateResolver(grpc, services, { scheme: "empty" });
-    const ask = clientOf("empty:///shop");
-    await assert.rejects(ask("now", false), (error: grpc.ServiceError) => {
+    const send = clientOf("empty:///shop");
+    await assert.rejects(send("now", false), (error: grpc.ServiceError) => {
       assert.equal(error.code, grpc.status.UNAVAILABLE);
       assert.match(error.details, /no instance of service "shop" is up/);
       return true;
     });
     const a = await startInstance(services, "a");
-    assert.equal(await ask(), "a");
+    assert.equal(await send(), "a");
     await a.registration.drain();
     await eventually("no instance is up", async () =>
-      assert.rejects(ask("now", false), { code: grpc.status.UNAVAILABLE }),
+      assert.rejects(send("now", false), { code: grpc.status.UNAVAILABLE }),
     );
     await a.registration.resume();
-    assert.equal(await ask(), "a");
+    assert.equal(await send(), "a");
   });
 
   test("uses only instances that match the filter, with the channel's load balancing policy", async () => {

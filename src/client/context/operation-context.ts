@@ -46,7 +46,7 @@ export class OperationContext implements EndSignal, Disposable {
   /** The error of a request's last failed attempt. It becomes the cause of the request's `TIMEOUT`. */
   lastFailure: QuorateError | null = null;
   readonly #clock: Clock;
-  readonly #what: string | undefined;
+  readonly #label: string | undefined;
   readonly #timeoutMs: number;
   readonly #deadline: number;
   /** The non-blocking context: this one or an ancestor. Null if the operation may block. */
@@ -84,7 +84,7 @@ export class OperationContext implements EndSignal, Disposable {
     ...parents: readonly EndSignal[]
   ) {
     this.#clock = clock;
-    this.#what = label;
+    this.#label = label;
     if (timeoutMs !== undefined) timeoutMs = is.timeout(timeoutMs, this.what, "timeoutMs");
     const inherited = parents[0] instanceof OperationContext ? parents[0].#nonBlocking : null;
     this.#nonBlocking = nonBlocking === true ? this : inherited;
@@ -97,7 +97,7 @@ export class OperationContext implements EndSignal, Disposable {
 
   /** The operation's name, for error messages. */
   get what(): string {
-    return this.#what ?? "call";
+    return this.#label ?? "call";
   }
 
   /** Aborted with `reason` when the context ends. */
@@ -151,7 +151,7 @@ export class OperationContext implements EndSignal, Disposable {
   beforeBlocking(): void {
     const root = this.#nonBlocking;
     if (root === null) return;
-    root.cancel(operationTimeout(root.#what, 0));
+    root.cancel(operationTimeout(root.#label, 0));
     root.throwIfDone();
   }
 
@@ -240,11 +240,11 @@ export class OperationContext implements EndSignal, Disposable {
   #timeoutError(): QuorateError {
     return this.#isRequest
       ? requestTimeout(this.what, this.#timeoutMs, this.lastFailure)
-      : operationTimeout(this.#what, this.#timeoutMs);
+      : operationTimeout(this.#label, this.#timeoutMs);
   }
 
   #abortError(reason: unknown): QuorateError {
-    return this.#isRequest ? requestAborted(this.what, reason) : operationAborted(this.#what, reason);
+    return this.#isRequest ? requestAborted(this.what, reason) : operationAborted(this.#label, reason);
   }
 }
 

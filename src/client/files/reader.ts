@@ -31,9 +31,9 @@ export class Reader {
   readonly #storages: readonly FileStorage[];
   #digests: Uint8Array | null;
 
-  constructor(file: FileVersion, what: string, storages: readonly FileStorage[]) {
+  constructor(file: FileVersion, description: string, storages: readonly FileStorage[]) {
     this.file = file;
-    this.description = what;
+    this.description = description;
     this.#storages = storages;
     this.#digests = file.digests === undefined ? null : bytesOfHex(file.digests);
   }

@@ -12,7 +12,7 @@ import { GatewayResponse, type JsonDocument } from "./gateway-response.ts";
 import type { BidiCall, CallPeer, Method } from "./grpc-listener.ts";
 import type { KvEncoder } from "./kv-encoder.ts";
 import { heldBytesOf, kvJsonParts } from "./kv-json.ts";
-import { jsonParts, messageOf } from "./message-json.ts";
+import { jsonParts, messageFromJson } from "./message-json.ts";
 import { errorFor } from "./messages.ts";
 
 export interface HttpCallContext {
@@ -174,7 +174,7 @@ function* resultLine(schema: DescMessage, message: Uint8Array): Generator<string
 
 function encoded(schema: DescMessage, json: string): Uint8Array {
   try {
-    return toBinary(schema, messageOf(schema, json));
+    return toBinary(schema, messageFromJson(schema, json));
   } catch (error) {
     const why = isError(error) ? error.message : String(error);
     const message = `the request is not a valid ${schema.typeName} in JSON: ${why}`;

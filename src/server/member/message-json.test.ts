@@ -4,7 +4,7 @@ import { create, toBinary, toJsonString } from "@bufbuild/protobuf";
 import { PutRequestSchema, RangeRequestSchema, TxnRequestSchema } from "../../shared/wire/gen/etcdserverpb/kv_pb.ts";
 import { LeaseGrantRequestSchema, LeaseTimeToLiveResponseSchema } from "../../shared/wire/gen/etcdserverpb/lease_pb.ts";
 import { WatchResponseSchema } from "../../shared/wire/gen/etcdserverpb/watch_pb.ts";
-import { jsonOf, jsonParts, messageOf } from "./message-json.ts";
+import { jsonParts, messageFromJson, messageToJson } from "./message-json.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -33,7 +33,7 @@ test("messages encode to the same JSON as with the protobuf library", () => {
   ] as const;
   for (const [schema, message] of messages) {
     assert.deepEqual(
-      JSON.parse(jsonOf(schema, message)),
+      JSON.parse(messageToJson(schema, message)),
       JSON.parse(toJsonString(schema, message, { useProtoFieldName: true })),
     );
   }
@@ -61,23 +61,23 @@ test("a large encoded message yields the same JSON in small parts", () => {
 test("64-bit integers are parsed exactly, from both strings and numbers", () => {
   const id = 7587888888888888881n;
   for (const text of [`{"ID": ${id}, "TTL": 60}`, `{"ID": "${id}", "TTL": "60"}`]) {
-    const { ID, TTL } = messageOf(LeaseGrantRequestSchema, text);
+    const { ID, TTL } = messageFromJson(LeaseGrantRequestSchema, text);
     assert.deepEqual([ID, TTL], [id, 60n]);
   }
-  assert.equal(messageOf(LeaseGrantRequestSchema, `{"ID": ${-id}}`).ID, -id);
+  assert.equal(messageFromJson(LeaseGrantRequestSchema, `{"ID": ${-id}}`).ID, -id);
   for (const text of ['{"ID": 1.5}', '{"ID": 1e300}', '{"ID": 99999999999999999999}']) {
-    assert.throws(() => messageOf(LeaseGrantRequestSchema, text), /LeaseGrantRequest\.ID/, text);
+    assert.throws(() => messageFromJson(LeaseGrantRequestSchema, text), /LeaseGrantRequest\.ID/, text);
   }
-  assert.throws(() => messageOf(PutRequestSchema, '{"key": 12345678901234567890}'), /PutRequest\.key/);
+  assert.throws(() => messageFromJson(PutRequestSchema, '{"key": 12345678901234567890}'), /PutRequest\.key/);
 });
 
 test("misspelled enum values and invalid base64 are rejected, and unknown fields are ignored", () => {
-  assert.deepEqual(messageOf(PutRequestSchema, '{"key": "Zm\\n9v\\n", "new": {"key": 1}}').key, bytes("foo"));
+  assert.deepEqual(messageFromJson(PutRequestSchema, '{"key": "Zm\\n9v\\n", "new": {"key": 1}}').key, bytes("foo"));
   for (const key of ["foo", "a b", "Zm8", "_-8=", "Zm=v", "Zg==="]) {
-    assert.throws(() => messageOf(PutRequestSchema, JSON.stringify({ key })), /"key" must be padded base64/, key);
+    assert.throws(() => messageFromJson(PutRequestSchema, JSON.stringify({ key })), /"key" must be padded base64/, key);
   }
   const compare = { key: "Zm9v", result: "NOT_EQUALS" };
   for (const misspelt of [{ compare: [compare] }, { success: [{ requestTxn: { compare: [compare] } }] }]) {
-    assert.throws(() => messageOf(TxnRequestSchema, JSON.stringify(misspelt)), /NOT_EQUALS/);
+    assert.throws(() => messageFromJson(TxnRequestSchema, JSON.stringify(misspelt)), /NOT_EQUALS/);
   }
 });

@@ -24,7 +24,7 @@ const SMALL_MESSAGE_BYTES = 16 * 1024;
  * Encodes a message as JSON with the field names of its .proto file. Maps, floats and `optional` are not supported,
  * because etcd's API does not use them.
  */
-export function jsonOf(schema: DescMessage, message: Message): string {
+export function messageToJson(schema: DescMessage, message: Message): string {
   return writerOf(schema)(message);
 }
 
@@ -33,7 +33,7 @@ export function jsonOf(schema: DescMessage, message: Message): string {
  * write them.
  */
 export function* jsonParts(schema: DescMessage, bytes: Uint8Array): Generator<string> {
-  if (bytes.length <= SMALL_MESSAGE_BYTES) return yield jsonOf(schema, fromBinary(schema, bytes));
+  if (bytes.length <= SMALL_MESSAGE_BYTES) return yield messageToJson(schema, fromBinary(schema, bytes));
   const reader = new BinaryReader(bytes);
   const bracket = (field: DescField | undefined, text: string): string => (field?.fieldKind === "list" ? text : "");
   let previous: DescField | undefined;
@@ -66,7 +66,7 @@ function scalarsJson(field: DescField, encoded: Uint8Array): string {
  * Parses a message from JSON, ignoring unknown fields.
  * @throws Error if the text is not valid JSON or does not match the schema
  */
-export function messageOf<D extends DescMessage>(schema: D, text: string): ReturnType<typeof fromJson<D>> {
+export function messageFromJson<D extends DescMessage>(schema: D, text: string): ReturnType<typeof fromJson<D>> {
   return fromJson(schema, dropUnknownFields(schema, JSON.parse(text, reviveLargeInteger)) as JsonValue);
 }
 

@@ -87,7 +87,7 @@ export class Histogram {
     const bucket = `${this.#name}_bucket${labels === "" ? "{" : `${labels.slice(0, -1)},`}`;
     const lines = this.#bounds.map((bound, at) => {
       cumulative += this.#counts[at] ?? 0;
-      return `${bucket}le="${boundText(bound)}"} ${cumulative}`;
+      return `${bucket}le="${formatBound(bound)}"} ${cumulative}`;
     });
     lines.push(`${bucket}le="+Inf"} ${this.#count}`);
     lines.push(`${this.#name}_sum${labels} ${numberText(this.#sum)}`, `${this.#name}_count${labels} ${this.#count}`);
@@ -179,7 +179,7 @@ export function bySuccess(family: (labels: Labels) => Histogram, labels: Labels 
 }
 
 /** Formatted as in Go, because Prometheus 2 compares `le` labels as text. */
-function boundText(bound: number): string {
+function formatBound(bound: number): string {
   return bound < 1e6 ? String(bound) : bound.toExponential().replace(/\+(\d)$/, "+0$1");
 }
 

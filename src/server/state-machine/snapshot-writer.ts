@@ -74,7 +74,7 @@ export class FrozenKeyspace implements KeyspaceImage {
   readonly compactRevision: number;
   readonly #content: ImageContent;
   readonly #tree: Tree;
-  readonly #floor: readonly KeyRecord[];
+  readonly #compactRevisionChanges: readonly KeyRecord[];
   readonly #pin: Pin;
   /** The number of generators that have started and not finished. */
   #readers = 0;
@@ -85,7 +85,7 @@ export class FrozenKeyspace implements KeyspaceImage {
     this.revision = mvcc.revision;
     this.compactRevision = mvcc.compactRevision;
     this.#tree = mvcc.cloneTree();
-    this.#floor = mvcc.changesOf(this.compactRevision);
+    this.#compactRevisionChanges = mvcc.changesOf(this.compactRevision);
     this.#pin = mvcc.pin();
   }
 
@@ -126,26 +126,27 @@ export class FrozenKeyspace implements KeyspaceImage {
     if (!block.isEmpty) yield block.finish(BlockKind.leases);
 
     let records = 0;
-    const floor = this.compactRevision;
+    const compactRevision = this.compactRevision;
     const cursor = this.#tree.cursor();
     for (let head = cursor.next(); head !== null; head = cursor.next()) {
       let record: KeyRecord | null = head;
-      while (record !== null && !isCompactedTombstone(record, floor)) {
+      while (record !== null && !isCompactedTombstone(record, compactRevision)) {
         block.record(record, record !== head);
         records++;
         if (block.isFull) yield block.finish(BlockKind.records);
-        record = record.modRevision <= floor ? null : record.older;
+        record = record.modRevision <= compactRevision ? null : record.older;
       }
     }
     if (!block.isEmpty) yield block.finish(BlockKind.records);
 
-    for (const change of this.#floor) {
+    for (const change of this.#compactRevisionChanges) {
       block.record(change, false);
       if (block.isFull) yield block.finish(BlockKind.floor);
     }
     if (!block.isEmpty) yield block.finish(BlockKind.floor);
 
-    for (const count of [leases.length, records, this.#floor.length, this.#tree.live]) block.number(count);
+    for (const count of [leases.length, records, this.#compactRevisionChanges.length, this.#tree.live])
+      block.number(count);
     yield block.finish(BlockKind.end);
   }
 
@@ -161,13 +162,13 @@ export class FrozenKeyspace implements KeyspaceImage {
     this.#beginRead();
     try {
       const crc = new Crc32c();
-      const floor = this.compactRevision;
+      const compactRevision = this.compactRevision;
       let sliceBytes = 0;
       const cursor = this.#tree.cursor();
       for (let head = cursor.next(); head !== null; head = cursor.next()) {
         let record: KeyRecord | null = head;
         let isFirst = true;
-        while (record !== null && !isCompactedTombstone(record, floor)) {
+        while (record !== null && !isCompactedTombstone(record, compactRevision)) {
           if (record.modRevision <= upTo) {
             hashRecord(crc, record, isFirst);
             isFirst = false;
@@ -179,10 +180,10 @@ export class FrozenKeyspace implements KeyspaceImage {
             yield;
             this.#checkPinned();
           }
-          record = record.modRevision <= floor ? null : record.older;
+          record = record.modRevision <= compactRevision ? null : record.older;
         }
       }
-      return { hash: crc.value, hashRevision: upTo, compactRevision: floor };
+      return { hash: crc.value, hashRevision: upTo, compactRevision };
     } finally {
       this.#endRead();
     }
@@ -213,8 +214,8 @@ export class FrozenKeyspace implements KeyspaceImage {
 }
 
 /** Returns true for a tombstone at or before the compacted revision, which no read can observe. */
-function isCompactedTombstone(record: KeyRecord, floor: number): boolean {
-  return record.deleted && record.modRevision <= floor;
+function isCompactedTombstone(record: KeyRecord, compactRevision: number): boolean {
+  return record.deleted && record.modRevision <= compactRevision;
 }
 
 function hashRecord(crc: Crc32c, record: KeyRecord, withKey: boolean): void {

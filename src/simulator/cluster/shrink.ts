@@ -24,8 +24,10 @@ export async function shrink(
 ): Promise<ShrinkResult> {
   const property = failed.failure?.property;
   const { keep, ...planOptions } = options;
-  let kept = [...(keep ?? Array.from({ length: faultCount(drawPlan(options.seed, planOptions)) }, (_, at) => at))];
-  const before = kept.length;
+  let keptIndexes = [
+    ...(keep ?? Array.from({ length: faultCount(drawPlan(options.seed, planOptions)) }, (_, at) => at)),
+  ];
+  const before = keptIndexes.length;
   let best = failed;
   let runs = 0;
   const fails = async (keep: readonly number[]): Promise<boolean> => {
@@ -35,19 +37,19 @@ export async function shrink(
     best = result;
     return true;
   };
-  for (let parts = 2; kept.length > 0 && !shouldStop(); ) {
-    const size = Math.ceil(kept.length / parts);
+  for (let parts = 2; keptIndexes.length > 0 && !shouldStop(); ) {
+    const size = Math.ceil(keptIndexes.length / parts);
     let smaller = false;
-    for (let from = 0; from < kept.length && !shouldStop(); from += size) {
-      const without = kept.toSpliced(from, size);
+    for (let from = 0; from < keptIndexes.length && !shouldStop(); from += size) {
+      const without = keptIndexes.toSpliced(from, size);
       if (!(await fails(without))) continue;
-      kept = without;
+      keptIndexes = without;
       smaller = true;
       break;
     }
     if (smaller) parts = Math.max(2, parts - 1);
     else if (size === 1) break;
-    else parts = Math.min(kept.length, 2 * parts);
+    else parts = Math.min(keptIndexes.length, 2 * parts);
   }
-  return { options: { ...options, keep: kept }, result: best, faults: before, runs };
+  return { options: { ...options, keep: keptIndexes }, result: best, faults: before, runs };
 }

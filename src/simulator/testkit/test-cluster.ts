@@ -292,7 +292,7 @@ export class TestCluster implements AsyncDisposable {
       tuning: {},
       later: (delayMs, run) => void this.#time.timeline.at(this.#time.now + delayMs, run),
       events: {
-        markSettled: (member, description) => this.#logger.debug({ member: member.name }, description),
+        onLifecycleEvent: (member, description) => this.#logger.debug({ member: member.name }, description),
         violated: (_member, property, message) => {
           this.#violation ??= new Error(
             `a member violated a safety property, please report this bug: ${property}: ${message}`,

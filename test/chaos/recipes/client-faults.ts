@@ -36,14 +36,14 @@ export const CLIENT_FAULTS: readonly ClientFault[] = [
   {
     name: "SIGSTOP of a writing holder until another holder writes",
     async inject(competition, random) {
-      const { referee } = competition;
+      const { resource } = competition;
       const domain = random.pick(DOMAINS_WITH_WRITES);
       const pausedMs = BEYOND_LEASE_MS + random.below(1_000);
       // Pause the holder before its first write gets a response. On resuming, it sends its second write without
       // checking that it is still the holder.
-      const name = await referee.nextWriter(domain, (writer) => competition.findByName(writer)?.pause());
+      const name = await resource.nextWriter(domain, (writer) => competition.findByName(writer)?.pause());
       try {
-        await Promise.all([delay(pausedMs), referee.nextWriter(domain)]);
+        await Promise.all([delay(pausedMs), resource.nextWriter(domain)]);
       } finally {
         competition.findByName(name)?.resume();
       }

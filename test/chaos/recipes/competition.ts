@@ -4,7 +4,7 @@ import type { ClusterUnderTest } from "../../support/cluster.ts";
 import { eventually, within } from "../../support/eventually.ts";
 import type { Seeded } from "../../support/seeded.ts";
 import { CompetitorProcess } from "./competitor-process.ts";
-import { Referee } from "./fenced-resource.ts";
+import { FencedResource } from "./fenced-resource.ts";
 import { type Domain, WORKLOADS } from "./messages.ts";
 
 /** The TTL of the competitors' sessions, to which all their holds are attached. */
@@ -18,7 +18,7 @@ const COMPETITORS = 4;
 const STOPPED_WITHIN_MS = 60_000;
 
 export class Competition {
-  readonly referee: Referee;
+  readonly resource: FencedResource;
   readonly #cluster: ClusterUnderTest;
   readonly #random: Seeded;
   /** Descriptions of competitors that exited unexpectedly. */
@@ -26,14 +26,14 @@ export class Competition {
   competitors: CompetitorProcess[] = [];
   #startedCount = 0;
 
-  private constructor(cluster: ClusterUnderTest, random: Seeded, referee: Referee) {
+  private constructor(cluster: ClusterUnderTest, random: Seeded, resource: FencedResource) {
     this.#cluster = cluster;
     this.#random = random;
-    this.referee = referee;
+    this.resource = resource;
   }
 
   static async start(cluster: ClusterUnderTest, random: Seeded): Promise<Competition> {
-    const competition = new Competition(cluster, random, await Referee.open());
+    const competition = new Competition(cluster, random, await FencedResource.open());
     await Promise.all(Array.from({ length: COMPETITORS }, () => competition.#startCompetitor()));
     return competition;
   }
@@ -51,14 +51,14 @@ export class Competition {
 
   /** Returns the most recent holder in `domain`, or null if it has been killed or there has been no holder yet. */
   holderOf(domain: Domain): CompetitorProcess | null {
-    const [name = ""] = this.referee.holdings.newest(domain)?.grant.split("#") ?? [];
+    const [name = ""] = this.resource.holdings.newest(domain)?.grant.split("#") ?? [];
     return this.findByName(name);
   }
 
   /** Waits until each competitor has used every recipe at least once more. */
   async waitForProgress(withinMs: number): Promise<void> {
     const uses = (competitor: CompetitorProcess): number[] =>
-      WORKLOADS.map((use) => this.referee.uses(competitor.name, use));
+      WORKLOADS.map((use) => this.resource.uses(competitor.name, use));
     const before = new Map(this.competitors.map((competitor) => [competitor, uses(competitor)]));
     await eventually(
       "every competitor uses every recipe",
@@ -82,14 +82,14 @@ export class Competition {
   }
 
   get #violations(): readonly string[] {
-    return [...this.unexpectedExits, ...this.referee.violations];
+    return [...this.unexpectedExits, ...this.resource.violations];
   }
 
   /** Asks all competitors to stop, and asserts that each exits with code 0. */
   async stop(): Promise<void> {
     const { competitors } = this;
     this.competitors = [];
-    this.referee.stopAll();
+    this.resource.stopAll();
     for (const competitor of competitors) {
       const exitStatus = await within(`${competitor.name} exits`, STOPPED_WITHIN_MS, competitor.ended);
       assert(exitStatus === "exit code 0", `${competitor.name} ended with ${exitStatus}:\n${competitor.log}`);
@@ -101,12 +101,12 @@ export class Competition {
     const { competitors } = this;
     this.competitors = [];
     await Promise.all(competitors.map((competitor) => competitor.kill()));
-    await this.referee.close();
+    await this.resource.close();
   }
 
   async #startCompetitor(): Promise<void> {
     const name = `c${++this.#startedCount}`;
-    const settings = { name, referee: this.referee.port, seed: this.#random.below(2 ** 31), ttlMs: TTL_MS };
+    const settings = { name, referee: this.resource.port, seed: this.#random.below(2 ** 31), ttlMs: TTL_MS };
     const competitor = await CompetitorProcess.start(settings, this.#cluster.endpoints);
     this.competitors.push(competitor);
     void competitor.ended.then((exitStatus) => {

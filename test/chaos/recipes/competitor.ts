@@ -38,7 +38,7 @@ const random = seeded(seed);
 let stopping = false;
 let grants = 0;
 
-const refereeConnection = await ResourceClient.open(
+const resourceClient = await ResourceClient.open(
   referee,
   () => {
     stopping = true;
@@ -46,7 +46,7 @@ const refereeConnection = await ResourceClient.open(
   // The test process is gone, so nothing else would stop this process.
   () => process.exit(1),
 );
-refereeConnection.notify({ type: "hello", name });
+resourceClient.notify({ type: "hello", name });
 
 await using q = await connectWithRetry();
 const plainCounter = memoize((counter) => q.counter(counter));
@@ -60,7 +60,7 @@ await Promise.all([
   repeatUntilStopped("plain", () => addOnce("plain", plainCounter)),
   repeatUntilStopped("high-rate", addMany),
 ]);
-refereeConnection.close();
+resourceClient.close();
 
 async function connectWithRetry(): Promise<Quorate> {
   for (;;) {
@@ -81,10 +81,10 @@ async function repeatUntilStopped(recipe: Workload, use: () => Promise<void>): P
     await randomDelay();
     try {
       await use();
-      refereeConnection.notify({ type: "used", use: recipe });
+      resourceClient.notify({ type: "used", use: recipe });
     } catch (error) {
       if (isExpected(error)) continue;
-      refereeConnection.notify({
+      resourceClient.notify({
         type: "broken",
         message: `${recipe}: ${error instanceof Error ? error.stack : String(error)}`,
       });
@@ -110,7 +110,7 @@ function grantOf(domain: Domain, hold: Hold, weight: number): Grant {
  */
 function reportIfHeld(grant: Grant, hold: Hold): void {
   const at = Number(process.hrtime.bigint());
-  if (hold.held) refereeConnection.notify({ type: "held", at, ...grant });
+  if (hold.held) resourceClient.notify({ type: "held", at, ...grant });
 }
 
 /** Keeps the hold for a random number of steps, reporting it before and after each one, and then releases it. */
@@ -133,8 +133,8 @@ async function holdAndRelease(grant: Grant, hold: Hold, act: (step: number) => P
  * writes, the second one carries a stale fencing token and the resource must reject it.
  */
 async function writeTwice(grant: Grant): Promise<void> {
-  await refereeConnection.request({ type: "write", ...grant });
-  await refereeConnection.request({ type: "write", ...grant });
+  await resourceClient.request({ type: "write", ...grant });
+  await resourceClient.request({ type: "write", ...grant });
 }
 
 async function useLock(): Promise<void> {
@@ -151,9 +151,9 @@ async function useLock(): Promise<void> {
 async function writeGuarded(lock: Hold, fence: number): Promise<void> {
   try {
     const revision = await q.guard(lock).put("guarded", `${fence}`, randomTimeout());
-    refereeConnection.notify({ type: "guarded", fence, revision });
+    resourceClient.notify({ type: "guarded", fence, revision });
   } catch (error) {
-    if (error instanceof QuorateError && error.code === "FENCED") refereeConnection.notify({ type: "fenced" });
+    if (error instanceof QuorateError && error.code === "FENCED") resourceClient.notify({ type: "fenced" });
     throw error;
   }
 }
@@ -197,20 +197,20 @@ function memoize(make: (counter: string) => Adder): (counter: string) => Adder {
 }
 
 async function addOnce(kind: CounterKind, counterOf: (name: string) => Adder): Promise<void> {
-  const number = Number(await refereeConnection.request({ type: "add", kind }));
+  const number = Number(await resourceClient.request({ type: "add", kind }));
   const target = targetOf(kind, number);
   let outcome: IncrementOutcome = "made";
   try {
     const sum = await counterOf(target.counter).add(target.delta, randomTimeout());
     if (timesApplied(sum, target) !== 1) {
       const message = `add ${number} to ${target.counter} returned ${sum}, which includes it ${timesApplied(sum, target)} times`;
-      refereeConnection.notify({ type: "broken", message });
+      resourceClient.notify({ type: "broken", message });
     }
   } catch (error) {
     outcome = error instanceof QuorateError && error.code === "OUTCOME_UNKNOWN" ? "unknown" : "not made";
     throw error;
   } finally {
-    refereeConnection.notify({ type: "added", kind, number, outcome });
+    resourceClient.notify({ type: "added", kind, number, outcome });
   }
 }
 

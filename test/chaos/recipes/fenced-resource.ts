@@ -27,7 +27,7 @@ export interface WriteCounts {
   refused: number;
 }
 
-export class Referee {
+export class FencedResource {
   readonly holdings: Holdings = new Holdings();
   readonly adds: Readonly<Record<CounterKind, AddLedger>> = {
     plain: new AddLedger("plain"),
@@ -49,13 +49,13 @@ export class Referee {
     this.#server = createServer((socket) => this.#accept(socket));
   }
 
-  static async open(): Promise<Referee> {
-    const referee = new Referee();
+  static async open(): Promise<FencedResource> {
+    const resource = new FencedResource();
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    referee.#server.once("error", reject);
-    referee.#server.listen(0, "127.0.0.1", resolve);
+    resource.#server.once("error", reject);
+    resource.#server.listen(0, "127.0.0.1", resolve);
     await promise;
-    return referee;
+    return resource;
   }
 
   get port(): number {

@@ -126,11 +126,11 @@ const EMPTIED: readonly unknown[] = [
 
 /** Generates each value on its own, or nested inside a generated document. */
 function placed(values: readonly unknown[]): Kind {
-  const place = fc.tuple(fc.nat(2), fc.jsonValue({ maxDepth: 1 }));
+  const position = fc.tuple(fc.nat(2), fc.jsonValue({ maxDepth: 1 }));
   return fc
-    .tuple(...values.map(() => place))
-    .map((places) =>
-      places.map(([depth, other], at) =>
+    .tuple(...values.map(() => position))
+    .map((positions) =>
+      positions.map(([depth, other], at) =>
         edge([values[at], { other, value: values[at] }, [other, [values[at]]]][depth]),
       ),
     );

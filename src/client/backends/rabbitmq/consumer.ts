@@ -54,7 +54,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
   }
 
   protected async stop(unused: readonly RabbitMessage<T>[]): Promise<void> {
-    for (const message of unused) this.#giveBack(message.delivered);
+    for (const message of unused) this.#returnToQueue(message.delivered);
     await this.#whileConnected(this.#isolating.then(() => this.#pause()));
   }
 
@@ -110,7 +110,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
   }
 
   #accept(delivered: Delivered): void {
-    if (this.closing || this.#isolated !== null) return this.#giveBack(delivered);
+    if (this.closing || this.#isolated !== null) return this.#returnToQueue(delivered);
     const { raw, subscription } = delivered;
     const { codec, attempts, isolates } = this.#settings;
     const attempt = attemptOf(raw);
@@ -138,7 +138,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
     this.#isolated = message;
     await this.#pause();
     await subscription.sync();
-    if (subscription.isOpen && !this.push(message)) this.#giveBack(message.delivered);
+    if (subscription.isOpen && !this.push(message)) this.#returnToQueue(message.delivered);
   }
 
   async #pause(): Promise<void> {
@@ -147,7 +147,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
   }
 
   /** Republishes, because requeueing would count as an attempt. */
-  #giveBack(delivered: Delivered): void {
+  #returnToQueue(delivered: Delivered): void {
     const { raw, context, subscription } = delivered;
     const properties = requeuedProperties(raw, attemptOf(raw) - 1, wasInterrupted(raw));
     // Pause first: a copy that is in flight to this consumer when it is cancelled would lose an attempt too.

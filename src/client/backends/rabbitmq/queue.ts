@@ -62,7 +62,7 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
     }
     using ctx = broker.callContext(description, options);
     const messageId = randomUUID();
-    const send = this.#sending(call, options, ctx, () => messageId);
+    const send = this.#prepareSend(call, options, ctx, () => messageId);
     const body = encodeBody(this.#codec, value, call, broker.maxMessageBytes);
     await send({ indexes: [0], body: () => body });
     return withMessageId({ token: messageId });
@@ -79,7 +79,7 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
     using ctx = broker.callContext(description, options);
     const prefix = `${randomUUID()}-`;
     const messageIdAt = (index: number): string => prefix + index;
-    const send = this.#sending(call, options, ctx, messageIdAt);
+    const send = this.#prepareSend(call, options, ctx, messageIdAt);
     const { length } = values;
     const remaining = encodeInParts(values, (value) =>
       encodeBody(this.#codec, value, call, broker.maxMessageBytes),
@@ -132,7 +132,7 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
   }
 
   /** Checks the delay and headers once, and returns a function that sends bodies with them. */
-  #sending(
+  #prepareSend(
     call: string,
     options: MessageSendOptions,
     ctx: OperationContext,

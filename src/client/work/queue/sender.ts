@@ -215,7 +215,7 @@ export class Sender {
     while (sent.length < payloads.length) {
       const [payload = "", ...rest] = payloads.slice(sent.length, sent.length + MAX_OPS_PER_WRITE);
       await this.#capacity.reserve(ctx, waitsForCapacity(options));
-      const followers: Follower[] = [];
+      const followers: BatchedMessage[] = [];
       let bytes = payload.length + overhead;
       for (const next of isChunked(payload) ? [] : rest) {
         bytes += next.length + overhead;
@@ -375,13 +375,13 @@ interface PendingSend {
   readonly dedupeKey: ByteString | null;
   readonly groupKey: ByteString | null;
   readonly extraOps: (location: MessageLocation) => ExtraOps;
-  readonly followers: readonly Follower[];
+  readonly followers: readonly BatchedMessage[];
 }
 
 /**
  * A message that is written after another in the same transaction. Each attempt to write assigns it a new message ID.
  */
-interface Follower {
+interface BatchedMessage {
   readonly payload: ByteString;
   messageId: ByteString;
 }

@@ -108,7 +108,7 @@ export class GroupLayout {
    * The highest offset that may have been delivered. Unfinished messages up to it may have crashed the previous
    * consumer.
    */
-  clearStarted(partition: number): ByteString {
+  startedUpTo(partition: number): ByteString {
     return `${this.prefix}e/${hex(partition, 2)}`;
   }
   /** The claim of the consumer that owns the partition, attached to its lease. */

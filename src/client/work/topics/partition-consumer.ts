@@ -27,7 +27,7 @@ export interface PartitionParts {
   /** Called when messages may have become deliverable. */
   readonly onChange: () => void;
   /** Called when the claim has been released or lost. */
-  readonly onEnd: (run: PartitionRun) => void;
+  readonly onEnd: (run: PartitionConsumer) => void;
 }
 
 interface PendingAck {
@@ -43,7 +43,7 @@ const WINDOW = 256;
 const MAX_OUT_OF_ORDER = 10_000;
 const MAX_MARKERS_PER_TXN = 40;
 
-export class PartitionRun {
+export class PartitionConsumer {
   readonly partition: number;
   readonly claim: Claim;
   readonly #parts: PartitionParts;
@@ -180,7 +180,7 @@ export class PartitionRun {
     const { group, partition, layout } = this.#parts;
     const responses = await this.claim.readAll([
       getOp(group.position(partition)),
-      getOp(group.clearStarted(partition)),
+      getOp(group.startedUpTo(partition)),
       getOp(group.allDone(partition), { rangeEnd: prefixEnd(group.allDone(partition)), keysOnly: true }),
       getOp(group.allAttempts(partition), { rangeEnd: prefixEnd(group.allAttempts(partition)) }),
     ]);
@@ -264,7 +264,7 @@ export class PartitionRun {
     const last = entries.at(-1)?.offset;
     if (last === undefined) return;
     if (last > this.#startedUpTo) {
-      await this.#write([putOp(group.clearStarted(partition), last)]);
+      await this.#write([putOp(group.startedUpTo(partition), last)]);
       this.#startedUpTo = last;
     }
     window.add(entries);
@@ -349,7 +349,7 @@ export class PartitionRun {
     if (this.#window !== null && (this.#window.inFlight > 0 || this.#pendingAcks.length > 0)) return;
     const { group, partition } = this.#parts;
     // No message is in flight, so delete the started offset. The next owner then treats no message as a suspect.
-    const clearStarted = this.#window === null ? [] : [deleteOp(group.clearStarted(partition))];
+    const clearStarted = this.#window === null ? [] : [deleteOp(group.startedUpTo(partition))];
     this.#runInBackground(this.#write([this.claim.releaseOp, ...clearStarted]).then(() => this.claim.end()));
   }
 

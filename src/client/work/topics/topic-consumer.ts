@@ -29,7 +29,7 @@ import { Claim } from "../queue/claim.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
 import { formatOffset } from "./offset.ts";
-import { PartitionRun } from "./partition-consumer.ts";
+import { PartitionConsumer } from "./partition-consumer.ts";
 import { decodeLoss } from "./retention-loss.ts";
 import { TopicMessage } from "./topic-message.ts";
 import type { Entry } from "./window.ts";
@@ -81,7 +81,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   readonly #parts: TopicConsumerParts<T>;
   readonly #options: Required<Omit<TopicConsumerOptions, "onLost">>;
   readonly #onLost: ((loss: TopicLoss) => void) | null;
-  readonly #runs = new Map<number, PartitionRun>();
+  readonly #runs = new Map<number, PartitionConsumer>();
   readonly #buffer: ReceiveBuffer<TopicMessage<T>>;
   /** Messages that the application has received but not settled. */
   readonly #received = new Set<TopicMessage<T>>();
@@ -254,7 +254,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     });
     if (!result.succeeded) return;
     const claim = new Claim(batcher, key, result.revision, `partition ${partition} of ${description}`);
-    const run = new PartitionRun({
+    const run = new PartitionConsumer({
       store: sessions.store,
       layout,
       group,
@@ -271,7 +271,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   }
 
   /** Releases a partition, after returning its prefetched messages that the application has not received. */
-  #release(run: PartitionRun): void {
+  #release(run: PartitionConsumer): void {
     for (const prefetched of this.#buffer.remove((message) => message.belongsTo(run))) prefetched.unused();
     run.release();
   }
@@ -281,7 +281,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const runs = [...this.#runs.values()];
     this.#rotation += 1;
     for (let at = 0; at < runs.length; at++) {
-      const run = runs[(at + this.#rotation) % runs.length] as PartitionRun;
+      const run = runs[(at + this.#rotation) % runs.length] as PartitionConsumer;
       const capacity = Math.min(this.#options.prefetch - this.#held, Math.ceil(this.#options.prefetch / runs.length));
       if (capacity <= 0) return;
       for (const entry of run.next(capacity)) {
@@ -291,7 +291,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     }
   }
 
-  async #deliver(run: PartitionRun, entry: Entry): Promise<void> {
+  async #deliver(run: PartitionConsumer, entry: Entry): Promise<void> {
     const { decode, attempts } = this.#parts;
     let isSettled = false;
     let message: TopicMessage<T> | null = null;
@@ -331,7 +331,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     }
   }
 
-  async #payload(run: PartitionRun, { record }: Entry): Promise<ByteString> {
+  async #payload(run: PartitionConsumer, { record }: Entry): Promise<ByteString> {
     if (record.decodeError !== null) throw record.decodeError;
     const { c: count = 0, t: messageId = "" } = record.envelope;
     if (count === 0) return record.payload;

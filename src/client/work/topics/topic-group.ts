@@ -160,7 +160,7 @@ export class TopicGroup<T> {
     const success = (await this.#resolveOffsets(to, ctx)).flatMap(([partition, offset]): readonly RequestOp[] => [
       putOp(group.position(partition), offset),
       deleteOp(group.claim(partition)),
-      deleteOp(group.clearStarted(partition)),
+      deleteOp(group.startedUpTo(partition)),
       ...[group.allDone(partition), group.allAttempts(partition)].map((prefix) => deleteOp(prefix, prefixEnd(prefix))),
     ]);
     // These writes are idempotent. An unknown outcome is reported to the caller, which can safely repeat the seek.

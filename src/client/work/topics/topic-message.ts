@@ -18,7 +18,7 @@ import { fenced } from "../errors.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
 import { formatOffset, timeOfOffset } from "./offset.ts";
-import type { PartitionRun } from "./partition-consumer.ts";
+import type { PartitionConsumer } from "./partition-consumer.ts";
 import type { Entry } from "./window.ts";
 
 /** A topic message delivered to a consumer group. Settle it with `ack`, `retry` or `reject`. */
@@ -26,7 +26,7 @@ export class TopicMessage<T = unknown> {
   readonly value: T;
   /** Attempt number, starting at 1. It can overcount deliveries, but never undercounts. */
   readonly attempt: number;
-  readonly #run: PartitionRun;
+  readonly #run: PartitionConsumer;
   readonly #entry: Entry;
   readonly #onSettled: () => void;
   #unsubscribe: () => void = () => undefined;
@@ -36,7 +36,7 @@ export class TopicMessage<T = unknown> {
   #settling = false;
 
   /** @internal Created by `TopicConsumer`. @param onSettled called once, when the message is no longer held */
-  constructor(run: PartitionRun, entry: Entry, value: T, onSettled: () => void) {
+  constructor(run: PartitionConsumer, entry: Entry, value: T, onSettled: () => void) {
     this.#run = run;
     this.#entry = entry;
     this.#onSettled = onSettled;
@@ -113,7 +113,7 @@ export class TopicMessage<T = unknown> {
   }
 
   /** @internal Returns true if `run` delivered this message. */
-  belongsTo(run: PartitionRun): boolean {
+  belongsTo(run: PartitionConsumer): boolean {
     return this.#run === run;
   }
 

@@ -37,7 +37,7 @@ export class BasePreviousState {
 }
 
 /** Like `assert`, but formats the state only on failure. */
-export function must(condition: boolean, description: string, s: EngineState): void {
+export function assertInvariant(condition: boolean, description: string, s: EngineState): void {
   if (!condition) throw new InvariantViolation(`${description}: ${describe(s)}`);
 }
 
@@ -57,34 +57,34 @@ function describe(s: EngineState): string {
 export function checkCommon(s: EngineState): void {
   const { log, lead } = s;
   const isLeader = s.role === "leader";
-  must(s.applied <= s.emitted, "the applied index exceeds the emitted index", s);
-  must(s.emitted <= s.commit, "the emitted index exceeds the commit index", s);
-  must(s.commit <= log.lastIndex, "commit is beyond the last entry", s);
-  must(log.base.index <= Math.max(s.snapshotIndex, s.applied), "unapplied entries were discarded", s);
-  must(s.snapshotIndex <= s.emitted, "the snapshot index exceeds the emitted index", s);
-  must(log.lastEpoch <= s.epoch, "the last entry is of a later epoch than the member", s);
-  must(s.writes.durableIndex <= log.lastIndex, "the durable index exceeds the last index", s);
-  must(s.memberships.activeIndex <= log.lastIndex, "the membership's entry is not in the log", s);
-  must(isLeader === (s.leader === s.id), "the role and the known leader disagree", s);
-  must(s.role !== "preCandidate" || s.leader === 0n, "a preCandidate still follows a leader", s);
+  assertInvariant(s.applied <= s.emitted, "the applied index exceeds the emitted index", s);
+  assertInvariant(s.emitted <= s.commit, "the emitted index exceeds the commit index", s);
+  assertInvariant(s.commit <= log.lastIndex, "commit is beyond the last entry", s);
+  assertInvariant(log.base.index <= Math.max(s.snapshotIndex, s.applied), "unapplied entries were discarded", s);
+  assertInvariant(s.snapshotIndex <= s.emitted, "the snapshot index exceeds the emitted index", s);
+  assertInvariant(log.lastEpoch <= s.epoch, "the last entry is of a later epoch than the member", s);
+  assertInvariant(s.writes.durableIndex <= log.lastIndex, "the durable index exceeds the last index", s);
+  assertInvariant(s.memberships.activeIndex <= log.lastIndex, "the membership's entry is not in the log", s);
+  assertInvariant(isLeader === (s.leader === s.id), "the role and the known leader disagree", s);
+  assertInvariant(s.role !== "preCandidate" || s.leader === 0n, "a preCandidate still follows a leader", s);
   if (lead === null) return;
-  must(lead.uncommittedBytes >= 0, "a negative number of bytes is uncommitted", s);
+  assertInvariant(lead.uncommittedBytes >= 0, "a negative number of bytes is uncommitted", s);
   for (const p of lead.progress.values()) {
-    must(p.match < p.next, "a peer's match is not below its next", s);
-    must(p.next <= log.lastIndex + 1, "a peer's next is beyond the log", s);
-    must(p.id !== s.id, "a leader tracks itself as a peer", s);
-    must(p.inflightMessages <= s.options.maxInflightMessages, "a peer's window holds too many messages", s);
+    assertInvariant(p.match < p.next, "a peer's match is not below its next", s);
+    assertInvariant(p.next <= log.lastIndex + 1, "a peer's next is beyond the log", s);
+    assertInvariant(p.id !== s.id, "a leader tracks itself as a peer", s);
+    assertInvariant(p.inflightMessages <= s.options.maxInflightMessages, "a peer's window holds too many messages", s);
   }
 }
 
 export function checkCommonChange(before: BasePreviousState, s: EngineState): void {
-  must(s.epoch >= before.epoch, "the epoch decreased", s);
-  must(s.commit >= before.commit, "the commit index decreased", s);
-  must(s.applied >= before.applied, "the applied index decreased", s);
-  must(s.emitted >= before.emitted, "the emitted index decreased", s);
-  must(s.snapshotIndex >= before.snapshotIndex, "the snapshot index decreased", s);
-  must(s.writes.durable >= before.durable, "the durable write number decreased", s);
+  assertInvariant(s.epoch >= before.epoch, "the epoch decreased", s);
+  assertInvariant(s.commit >= before.commit, "the commit index decreased", s);
+  assertInvariant(s.applied >= before.applied, "the applied index decreased", s);
+  assertInvariant(s.emitted >= before.emitted, "the emitted index decreased", s);
+  assertInvariant(s.snapshotIndex >= before.snapshotIndex, "the snapshot index decreased", s);
+  assertInvariant(s.writes.durable >= before.durable, "the durable write number decreased", s);
   if (s.epoch !== before.epoch) return;
-  must(before.leader === 0n || s.leader === 0n || s.leader === before.leader, "two leaders in one epoch", s);
-  must(before.role !== "leader" || s.log.lastIndex >= before.lastIndex, "a leader dropped entries", s);
+  assertInvariant(before.leader === 0n || s.leader === 0n || s.leader === before.leader, "two leaders in one epoch", s);
+  assertInvariant(before.role !== "leader" || s.log.lastIndex >= before.lastIndex, "a leader dropped entries", s);
 }

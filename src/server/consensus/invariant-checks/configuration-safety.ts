@@ -75,8 +75,8 @@ export class ConfigurationSafety implements Property {
     if (write === null || history === undefined) return;
     const { snapshot, truncateFrom, entries } = write;
     if (snapshot !== null) {
-      const kept = member.written.epochAt(snapshot.index) === snapshot.epoch;
-      const retained = kept ? history.filter(({ index }) => index > snapshot.index) : [];
+      const isLogRetained = member.written.epochAt(snapshot.index) === snapshot.epoch;
+      const retained = isLogRetained ? history.filter(({ index }) => index > snapshot.index) : [];
       history.splice(0, history.length, { index: snapshot.index, membership: snapshot.membership }, ...retained);
     }
     while (truncateFrom !== null && history.length > 1 && (history.at(-1) as MembershipRecord).index >= truncateFrom)

@@ -28,11 +28,11 @@ export class LogMatching implements Property {
     const { entries, truncateFrom, snapshot } = write;
     const [first] = entries;
     if (first === undefined) return;
-    const kept = truncateFrom === null ? member.written.last : Math.min(member.written.last, truncateFrom - 1);
+    const lastRetained = truncateFrom === null ? member.written.last : Math.min(member.written.last, truncateFrom - 1);
     let previous = member.written.epochAt(first.index - 1);
     if (snapshot !== null && snapshot.index === first.index - 1) previous = snapshot.epoch;
-    else if (snapshot === null && first.index !== kept + 1) {
-      violated(this, member, `writes entry ${first.index} after ${kept}`, { write: write.number });
+    else if (snapshot === null && first.index !== lastRetained + 1) {
+      violated(this, member, `writes entry ${first.index} after ${lastRetained}`, { write: write.number });
     }
     for (const entry of entries) {
       if (previous !== null) this.#check(member, entry.index, { ...toRecord(entry, previous), other: null });

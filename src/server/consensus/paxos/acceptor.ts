@@ -109,7 +109,7 @@ export function replaceOpen(s: PaxosState, slots: readonly (Accepted | null)[]):
   while (length > 0 && slots[length - 1] === null) length--;
   let epoch = s.log.epochAt(s.decided) ?? 0;
   const rounds: number[] = [];
-  let kept = 0;
+  let retained = 0;
   const toAppend: Entry[] = [];
   for (let offset = 0; offset < length; offset++) {
     const slot = slots[offset] ?? null;
@@ -118,12 +118,12 @@ export function replaceOpen(s: PaxosState, slots: readonly (Accepted | null)[]):
     epoch = slot?.entry.epoch ?? epoch;
     const known = s.log.at(index);
     const unchanged = slot === null ? known?.kind === EntryKind.hole && known.epoch === epoch : known === slot.entry;
-    if (unchanged && kept === offset) kept++;
+    if (unchanged && retained === offset) retained++;
     else toAppend.push(slot?.entry ?? { epoch, index, kind: EntryKind.hole, data: emptyData });
   }
-  if (first + kept <= s.log.lastIndex) {
-    logDropped(s, slots, first, first + kept);
-    dropFrom(s, first + kept);
+  if (first + retained <= s.log.lastIndex) {
+    logDropped(s, slots, first, first + retained);
+    dropFrom(s, first + retained);
   }
   for (const entry of toAppend) append(s, entry);
   if (s.ballots.replace(first, rounds)) s.saveState();

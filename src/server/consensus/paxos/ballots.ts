@@ -77,14 +77,14 @@ export class Ballots {
 
   /** Replaces the rounds of all slots from `from` on with `rounds`. Returns true if the runs changed. */
   replace(from: number, rounds: readonly number[]): boolean {
-    const kept = this.#runs.filter((run) => run.from < from);
+    const retained = this.#runs.filter((run) => run.from < from);
     rounds.forEach((round, at) => {
-      if (kept.length === 0 || (kept.at(-1) as Run).round !== round) kept.push({ from: from + at, round });
+      if (retained.length === 0 || (retained.at(-1) as Run).round !== round) retained.push({ from: from + at, round });
     });
     const same =
-      kept.length === this.#runs.length &&
-      kept.every((run, at) => run.from === this.#runs[at]?.from && run.round === this.#runs[at]?.round);
-    this.#runs = kept;
+      retained.length === this.#runs.length &&
+      retained.every((run, at) => run.from === this.#runs[at]?.from && run.round === this.#runs[at]?.round);
+    this.#runs = retained;
     return !same;
   }
 

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
 import { EntryKind } from "../engine.ts";
 import { createMembership, encodeMembershipEntry } from "../membership.ts";
-import { joined } from "../testing/cluster.ts";
+import { concatBytes } from "../testing/cluster.ts";
 import { decodeMessage, encodeMessage } from "./codec.ts";
 import { paxosInspector } from "./inspect.ts";
 import type { Envelope, Message } from "./messages.ts";
@@ -53,7 +53,7 @@ const messages: readonly Message[] = [
 ];
 
 function bytesOf(message: Message, of: Partial<Envelope> = {}): Uint8Array {
-  return joined(encodeMessage({ ...envelope, ...of }, message));
+  return concatBytes(encodeMessage({ ...envelope, ...of }, message));
 }
 
 describe("Paxos messages", () => {
@@ -73,7 +73,7 @@ describe("Paxos messages", () => {
       for (let size = 0; size < bytes.length; size++) {
         assert.throws(() => decodeMessage(bytes.subarray(0, size)), DecodeError, `${message.type} cut at ${size}`);
       }
-      assert.throws(() => decodeMessage(joined([bytes, new Uint8Array(1)])), DecodeError);
+      assert.throws(() => decodeMessage(concatBytes([bytes, new Uint8Array(1)])), DecodeError);
     }
     fc.assert(
       fc.property(fc.constantFrom(...messages), fc.nat(), fc.nat({ max: 255 }), (message, at, value) => {

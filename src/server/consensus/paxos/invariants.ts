@@ -4,7 +4,7 @@
  */
 
 import type { MemberId } from "../../../environment.ts";
-import { BasePreviousState, checkCommon, checkCommonChange, must } from "../common/invariants.ts";
+import { assertInvariant, BasePreviousState, checkCommon, checkCommonChange } from "../common/invariants.ts";
 import { lastHeldSlot } from "./acceptor.ts";
 import type { PaxosState } from "./state.ts";
 
@@ -20,23 +20,27 @@ export class PreviousState extends BasePreviousState {
 export function checkBasic(s: PaxosState): void {
   const { log, lead, ballots } = s;
   const leads = s.role === "leader";
-  must(ballots.lastRound <= s.round, "accepted in a round above the promised one", s);
-  must(leads === (lead !== null), "the leader role and the leadership state disagree", s);
+  assertInvariant(ballots.lastRound <= s.round, "accepted in a round above the promised one", s);
+  assertInvariant(leads === (lead !== null), "the leader role and the leadership state disagree", s);
   checkCommon(s);
-  must((s.role === "candidate") === (s.candidacy !== null), "the candidate role and the candidacy state disagree", s);
+  assertInvariant(
+    (s.role === "candidate") === (s.candidacy !== null),
+    "the candidate role and the candidacy state disagree",
+    s,
+  );
   if (leads || s.role === "candidate") {
-    must(s.proposer === s.id, "proposing in a round promised to another member", s);
-    must(!s.untrusted, "proposing while untrusted", s);
+    assertInvariant(s.proposer === s.id, "proposing in a round promised to another member", s);
+    assertInvariant(!s.untrusted, "proposing while untrusted", s);
   }
   if (lead === null) return;
-  must(lead.noopIndex <= log.lastIndex + lead.waiting.length, "the leader's initial no-op is missing", s);
-  must(lastHeldSlot(s, s.round) === log.lastIndex, "a leader has open slots that it did not propose", s);
-  must(
+  assertInvariant(lead.noopIndex <= log.lastIndex + lead.waiting.length, "the leader's initial no-op is missing", s);
+  assertInvariant(lastHeldSlot(s, s.round) === log.lastIndex, "a leader has open slots that it did not propose", s);
+  assertInvariant(
     lead.waiting.length === 0 || s.memberships.activeIndex === log.lastIndex,
     "values are queued without a pending membership change",
     s,
   );
-  must(
+  assertInvariant(
     s.memberships.activeIndex <= s.decided || s.memberships.activeIndex === log.lastIndex,
     "proposed a value after an undecided membership change",
     s,
@@ -46,5 +50,5 @@ export function checkBasic(s: PaxosState): void {
 export function checkChange(before: PreviousState, s: PaxosState): void {
   checkCommonChange(before, s);
   if (s.round !== before.epoch) return;
-  must(before.proposer === 0n || s.proposer === before.proposer, "promised one round to two proposers", s);
+  assertInvariant(before.proposer === 0n || s.proposer === before.proposer, "promised one round to two proposers", s);
 }

@@ -1,7 +1,7 @@
 /** The invariants that Raft adds to those of ../common/invariants.ts. */
 
 import type { MemberId } from "../../../environment.ts";
-import { BasePreviousState, checkCommon, checkCommonChange, must } from "../common/invariants.ts";
+import { assertInvariant, BasePreviousState, checkCommon, checkCommonChange } from "../common/invariants.ts";
 import type { RaftState } from "./state.ts";
 
 export class PreviousState extends BasePreviousState {
@@ -16,19 +16,19 @@ export class PreviousState extends BasePreviousState {
 export function checkBasic(s: RaftState): void {
   const { log, lead } = s;
   const leads = s.role === "leader";
-  must(leads === (lead !== null), "the leader role and the leadership state disagree", s);
+  assertInvariant(leads === (lead !== null), "the leader role and the leadership state disagree", s);
   checkCommon(s);
   if (leads || s.role === "candidate") {
-    must(s.vote === s.id, "candidate or leader did not vote for itself", s);
-    must(!s.untrusted, "candidate or leader is untrusted", s);
+    assertInvariant(s.vote === s.id, "candidate or leader did not vote for itself", s);
+    assertInvariant(!s.untrusted, "candidate or leader is untrusted", s);
   }
   if (lead === null) return;
-  must(lead.noopIndex <= log.lastIndex, "the leader's first entry is missing", s);
-  must(log.lastEpoch === s.epoch, "the leader's last entry is not from its epoch", s);
+  assertInvariant(lead.noopIndex <= log.lastIndex, "the leader's first entry is missing", s);
+  assertInvariant(log.lastEpoch === s.epoch, "the leader's last entry is not from its epoch", s);
 }
 
 export function checkChange(before: PreviousState, s: RaftState): void {
   checkCommonChange(before, s);
   if (s.epoch !== before.epoch) return;
-  must(before.vote === 0n || s.vote === before.vote, "two votes in one epoch", s);
+  assertInvariant(before.vote === 0n || s.vote === before.vote, "two votes in one epoch", s);
 }

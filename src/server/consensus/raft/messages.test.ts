@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { createMembership, encodeMembershipEntry } from "../membership.ts";
-import { joined } from "../testing/cluster.ts";
+import { concatBytes } from "../testing/cluster.ts";
 import { command } from "../testing/raft-harness.ts";
 import { decodeMessage, type Envelope, encodeMessage, type Message } from "./messages.ts";
 
@@ -84,7 +84,7 @@ describe("messages", () => {
   it("round-trip through encoding and decoding", () => {
     fc.assert(
       fc.property(envelope, message, (e, m) => {
-        assert.deepEqual(decodeMessage(joined(encodeMessage(e, m))), { envelope: e, message: m });
+        assert.deepEqual(decodeMessage(concatBytes(encodeMessage(e, m))), { envelope: e, message: m });
       }),
       { numRuns: 400 },
     );
@@ -107,7 +107,7 @@ describe("messages", () => {
     assert.equal(pieces.length, 3);
     assert.equal(pieces[1], entries[0]?.data);
     assert.equal(pieces[2], entries[2]?.data);
-    const bytes = joined(pieces);
+    const bytes = concatBytes(pieces);
     const { message: read } = decodeMessage(bytes);
     assert.ok(read.type === "append" && read.entries[0]?.data.buffer === bytes.buffer);
   });
@@ -115,7 +115,7 @@ describe("messages", () => {
   it("throw DecodeError if truncated or followed by extra bytes", () => {
     fc.assert(
       fc.property(envelope, message, fc.nat(), (e, m, cut) => {
-        const bytes = joined(encodeMessage(e, m));
+        const bytes = concatBytes(encodeMessage(e, m));
         assert.throws(() => decodeMessage(bytes.subarray(0, cut % bytes.length)), DecodeError);
         assert.throws(() => decodeMessage(new Uint8Array([...bytes, 0])), DecodeError);
       }),
@@ -125,7 +125,7 @@ describe("messages", () => {
   it("either decode or throw DecodeError if any byte is changed", () => {
     fc.assert(
       fc.property(envelope, message, fc.nat(), fc.nat(255), (e, m, at, value) => {
-        const bytes = joined(encodeMessage(e, m));
+        const bytes = concatBytes(encodeMessage(e, m));
         bytes[at % bytes.length] = value;
         try {
           decodeMessage(bytes);
@@ -138,7 +138,9 @@ describe("messages", () => {
   });
 
   const appendOf = (entries: readonly Entry[], prevEpoch = 2): Uint8Array =>
-    joined(encodeMessage(sampleEnvelope, { type: "append", session: 1, prevIndex: 4, prevEpoch, commit: 0, entries }));
+    concatBytes(
+      encodeMessage(sampleEnvelope, { type: "append", session: 1, prevIndex: 4, prevEpoch, commit: 0, entries }),
+    );
 
   it("are rejected if their entries have impossible epochs or an invalid membership", () => {
     assert.throws(
@@ -160,7 +162,7 @@ describe("messages", () => {
   });
 
   it("are rejected for an unknown version, type or flag, a zero incarnation, or an epoch out of range", () => {
-    const bytes = joined(encodeMessage(sampleEnvelope, { type: "timeoutNow" }));
+    const bytes = concatBytes(encodeMessage(sampleEnvelope, { type: "timeoutNow" }));
     const changed = (at: number, value: number): Uint8Array => bytes.map((byte, i) => (i === at ? value : byte));
     assert.throws(() => decodeMessage(changed(0, 2)), /version 2/);
     assert.throws(() => decodeMessage(changed(1, 99)), /message type 99/);

@@ -295,7 +295,7 @@ export class Cluster {
     const { to } = message;
     this.properties.sent(member.id, message);
     if (!this.members.has(to)) return;
-    const bytes = joined(message.pieces);
+    const bytes = concatBytes(message.pieces);
     this.network.send(member.id, to, this.#kind.inspector.message(bytes), bytes, () => {
       this.feed(to, { type: "message", from: member.id, bytes });
     });
@@ -398,7 +398,7 @@ export class Cluster {
 }
 
 /** Concatenates byte arrays. */
-export function joined(pieces: readonly Uint8Array[]): Uint8Array {
+export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
   let at = 0;
   for (const piece of pieces) {

@@ -10,7 +10,7 @@ import { genesis } from "../raft/genesis.ts";
 import { encodeHardState, type HardState, noHardState } from "../raft/hard-state.ts";
 import { raftInspector } from "../raft/inspect.ts";
 import { encodeMessage, type Message } from "../raft/messages.ts";
-import { defaultEngine, joined } from "./cluster.ts";
+import { concatBytes, defaultEngine } from "./cluster.ts";
 
 const noEffects: Effects = {
   write: null,
@@ -167,7 +167,7 @@ export class FakeCluster {
 
   /** Delivers a message and returns its encoded bytes. */
   deliver(from: MemberId, to: MemberId, epoch: number, message: Message): Uint8Array {
-    const bytes = joined(this.message(to, epoch, message).pieces);
+    const bytes = concatBytes(this.message(to, epoch, message).pieces);
     this.step(to, {}, { type: "message", from, bytes });
     return bytes;
   }

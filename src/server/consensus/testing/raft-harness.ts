@@ -5,7 +5,7 @@ import { createMembership, emptyMembership, encodeMembershipEntry, type Membersh
 import { encodeHardState, type HardState, noHardState } from "../raft/hard-state.ts";
 import { decodeMessage, type Envelope, encodeMessage, type Message } from "../raft/messages.ts";
 import { Raft } from "../raft/raft.ts";
-import { defaultEngine, joined } from "./cluster.ts";
+import { concatBytes, defaultEngine } from "./cluster.ts";
 
 export interface Sent {
   readonly to: MemberId;
@@ -71,14 +71,18 @@ export class RaftHarness {
   take(): HarnessEffects {
     const effects = this.engine.effects();
     if (effects.write !== null) this.#write = effects.write.number;
-    const sent = effects.messages.map(({ to, after, pieces }) => ({ to, after, ...decodeMessage(joined(pieces)) }));
+    const sent = effects.messages.map(({ to, after, pieces }) => ({
+      to,
+      after,
+      ...decodeMessage(concatBytes(pieces)),
+    }));
     return { ...effects, sent };
   }
 
   receive(from: MemberId, message: Message, envelope: Partial<Envelope> = {}): HarnessEffects {
     const defaults = { epoch: this.engine.status.epoch, incarnation: 7, priority: 0, untrusted: false, stalled: false };
     const pieces = encodeMessage({ ...defaults, ...envelope }, message);
-    return this.step({ type: "message", from, bytes: joined(pieces) });
+    return this.step({ type: "message", from, bytes: concatBytes(pieces) });
   }
 
   /** Reports all writes so far as durable. */

@@ -1,7 +1,7 @@
 /** The invariants that Zab adds to those of ../common/invariants.ts. */
 
 import type { MemberId } from "../../../environment.ts";
-import { BasePreviousState, checkCommon, checkCommonChange, must } from "../common/invariants.ts";
+import { assertInvariant, BasePreviousState, checkCommon, checkCommonChange } from "../common/invariants.ts";
 import type { ZabState } from "./state.ts";
 
 export class PreviousState extends BasePreviousState {
@@ -18,27 +18,35 @@ export class PreviousState extends BasePreviousState {
 export function checkBasic(s: ZabState): void {
   const { log, lead } = s;
   const leads = s.role === "leader";
-  must(s.currentEpoch <= s.epoch, "the current epoch is above the accepted one", s);
-  must((leads || s.role === "candidate") === (lead !== null), "the role and the leadership state disagree", s);
+  assertInvariant(s.currentEpoch <= s.epoch, "the current epoch is above the accepted one", s);
+  assertInvariant(
+    (leads || s.role === "candidate") === (lead !== null),
+    "the role and the leadership state disagree",
+    s,
+  );
   checkCommon(s);
-  must(s.leader === 0n || leads || s.leader === s.joinedLeader, "follows a leader that it has not joined", s);
-  must(s.leader === 0n || s.role === "follower" || leads, "is looking although it has a leader", s);
+  assertInvariant(
+    s.leader === 0n || leads || s.leader === s.joinedLeader,
+    "follows a leader that it has not joined",
+    s,
+  );
+  assertInvariant(s.leader === 0n || s.role === "follower" || leads, "is looking although it has a leader", s);
   if (lead === null) return;
-  must(s.acceptedFrom === s.id, "prepares or leads an epoch that it accepted from another", s);
-  must(!s.untrusted, "prepares or leads an epoch while untrusted", s);
-  must(leads === (lead.phase === "broadcast"), "broadcasts without leading, or the reverse", s);
-  must((lead.phase === "discovery") === s.currentEpoch < s.epoch, "adopted its epoch at the wrong time", s);
-  must(lead.phase !== "synchronisation" || log.lastIndex === lead.historyIndex, "the history changed", s);
+  assertInvariant(s.acceptedFrom === s.id, "prepares or leads an epoch that it accepted from another", s);
+  assertInvariant(!s.untrusted, "prepares or leads an epoch while untrusted", s);
+  assertInvariant(leads === (lead.phase === "broadcast"), "broadcasts without leading, or the reverse", s);
+  assertInvariant((lead.phase === "discovery") === s.currentEpoch < s.epoch, "adopted its epoch at the wrong time", s);
+  assertInvariant(lead.phase !== "synchronisation" || log.lastIndex === lead.historyIndex, "the history changed", s);
   if (leads) {
-    must(s.commit >= lead.historyIndex, "leads with a history that is not committed", s);
-    must(log.lastIndex > lead.historyIndex, "the leader's first entry is missing", s);
-    must(log.lastEpoch === s.epoch, "the leader's last entry is not of its epoch", s);
+    assertInvariant(s.commit >= lead.historyIndex, "leads with a history that is not committed", s);
+    assertInvariant(log.lastIndex > lead.historyIndex, "the leader's first entry is missing", s);
+    assertInvariant(log.lastEpoch === s.epoch, "the leader's last entry is not of its epoch", s);
   }
 }
 
 export function checkChange(before: PreviousState, s: ZabState): void {
   checkCommonChange(before, s);
-  must(s.currentEpoch >= before.currentEpoch, "the current epoch went back", s);
+  assertInvariant(s.currentEpoch >= before.currentEpoch, "the current epoch went back", s);
   if (s.epoch !== before.epoch) return;
-  must(s.acceptedFrom === before.acceptedFrom, "accepted the same epoch from two members", s);
+  assertInvariant(s.acceptedFrom === before.acceptedFrom, "accepted the same epoch from two members", s);
 }

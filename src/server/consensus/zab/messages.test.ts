@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { createMembership, encodeMembershipEntry } from "../membership.ts";
-import { joined } from "../testing/cluster.ts";
+import { concatBytes } from "../testing/cluster.ts";
 import { decodeMessage, type Envelope, encodeMessage, type Message } from "./messages.ts";
 import { command } from "./testing/harness.ts";
 
@@ -91,7 +91,7 @@ describe("messages", () => {
   it("round-trip through encoding and decoding", () => {
     fc.assert(
       fc.property(envelope, message, (head, body) => {
-        assert.deepEqual(decodeMessage(joined(encodeMessage(head, body))), { envelope: head, message: body });
+        assert.deepEqual(decodeMessage(concatBytes(encodeMessage(head, body))), { envelope: head, message: body });
       }),
     );
   });
@@ -123,7 +123,7 @@ describe("messages", () => {
   it("are rejected if truncated or extended, and throw only DecodeError if corrupted", () => {
     fc.assert(
       fc.property(envelope, message, fc.nat(), fc.nat(255), (head, body, at, value) => {
-        const bytes = joined(encodeMessage(head, body));
+        const bytes = concatBytes(encodeMessage(head, body));
         assert.throws(() => decodeMessage(bytes.subarray(0, at % bytes.length)), DecodeError);
         assert.throws(() => decodeMessage(new Uint8Array([...bytes, 0])), DecodeError);
         const corrupted = Uint8Array.from(bytes, (byte, i) => (i === at % bytes.length ? value : byte));
@@ -139,7 +139,7 @@ describe("messages", () => {
   it("are rejected if they contain values that a correct engine would not send", () => {
     const base = { type: "propose", ...stream, prevIndex: 1, prevEpoch: 3 } as const;
     const refused = (entries: readonly Entry[], pattern: RegExp, head: Partial<Envelope> = {}): void => {
-      const bytes = joined(encodeMessage({ ...sampleEnvelope, ...head }, { ...base, entries }));
+      const bytes = concatBytes(encodeMessage({ ...sampleEnvelope, ...head }, { ...base, entries }));
       assert.throws(() => decodeMessage(bytes), pattern);
     };
     refused([command(2, 2)], /an entry of epoch 2 after 3/);
@@ -154,8 +154,10 @@ describe("messages", () => {
       ...base,
       entries: [{ epoch: 3, index: 2, kind: 2, data: membership }],
     });
-    assert.equal(decodeMessage(joined(good)).message.type, "propose");
-    const pong = joined(encodeMessage(sampleEnvelope, { type: "pong", session: 1, round: 1, sentAt: 0, promiseMs: 0 }));
+    assert.equal(decodeMessage(concatBytes(good)).message.type, "propose");
+    const pong = concatBytes(
+      encodeMessage(sampleEnvelope, { type: "pong", session: 1, round: 1, sentAt: 0, promiseMs: 0 }),
+    );
     pong[2] = 1;
     assert.throws(() => decodeMessage(pong), /unknown flags 1/);
     pong[1] = 77;

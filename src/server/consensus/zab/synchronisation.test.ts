@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
 import { EntryLog } from "../common/entry-log.ts";
-import { joined } from "../testing/cluster.ts";
+import { concatBytes } from "../testing/cluster.ts";
 import { decodeHardState } from "./hard-state.ts";
 import { encodeMessage } from "./messages.ts";
 import { commonPoint } from "./synchronisation.ts";
@@ -91,7 +91,7 @@ class Pairing {
       const responses: HarnessEffects[] = [];
       for (const { envelope, message } of toFollower) {
         if (message.type === "propose") this.streamed++;
-        const bytes = joined(encodeMessage(envelope, message));
+        const bytes = concatBytes(encodeMessage(envelope, message));
         const step = this.follower.step({ type: "message", from: 1n, bytes });
         this.#watch(step);
         responses.push(step, this.follower.sync());
@@ -99,7 +99,7 @@ class Pairing {
       toFollower = [];
       for (const { envelope, message, to } of responses.flatMap(({ sent }) => sent)) {
         if (to !== 1n) continue;
-        const bytes = joined(encodeMessage(envelope, message));
+        const bytes = concatBytes(encodeMessage(envelope, message));
         for (const step of [this.leader.step({ type: "message", from: 2n, bytes }), this.leader.sync()]) {
           toFollower.push(...step.sent.filter((each) => each.to === 2n));
         }

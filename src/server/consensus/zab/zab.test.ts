@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { InvariantViolation, QuorateError } from "../../../errors.ts";
 import type { EngineOptions, Input } from "../engine.ts";
 import { createMembership } from "../membership.ts";
-import { defaultEngine, joined } from "../testing/cluster.ts";
+import { concatBytes, defaultEngine } from "../testing/cluster.ts";
 import { genesis } from "./genesis.ts";
 import { encodeHardState, noHardState } from "./hard-state.ts";
 import { encodeMessage, type Message } from "./messages.ts";
@@ -183,7 +183,7 @@ describe("a Zab engine's assertions", () => {
             const { incarnation } = harness;
             const addressed = "toIncarnation" in body ? { ...body, toIncarnation: incarnation } : body;
             const fullEnvelope = { incarnation: 7, priority: 0, stalled: false, ...envelope };
-            harness.step({ type: "message", from, bytes: joined(encodeMessage(fullEnvelope, addressed)) });
+            harness.step({ type: "message", from, bytes: concatBytes(encodeMessage(fullEnvelope, addressed)) });
           }
           harness.now += 40;
           harness.sync();

@@ -59,14 +59,14 @@ export class Passwords {
  * scrypt uses the password as an HMAC key, which is padded with NUL bytes to a whole block: "a" and "a\0" would have the
  * same hash. 0xff never occurs in UTF-8. The hashes of all other passwords are unchanged.
  */
-function unambiguous(password: string): Buffer {
+function encodePassword(password: string): Buffer {
   const bytes = Buffer.from(password);
   return bytes.at(-1) === 0 && bytes.length <= HMAC_BLOCK_BYTES ? Buffer.concat([bytes, Uint8Array.of(0xff)]) : bytes;
 }
 
 function derive(password: string, salt: Buffer): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    scrypt(unambiguous(password), salt, HASH_BYTES, COST, (error, key) =>
+    scrypt(encodePassword(password), salt, HASH_BYTES, COST, (error, key) =>
       error === null ? resolve(key) : reject(error),
     );
   });

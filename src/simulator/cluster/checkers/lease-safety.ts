@@ -43,15 +43,15 @@ function checkAttachedKeys(reference: ReferenceHistory, terms: LeaseTerms): Viol
   }
   for (const change of reference.changes) {
     const { revision, events, revokedLease } = change;
-    const { left, taken } = attachments.wronglyDeleted(change);
-    if (left.length > 0) {
+    const { notDeleted, wronglyChanged } = attachments.revocationErrors(change);
+    if (notDeleted.length > 0) {
       return violation(
         NAME,
-        `lease ${revokedLease} was revoked at revision ${revision}, but ${quoteKeys(left)} was not deleted`,
+        `lease ${revokedLease} was revoked at revision ${revision}, but ${quoteKeys(notDeleted)} was not deleted`,
       );
     }
-    if (taken.length > 0) {
-      const sentence = `revoking lease ${revokedLease} at revision ${revision} changed ${quoteKeys(taken)}, which was not attached to it`;
+    if (wronglyChanged.length > 0) {
+      const sentence = `revoking lease ${revokedLease} at revision ${revision} changed ${quoteKeys(wronglyChanged)}, which was not attached to it`;
       return violation(NAME, sentence);
     }
     if (revokedLease !== null && terms.endedAt(revokedLease, revision) === null) {

@@ -51,14 +51,17 @@ export class Attachments {
    * For a lease revocation, returns the attached keys that it did not delete (`left`), and the keys that it wrote, or
    * deleted although they were not attached (`taken`).
    */
-  wronglyDeleted({ events, revokedLease }: CommittedChange): { left: ByteString[]; taken: ByteString[] } {
-    if (revokedLease === null) return { left: [], taken: [] };
+  revocationErrors({ events, revokedLease }: CommittedChange): {
+    notDeleted: ByteString[];
+    wronglyChanged: ByteString[];
+  } {
+    if (revokedLease === null) return { notDeleted: [], wronglyChanged: [] };
     const keys = this.keysOn(revokedLease);
     const deleted = events.filter(({ type }) => type === "delete").map(({ kv }) => kv.key);
     const put = events.filter(({ type }) => type === "put").map(({ kv }) => kv.key);
     return {
-      left: keys.filter((key) => !deleted.includes(key)),
-      taken: [...put, ...deleted.filter((key) => !keys.includes(key))],
+      notDeleted: keys.filter((key) => !deleted.includes(key)),
+      wronglyChanged: [...put, ...deleted.filter((key) => !keys.includes(key))],
     };
   }
 }

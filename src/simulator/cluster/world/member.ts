@@ -28,7 +28,7 @@ export type MemberState =
 
 export interface WorldMemberEvents {
   /** Adds a lifecycle event to the trace. */
-  markSettled(member: WorldMember, description: string): void;
+  onLifecycleEvent(member: WorldMember, description: string): void;
   /** Reports a property violation that was detected at this member alone. */
   violated(member: WorldMember, property: string, message: string): void;
   /** Called when the member exits because it learned that it was removed. */
@@ -127,7 +127,7 @@ export class WorldMember {
     const { environment, process } = this.machine.boot(this.#events.logger(this));
     this.#process = process;
     this.#clock = environment.clock;
-    this.#events.markSettled(this, `starts, incarnation ${this.incarnations}`);
+    this.#events.onLifecycleEvent(this, `starts, incarnation ${this.incarnations}`);
     process.enter(() => {
       assemble(this.options, {
         environment,
@@ -140,7 +140,7 @@ export class WorldMember {
           this.running = running;
           this.id = running.memberId;
           this.state = "serving";
-          this.#events.markSettled(this, "is serving");
+          this.#events.onLifecycleEvent(this, "is serving");
           void running.failed.then((error) => this.#handleExit(process, error));
         },
         (error: unknown) => this.#handleExit(process, error),
@@ -151,7 +151,7 @@ export class WorldMember {
   /** Kills the process, like `kill -9`. With `powerLoss`, unsynced writes are also lost or torn. */
   die(powerLoss: boolean): void {
     if (!this.up && !powerLoss) return;
-    this.#events.markSettled(this, powerLoss ? "loses power" : "is killed");
+    this.#events.onLifecycleEvent(this, powerLoss ? "loses power" : "is killed");
     if (powerLoss) this.machine.crash({ reset: this.incarnations % 2 === 0 });
     else this.machine.kill();
     this.#cleanUp();
@@ -172,12 +172,12 @@ export class WorldMember {
       return;
     }
     this.state = "stopping";
-    this.#events.markSettled(this, "shutdown requested");
+    this.#events.onLifecycleEvent(this, "shutdown requested");
     process.enter(() => {
       running.stop().then(
         () => {
           if (process !== this.#process || !process.alive) return;
-          this.#events.markSettled(this, "stopped");
+          this.#events.onLifecycleEvent(this, "stopped");
           this.machine.kill();
           this.#cleanUp();
           this.shutDownCleanly = true;
@@ -211,7 +211,7 @@ export class WorldMember {
   #handleExit(process: VirtualProcess, error: unknown): void {
     if (process !== this.#process || !process.alive) return;
     const text = isError(error) ? error.message : String(error);
-    this.#events.markSettled(this, `exits: ${text}`);
+    this.#events.onLifecycleEvent(this, `exits: ${text}`);
     const code = error instanceof QuorateError ? error.code : null;
     if (error instanceof InvariantViolation || !isError(error) || isProgrammingError(error)) {
       const where = isError(error) ? (error.stack ?? text) : text;

@@ -141,7 +141,7 @@ export class World {
       tuning: cluster.tuning,
       later: (delayMs, run) => this.later(delayMs, run),
       events: {
-        markSettled: ({ name: memberName }, description) => this.trace.note(memberName, description),
+        onLifecycleEvent: ({ name: memberName }, description) => this.trace.note(memberName, description),
         violated: (_member, property, message) => this.violated(property, message),
         exitedAsRemoved: ({ id, name: memberName }) => {
           if (this.observer.reference.keyspace.members.wasRemoved(id)) return;

@@ -222,7 +222,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   /** The server accepts SET TRANSACTION only before XA START, so the branch, which is still empty, starts again. */
   async #restart(description: string, setTransaction: string): Promise<MariadbResult> {
     try {
-      for (const verb of ["END", "ROLLBACK"]) await this.#session.query(`XA ${verb} ${xidText(this.#xid)}`);
+      for (const action of ["END", "ROLLBACK"]) await this.#session.query(`XA ${action} ${xidText(this.#xid)}`);
       await this.start([...this.#characteristics, setTransaction]);
       return { rows: [], affectedRows: 0, insertId: 0 };
     } catch (error) {

@@ -25,17 +25,17 @@ export function isDynamic(statement: Statement): boolean {
 /** The target of INSERT, REPLACE, LOAD DATA, or a single-table UPDATE or DELETE. Null for any other statement. */
 export function writtenTable(statement: Statement): TableName | null {
   const word = (index: number): string => statement[index]?.word ?? "";
-  const verb = word(0);
-  if (!["insert", "replace", "update", "delete", "load"].includes(verb)) return null;
-  let at = verb === "load" ? statement.findIndex((token) => token.word === "table") + 1 : 1;
+  const keyword = word(0);
+  if (!["insert", "replace", "update", "delete", "load"].includes(keyword)) return null;
+  let at = keyword === "load" ? statement.findIndex((token) => token.word === "table") + 1 : 1;
   while (MODIFIERS.has(word(at))) at++;
-  if (at === 0 || (verb === "delete" && word(at++) !== "from")) return null;
+  if (at === 0 || (keyword === "delete" && word(at++) !== "from")) return null;
   const isQualified = word(at + 1) === ".";
   const database = isQualified ? (statement[at]?.name ?? null) : null;
   if (isQualified) at += 2;
   // In a multi-table UPDATE the first table may be one that is only read.
   const afterAlias = at + (word(at + 1) === "as" ? 3 : 2);
-  if (verb === "update" && word(at + 1) !== "set" && word(afterAlias) !== "set") return null;
+  if (keyword === "update" && word(at + 1) !== "set" && word(afterAlias) !== "set") return null;
   const table = statement[at]?.name ?? "";
   return table === "" || table === "?" ? null : { database, table };
 }

@@ -43,7 +43,7 @@ export interface Reaction {
   readonly process: Process;
   readonly sent: readonly Envelope[];
   /** The name and description of a property that this step violates, or null. */
-  readonly fault: readonly [property: string, what: string] | null;
+  readonly fault: readonly [property: string, description: string] | null;
 }
 
 /** The parts of a process that stay constant during a run. */

@@ -9,7 +9,7 @@ export interface Observation {
   readonly isIdle: boolean;
 }
 
-export type Fault = readonly [property: string, what: string];
+export type Fault = readonly [property: string, description: string];
 
 /**
  * Returns the first violated property, or null.

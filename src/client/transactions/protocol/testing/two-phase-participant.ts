@@ -62,7 +62,7 @@ function step(options: Options, state: State, event: Event, now: number): StepRe
     case "message":
       return onMessage(options, state, event.message, now);
     case "answered":
-      return onAnswered(options, state, event.epoch, event.vote, now);
+      return onResourceVote(options, state, event.epoch, event.vote, now);
     case "tick":
       return onTick(options, state, now);
     default:
@@ -122,7 +122,7 @@ function resendReply(options: Options, state: State): StepResult {
   return { state, effects: [sendReply(options, reply)] };
 }
 
-function onAnswered(options: Options, state: State, epoch: Epoch, vote: Vote, now: number): StepResult {
+function onResourceVote(options: Options, state: State, epoch: Epoch, vote: Vote, now: number): StepResult {
   const { phase } = state;
   if (phase.name !== "voting" || phase.epoch !== epoch) return stay(state);
   if (vote === "yes") return phase.alone ? commit(options, epoch) : voteYes(options, state, epoch, now);
@@ -172,7 +172,7 @@ function onTick(options: Options, state: State, now: number): StepResult {
   const { phase } = state;
   const due = dueTimer(state, now);
   if (due === null) return stay(state);
-  if (due === "limit" && phase.name === "voting") return onAnswered(options, state, phase.epoch, "no", now);
+  if (due === "limit" && phase.name === "voting") return onResourceVote(options, state, phase.epoch, "no", now);
   if (phase.name !== "prepared") return stay(state);
   return {
     state: { ...state, resendAt: now + options.resendMs },

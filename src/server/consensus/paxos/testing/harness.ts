@@ -2,7 +2,7 @@
 import type { MemberId } from "../../../../environment.ts";
 import { type Effects, type EngineOptions, type EngineStart, type Entry, EntryKind, type Input } from "../../engine.ts";
 import { createMembership, encodeMembershipEntry, type Membership } from "../../membership.ts";
-import { defaultEngine, joined } from "../../testing/cluster.ts";
+import { concatBytes, defaultEngine } from "../../testing/cluster.ts";
 import { decodeMessage, encodeMessage } from "../codec.ts";
 import { encodeHardState, type HardState, noHardState } from "../hard-state.ts";
 import type { Envelope, Message, ReportedSlot } from "../messages.ts";
@@ -90,7 +90,11 @@ export class PaxosHarness {
   take(): HarnessEffects {
     const effects = this.engine.effects();
     if (effects.write !== null) this.#write = effects.write.number;
-    const sent = effects.messages.map(({ to, after, pieces }) => ({ to, after, ...decodeMessage(joined(pieces)) }));
+    const sent = effects.messages.map(({ to, after, pieces }) => ({
+      to,
+      after,
+      ...decodeMessage(concatBytes(pieces)),
+    }));
     return { ...effects, sent };
   }
 
@@ -98,7 +102,7 @@ export class PaxosHarness {
     const round = this.engine.status.epoch;
     const phase2 = envelope.phase2 ?? 0;
     const fullEnvelope = { round, incarnation: 7, priority: 0, untrusted: false, stalled: false, ...envelope, phase2 };
-    return this.step({ type: "message", from, bytes: joined(encodeMessage(fullEnvelope, message)) });
+    return this.step({ type: "message", from, bytes: concatBytes(encodeMessage(fullEnvelope, message)) });
   }
 
   /** Reports all writes so far as durable. */

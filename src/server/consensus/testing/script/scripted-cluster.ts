@@ -14,7 +14,7 @@ import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 import { Properties } from "../../invariant-checks/properties.ts";
 import { createMembership, describeMembership } from "../../membership.ts";
 import { withObserver } from "../../observed-engine.ts";
-import { joined } from "../cluster.ts";
+import { concatBytes } from "../cluster.ts";
 import { defaultEngine } from "../cluster-options.ts";
 import { SimMember } from "../sim-member.ts";
 import { Clients } from "./clients.ts";
@@ -277,7 +277,7 @@ export class ScriptedCluster {
     const { to } = message;
     const from = member.id;
     this.#properties?.sent(from, message);
-    const bytes = joined(message.pieces);
+    const bytes = concatBytes(message.pieces);
     const { type, text, routine } = this.format.message(bytes);
     const onDelivered = (): void => this.feed(to, { type: "message", from, bytes });
     const outcome = this.#offer({ from, to, type, text, onDelivered, onDropped: () => undefined });

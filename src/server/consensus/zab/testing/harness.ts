@@ -10,7 +10,7 @@ import {
   type Position,
 } from "../../engine.ts";
 import { createMembership, encodeMembershipEntry, type Membership } from "../../membership.ts";
-import { defaultEngine, joined } from "../../testing/cluster.ts";
+import { concatBytes, defaultEngine } from "../../testing/cluster.ts";
 import { encodeHardState, type HardState, noHardState } from "../hard-state.ts";
 import type { History } from "../history.ts";
 import { decodeMessage, type Envelope, encodeMessage, type Message, type Propose } from "../messages.ts";
@@ -102,7 +102,11 @@ export class ZabHarness {
       this.#disk.push(...write.entries);
       this.state = write.state ?? this.state;
     }
-    const sent = effects.messages.map(({ to, after, pieces }) => ({ to, after, ...decodeMessage(joined(pieces)) }));
+    const sent = effects.messages.map(({ to, after, pieces }) => ({
+      to,
+      after,
+      ...decodeMessage(concatBytes(pieces)),
+    }));
     for (const { to, message, envelope } of sent) {
       this.incarnation = envelope.incarnation;
       if ("session" in message) this.sessions.set(to, message.session);
@@ -121,7 +125,7 @@ export class ZabHarness {
       leads: false,
       ...envelope,
     };
-    return this.step({ type: "message", from, bytes: joined(encodeMessage(fullEnvelope, message)) });
+    return this.step({ type: "message", from, bytes: concatBytes(encodeMessage(fullEnvelope, message)) });
   }
 
   /** Reports all writes so far as durable. */
