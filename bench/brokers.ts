@@ -1,6 +1,6 @@
 /**
- * Messages per second on one RabbitMQ or Kafka server, compared with the bare client library at equal durability.
- * With `--memory`, the peak RSS of a process that sends a backlog and of one that drains it; this needs
+ * Measures messages per second on one RabbitMQ or Kafka server, compared with the bare client library at equal durability.
+ * With `--memory`, measures the peak RSS of a process that sends a backlog and of one that drains it; this needs
  * `npm run build`.
  *
  *   npm run bench -- brokers [--only rabbitmq|kafka] [--rounds 5] [--check]

@@ -1,5 +1,5 @@
 /**
- * How long writes are unavailable after the leader fails, for etcd and for Quorate with default settings.
+ * Measures how long writes are unavailable after the leader fails, for etcd and for Quorate with default settings.
  *
  * A put is sent every millisecond, alternating between the two followers, without waiting for earlier responses: a client
  * that waited would measure its own timeout. The result is the longest gap between two acknowledgements.

@@ -1,5 +1,5 @@
 /**
- * `files.put` against a plain upload with SHA-256, from a local file to each storage. `--memory` instead measures a
+ * Compares `files.put` with a plain upload with SHA-256, from a local file to each storage. `--memory` instead measures a
  * client's peak RSS during put and get of a 2 GiB stream, and needs `npm run build`.
  *
  *   npm run bench -- files [--check] [--memory] [--mib 128] [--runs 5] [--only directory|glusterfs|hdfs|s3]

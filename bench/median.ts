@@ -8,10 +8,13 @@ export function median(times: readonly number[]): number {
 
 /** The maximum probability that the true median lies beyond one end of the confidence interval. */
 const TAIL = 0.05;
-/** Two independent medians with this relative error are within 15% of each other. */
+/** The maximum relative error of a median. At this precision, two independent medians are within 15% of each other. */
 const MAX_ERROR = 0.1;
 
-/** A 90% confidence interval from order statistics, which assumes no distribution. For under five values, their range. */
+/**
+ * Returns a distribution-free 90% confidence interval for the median, from order statistics. For fewer than five
+ * values, returns their range.
+ */
 export function medianInterval(values: readonly number[]): readonly [number, number] {
   const sorted = values.toSorted((a, b) => a - b);
   let outside = 0;

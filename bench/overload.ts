@@ -22,7 +22,7 @@ interface Load {
   readonly id: string;
   readonly keys: number;
   readonly valueBytes: number;
-  /** Each put is a transaction that compares all keys. */
+  /** If true, each put is sent in a transaction that compares all keys. */
   readonly guarded: boolean;
 }
 

@@ -9,7 +9,7 @@ const bench = import.meta.dirname;
 
 /**
  * @param project an empty directory
- * @param tarball default: this checkout is packed
+ * @param tarball the package to install; by default, this checkout is packed
  * @returns the package's directory
  */
 export async function installPacked(project: string, tarball?: string): Promise<string> {

@@ -1,5 +1,5 @@
 /**
- * `quorate/redis` against npm `redlock` on one Redis server. An operation is an acquire and a release, including the wait.
+ * Compares `quorate/redis` with npm `redlock` on one Redis server. An operation is an acquire and a release, including the wait.
  *
  *   npm run bench -- redis [--check] [--no-fsync] [--runs 5] [--only TEXT]
  */

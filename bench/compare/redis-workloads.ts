@@ -80,7 +80,10 @@ function startLatency(feature: Feature): Workload {
   };
 }
 
-/** An embedded member's CPU time counts as the client's. */
+/**
+ * Opens a lock client: redlock on Redis if `build` is null, and otherwise an embedded member, whose CPU time is counted
+ * as client time.
+ */
 async function openLocks({ build, resources }: Setup): Promise<[Client, Servers]> {
   if (build === null) {
     const redis = resources.use(await RedisServer.start());

@@ -9,7 +9,7 @@ const MAX_GROWTH = 1.5;
 export interface Result {
   readonly workload: Omit<Workload, "open">;
   readonly ours: readonly Run[];
-  /** Run `i` of both lists happened back to back. */
+  /** The baseline's runs. `theirs[i]` and `ours[i]` ran back to back. */
   readonly theirs: readonly Run[];
 }
 
@@ -22,7 +22,10 @@ export function medianOf(runs: readonly Run[], field: keyof Run): number {
   return median(runs.map((run) => run[field] ?? 0));
 }
 
-/** Pairing the runs cancels slow changes in the machine's speed. */
+/**
+ * Returns the ratio of our result to the baseline's for each pair of runs. Pairing cancels out slow changes in the
+ * machine's speed.
+ */
 export function ratios({ ours, theirs }: Result, of: (run: Run) => number = ({ value }) => value): number[] {
   return theirs.map((run, index) => of(ours[index] as Run) / of(run));
 }

@@ -40,7 +40,7 @@ export interface Workload {
   readonly target: number;
   /** The quantity that `Setup.scale` multiplies, such as "keys". Absent if the workload does not scale. */
   readonly scales?: string;
-  /** Each run starts its own servers, so there is no warm-up. */
+  /** If true, each run starts its own servers, so there is no warm-up. */
   readonly cold?: boolean;
   /** Runs are this many times longer, and fewer, so that each includes the servers' periodic work. */
   readonly stretch?: number;

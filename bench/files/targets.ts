@@ -1,4 +1,4 @@
-/** The storages under test, each with a plain upload of equal durability that does not use Quorate. */
+/** The storage backends under test. Each has a baseline upload that is equally durable and does not use Quorate. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdir, open, rm, writeFile } from "node:fs/promises";
