@@ -1,7 +1,9 @@
 /** Calls to the dashboard's server. URLs are relative, so the app works under any base path. */
 import type { ActionName, ErrorBody, Input, Output, QueryName } from "../src/dashboard/protocol.ts";
 
-/** A little longer than the server's own limits, so that its more precise error arrives first. */
+/**
+ * The request timeouts are slightly longer than the server's, so that the server's more specific error arrives first.
+ */
 const QUERY_TIMEOUT_MS = 10_000;
 const ACTION_TIMEOUT_MS = 70_000;
 

@@ -103,7 +103,7 @@ export function Facts({ items }: { items: readonly (readonly [string, ReactNode]
   );
 }
 
-/** Focusable, so that long text can be scrolled by keyboard. */
+/** A text block that is focusable, so that long text can be scrolled by keyboard. */
 export function Code({ children }: Children): ReactNode {
   return <pre tabIndex={0}>{children}</pre>;
 }

@@ -9,7 +9,7 @@ export interface Paging<Cursor = string> {
   readonly setTrail: (trail: readonly Cursor[]) => void;
 }
 
-/** Returns to the first page when `resetKey` changes. */
+/** Tracks the current page of a paged list. Resets to the first page when `resetKey` changes. */
 export function usePager<Cursor = string>(resetKey = ""): Paging<Cursor> {
   const [state, setState] = useState({ resetKey, trail: [] as readonly Cursor[] });
   if (state.resetKey !== resetKey) setState({ resetKey, trail: [] });

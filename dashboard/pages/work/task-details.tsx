@@ -120,7 +120,7 @@ function ErrorChain({
   error: TaskError;
   label?: string;
 }): ReactNode {
-  // A stack lacks the message if that was changed after the error was created.
+  // The stack does not contain the message if the message was changed after the error was created.
   const text = stack !== "" && stack.includes(message) ? stack : `${name}: ${message}\n${stack}`;
   return (
     <div className="error-chain">

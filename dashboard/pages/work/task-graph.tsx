@@ -27,12 +27,12 @@ export function DependencyGraph({ type, id }: TaskReference): ReactNode {
   );
 }
 
-/** A node's column is the length of its longest chain of dependencies. */
+/** Returns each node's column, which is the length of its longest chain of dependencies. */
 function columnsOf(nodes: readonly TaskNode[]): number[] {
   const columns: number[] = [];
   const visit = (index: number): number => {
     if (columns[index] === undefined) {
-      // Set before the recursion, so that a dependency cycle ends it.
+      // Set before recursing, so that a dependency cycle cannot cause infinite recursion.
       columns[index] = -1;
       columns[index] = 1 + Math.max(-1, ...(nodes[index]?.after ?? []).map(visit));
     }
