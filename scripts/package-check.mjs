@@ -73,7 +73,7 @@ test("the documented sizes are current", (t) => {
   compareWithDocs(sizes);
 });
 
-test("import and require give the same module, with the exports and names of the sources", async () => {
+test("import and require return the same module, with the same exports and names as the sources", async () => {
   const require = createRequire(app.path("package.json"));
   const names = (module) => Object.entries(module).map(([key, value]) => [key, value?.name]);
   for (const [index, entry] of libraryEntries.entries()) {
@@ -97,12 +97,15 @@ for (const [version, path] of [
   [process.versions.node, node],
   [NODE_VERSIONS.newest, nodeOf("newest")],
 ]) {
-  test(`Node ${version}: the library`, () => assert.equal(app.run(path, ["main.mjs"]), "done"));
-  test(`Node ${version}: undici 6 and 7`, () => assert.equal(app.run(path, ["dispatcher.mjs"]), "done"));
-  test(`Node ${version}: the dashboard`, () => assert.equal(app.run(path, ["dashboard.mjs"]), "done"));
-  test(`Node ${version}: a shared data directory`, () => assert.equal(app.run(path, ["shared.mjs"]), "done"));
-  test(`Node ${version}: certificates and JWT logins`, () => assert.equal(app.run(path, ["security.mjs"]), "done"));
-  test(`Node ${version}: the CLI`, () => checkCli(app, path));
+  test(`Node ${version}: the library works`, () => assert.equal(app.run(path, ["main.mjs"]), "done"));
+  test(`Node ${version}: the service dispatcher works with undici 6 and 7`, () =>
+    assert.equal(app.run(path, ["dispatcher.mjs"]), "done"));
+  test(`Node ${version}: the dashboard is served`, () => assert.equal(app.run(path, ["dashboard.mjs"]), "done"));
+  test(`Node ${version}: several processes can share a data directory`, () =>
+    assert.equal(app.run(path, ["shared.mjs"]), "done"));
+  test(`Node ${version}: certificates and JWT logins work`, () =>
+    assert.equal(app.run(path, ["security.mjs"]), "done"));
+  test(`Node ${version}: the CLI works`, () => checkCli(app, path));
 }
 
 for (const engine of ["raft", "paxos", "zab"]) {
@@ -122,7 +125,7 @@ for (const [entry, call, peer] of [
   ["zookeeper", 'connect("zookeeper://127.0.0.1:1")', "node-zookeeper-client"],
   ["kubernetes", 'connect("kubernetes://default", { kubeconfig: "package.json" })', "@kubernetes/client-node"],
 ]) {
-  test(`quorate/${entry} without its peer dependency gives the install command`, () => {
+  test(`quorate/${entry} reports the install command if its peer dependency is missing`, () => {
     const program = `require("quorate/${entry}").${call}.catch((error) => console.log(error.message))`;
     assert.match(app.run(node, ["-e", program]), new RegExp(`run npm install ${peer}`));
   });
@@ -133,7 +136,7 @@ test("TypeScript: every entry point's declarations compile without peer dependen
   app.run(node, [tsc, ..."--noEmit --strict --module nodenext --target es2022 --types node entries.mts".split(" ")]);
 });
 
-test("Node 20: the CLI and every entry point name the required version", () => {
+test("Node 20: the CLI and every entry point report the required Node version", () => {
   const programs = SPECIFIERS.flatMap((name) => [`import("${name}")`, `require("${name}")`]);
   for (const args of [[app.cli, "--version"], ...programs.map((program) => ["-e", program])]) {
     const { status, stderr } = app.spawn(nodeOf("unsupported"), args);
@@ -174,11 +177,11 @@ for (const [version, compiler, module] of [
   });
 }
 
-test("jest, without configuration", () => {
+test("the library works in jest without configuration", () => {
   app.run(node, ["node_modules/jest/bin/jest.js", "--cacheDirectory", join(temporary, "jest"), "library.spec.js"]);
 });
 
-test("installing from a git URL, with npm on Node 20, gives the library and the CLI", () => {
+test("installing from a git URL with npm on Node 20 provides the library and the CLI", () => {
   const fromGit = new Application(join(temporary, "from-git"));
   const commit = fromGit.run("git", ["rev-parse", "HEAD"], { cwd: root });
   fromGit.install([`git+${pathToFileURL(root)}#${commit}`], nodeOf("unsupported"));

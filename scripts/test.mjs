@@ -10,7 +10,7 @@ import { findStages, select, withPackage } from "./tests/stages.mjs";
 import { SUITES, selectSuite } from "./tests/suites.mjs";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-// This is set when a test starts the runner. run() would take it for a nested call and silently run nothing.
+// This variable is set when a test starts the runner. run() would then assume a nested call and silently run nothing.
 delete process.env.NODE_TEST_CONTEXT;
 // The tests start thousands of processes, which would each compile the same sources.
 process.env.NODE_COMPILE_CACHE ??= join(root, "node_modules", ".cache", "compile");

@@ -17,12 +17,15 @@ const CLI_ENTRIES = ["cli/main", "cli/simulate/worker"];
 const BACKEND_ENTRIES = libraryEntries.filter((entry) => entry.startsWith("client/backends/"));
 if (BACKEND_ENTRIES.length === 0) throw new Error("no entry point is in src/client/backends: update bundle.mjs");
 
-/** Modules that the same use cases need share a chunk, so each use case loads few files and no other's code. */
+/**
+ * The entry modules of each use case. Modules needed by the same set of use cases share a chunk, so each use case loads
+ * few files and no code that it does not need.
+ */
 const USE_CASES = {
   cli: ["cli/program", "cli/terminal", "cli/commands/kv", "shared/wire/methods"],
   client: ["index"],
   core: ["core"],
-  // `serve` loads this before it replaces its process, and then again.
+  // `serve` loads this chunk twice: before and after it re-executes the process.
   launch: ["cli/serve/launch"],
   // Keeps a browser bundle of the hashing and load balancing algorithms small.
   placement: ["ring", "rendezvous", "jump", "balance/balancer"].map((name) => `client/placement/${name}`),

@@ -7,16 +7,16 @@ import { root } from "./project.mjs";
 const src = join(root, "src");
 const pathOf = (id) => relative(src, id).replaceAll(sep, "/");
 
-/** These find bin/quorate and the simulator's worker through `import.meta.url`. */
+/** The CLI modules that locate bin/quorate and the simulator's worker through `import.meta.url`. */
 const CLI_FILES = ["cli/dev/command.ts", "cli/simulate/pool.ts"];
 
-/** Replaces the module that gives the URL of the member's worker script with one that holds the script. */
+/** Replaces the module that exports the URL of the member's worker script with a module that embeds the script. */
 export function inlineWorker(script) {
   const code = `export const WORKER_SCRIPT = ${JSON.stringify(script)};`;
   return replaceModule("inline-worker", "server/member/thread/worker-script.ts", "WORKER_SCRIPT", code);
 }
 
-/** Replaces the module that builds the dashboard's browser application with one that holds the result. */
+/** Replaces the module that builds the dashboard's browser application with a module that embeds the built assets. */
 export function inlineDashboard(assets) {
   const code = `export async function loadAssets() { return ${JSON.stringify(assets)}; }`;
   return replaceModule("inline-dashboard", "dashboard/assets.ts", "loadAssets", code);

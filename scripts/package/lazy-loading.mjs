@@ -38,7 +38,7 @@ export function lazyBuiltins() {
   }));
 }
 
-/** Returns the source of a module that replaces one of Node's. */
+/** Returns the source of a lazy-loading replacement for a Node built-in module. */
 function builtinModule(kind, name) {
   const load = `globalThis.process.getBuiltinModule("node:${name}")`;
   if (kind === "require") return `module.exports = ${load};`;
@@ -59,14 +59,20 @@ function builtinModule(kind, name) {
   return `${lines.join("\n")}\nexport default /* @__PURE__ */ (() => ${whole})();`;
 }
 
-/** An arrow function cannot replace a class, or for a function with symbols such as `promisify.custom`. */
+/**
+ * Whether an arrow function can stand in for this export. False for classes and for functions with symbol properties
+ * such as `promisify.custom`.
+ */
 function isPlainFunction(name, value) {
   return /^[a-z]/.test(name) && Object.getOwnPropertySymbols(value).length === 0;
 }
 
 const DESCRIPTOR_CALL = /\b((?:boot|fileDesc|messageDesc|enumDesc|extDesc|serviceDesc)\(.*\));$/gm;
 
-/** Generated protobuf code decodes its descriptors on import. Key-value calls have their own codecs and need none. */
+/**
+ * Defers decoding protobuf descriptors, which the generated code would do on import. Key-value calls have their own
+ * codecs and need no descriptors.
+ */
 export function lazyDescriptors() {
   const [ours, library] = ["generated protobuf code in src/", "generated code in @bufbuild/protobuf"];
   return mustMatch("lazy-descriptors", [ours, library], (found) => ({

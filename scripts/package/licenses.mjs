@@ -20,7 +20,9 @@ export function licenseNotices(files) {
   return `${sections.sort((a, b) => a.localeCompare(b, "en")).join("\n\n")}\n`;
 }
 
-/** A package's licence files, and the copyright headers of its modules: @bufbuild/protobuf has only those. */
+/**
+ * Returns a package's licence files and the copyright headers of its modules. @bufbuild/protobuf has only the headers.
+ */
 function licenseTexts(directory, modules) {
   const files = readdirSync(directory)
     .filter((name) => /^(licen[cs]e|notice)/i.test(name))

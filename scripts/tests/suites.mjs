@@ -23,7 +23,8 @@ export const RULES = [
   ["quick", "test/interop/etcd3-npm.test.ts"],
   ["quick", "test/simulation/partition-latency.test.ts"],
 
-  // Need more than npm: etcd, a database, a proxy, Chromium, openssl, script(1), root, tools/ or git history.
+  // These need more than npm provides: etcd, a database, a proxy, Chromium, openssl, script(1), root, tools/ or git
+  // history.
   ["integration", "{backends,conformance,etcd,interop,operations,release,store,transactions}"],
   ["integration", "test/e2e/cli-{backup,input,output,permissions,secure}.test.ts"],
   ["integration", "test/e2e/{encrypted-cluster,oversize-writes,restore}.test.ts"],

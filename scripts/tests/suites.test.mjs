@@ -61,7 +61,7 @@ test("every name in a rule still matches a test of that suite", () => {
   }
 });
 
-test("no test in the quick suite asks for an external program", () => {
+test("no test in the quick suite requires an external program", () => {
   const external =
     /target:\s"etcd|\bmissing\([A-Z{]|\bmissing(Target|History)\([^)]|\/(certificates|(mariadb|postgres)-server)\.ts"/;
   for (const { stage, path } of jobsOf(suites.quick)) {
