@@ -6,9 +6,9 @@ import { usageError } from "./failure.ts";
 import { type Terminal, warn } from "./terminal.ts";
 
 /**
- * Node.js replaces invalid UTF-8 in arguments and variables with U+FFFD. This is an error where the original bytes prove
- * it (Linux), and otherwise a warning: the character may be intended, or a launcher such as npx may have inserted it.
- * Values are not printed, because they may be passwords.
+ * Checks arguments and environment variables for invalid UTF-8, which Node.js replaces with U+FFFD. It is an error if
+ * the original bytes (available on Linux) are invalid. Otherwise it is a warning, because the character may be
+ * intended, or a launcher such as npx may have inserted it. Values are not printed, because they may be passwords.
  */
 export function checkArgumentEncoding(args: readonly string[], terminal: Terminal): void {
   const check = (name: string, text: string, file: "cmdline" | "environ"): void => {

@@ -138,7 +138,10 @@ function hasOption(command: Command, flag: string): boolean {
   return command.options.some(({ long }) => long === flag);
 }
 
-/** `quorate --data-dir PATH serve` must not start a member in the default directory. */
+/**
+ * Rejects a `--data-dir` that precedes a non-client subcommand. Otherwise `quorate --data-dir PATH serve` would start a
+ * member in the default directory.
+ */
 function rejectUnusedDataDir(program: Command, action: Command): void {
   if (program.getOptionValue("dataDir") === undefined || hasOption(action, "--endpoints")) return;
   const remedy = hasOption(action, "--data-dir") ? "put it after the command" : "remove it";

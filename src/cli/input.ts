@@ -22,7 +22,10 @@ const MESSAGE_LIMIT: SizeLimit = { maxBytes: 14 * MIB, remedy: "store the payloa
 const LINES_LIMIT: SizeLimit = { maxBytes: 64 * MIB, remedy: "split the input and send each part separately" };
 const MAX_LINES = 1_000_000;
 
-/** How long optional input may take to start. Node.js gives child processes a socket, and leaves it open by default. */
+/**
+ * How long to wait for the first byte of optional input. Node.js gives child processes a socket as standard input, and
+ * leaves it open by default.
+ */
 const FIRST_BYTE_TIMEOUT_MS = { pipe: 3_000, socket: 1_000 };
 
 /** Reads standard input as raw bytes, up to the request size limit. */
@@ -83,15 +86,15 @@ async function bufferLines(terminal: Terminal): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-/** The JSON in an argument, or on standard input if the argument is `-`. */
+/** Parses the JSON in an argument, or on standard input if the argument is `-`. */
 export async function readJsonArgument(terminal: Terminal, name: string, argument: string): Promise<Json> {
   if (argument !== "-") return parseJson(terminal, argument, name);
   return parseJson(terminal, decodeText(await readMessage(terminal), STDIN), STDIN);
 }
 
 /**
- * The JSON on standard input, or null if there is none. Scripts often inherit a standard input that stays open or that
- * belongs to a `while read` loop, so this does not wait indefinitely, and leaves the input of a loop alone.
+ * Returns the JSON on standard input, or null if there is none. Scripts often inherit a standard input that stays open
+ * or that belongs to a `while read` loop, so this does not wait indefinitely and does not consume a loop's input.
  */
 export async function readOptionalJson(terminal: Terminal): Promise<Json> {
   if (!(await hasOwnInput(terminal))) return null;

@@ -7,7 +7,7 @@ const MAX_DEPTH = 1_000;
 
 /**
  * @param warn called for the first duplicate key or rounded fraction
- * @throws QuorateError `USAGE` for invalid JSON, or an integer or exponent that does not survive as a double
+ * @throws QuorateError `USAGE` for invalid JSON, or an integer or exponent that a double cannot represent
  */
 export function parseExactJson(text: string, name: string, warn: (message: string) => void): Json {
   try {
@@ -46,8 +46,8 @@ function checkTokens(text: string, name: string): string | null {
     } else if (!isExact(word)) {
       const value = Number(word);
       const message = `${name} has the number ${word}, which would become ${value}; write it as a string`;
-      // A rounded integer would be a different ID or amount, so it is an error. A long fraction, such as bc prints,
-      // only causes a warning.
+      // A rounded integer would be a different ID or amount, so it is an error. A long fraction, such as the output of
+      // `bc`, only causes a warning.
       if (!word.includes(".") || value === 0 || Math.abs(value) > Number.MAX_SAFE_INTEGER) throw usageError(message);
       change ??= `${name} has the number ${word}, which is rounded to ${value}`;
     }

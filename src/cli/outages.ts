@@ -1,7 +1,10 @@
 import type { Quorate } from "../client/api/quorate.ts";
 import type { ConsulLibrary } from "./template/backend.ts";
 
-/** Reports the cause when an outage starts, and null when it ends. Watches resume silently, so users would not notice. */
+/**
+ * Reports the cause when an outage starts, and null when it ends. Watches resume silently, so users would otherwise not
+ * notice an outage.
+ */
 export async function followOutages(
   q: Quorate | ConsulLibrary,
   report: (reason: string | null) => void,

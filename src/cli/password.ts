@@ -22,7 +22,7 @@ const END_KEYS = [0x0d, 0x0a, 0x04];
 const BACKSPACE_KEYS = [0x7f, 0x08];
 const CTRL_U = 0x15;
 
-/** Works on bytes, because `node:readline` replaces invalid UTF-8 silently. */
+/** Reads one line from raw keystrokes. Works on bytes, because `node:readline` silently replaces invalid UTF-8. */
 async function editLine(keys: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   const line: number[] = [];
   const startsCharacter = (byte: number): boolean => (byte & 0xc0) !== 0x80;

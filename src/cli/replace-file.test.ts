@@ -100,7 +100,7 @@ describe("replacing a file", () => {
     });
   });
 
-  test("concurrently leaves one writer's complete content", async () => {
+  test("concurrent replacements leave the complete content of one writer", async () => {
     const texts = ["a", "b", "c"].map((letter) => letter.repeat(100_000));
     const write = async (text: string): Promise<void> => {
       await replaceFile(pathOf("a"), {

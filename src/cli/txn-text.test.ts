@@ -111,7 +111,7 @@ test("the options and arguments of one line do not carry over to the next", () =
   assert.deepEqual(parseTxn(`\n${lines.join("\n")}`).request.success, separately);
 });
 
-test("too many lines or words, and names of Object.prototype, are rejected", () => {
+test("rejects too many lines or words, and names inherited from Object.prototype", () => {
   assert.throws(() => parseTxn("\nput a b".repeat(40_000)), /over the limit of 32000 lines/);
   assert.throws(() => parseTxn(`\nput${" a".repeat(200)}`), /line 2: more than 100 words/);
   assert.throws(() => parseCompare('constructor("k") = "1"'), /is not a comparison target/);

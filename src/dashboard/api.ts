@@ -1,4 +1,4 @@
-/** Runs API requests: login, read-only mode, input validation and timeouts. */
+/** Executes API requests, and handles login, read-only mode, input validation and timeouts. */
 import { setMaxListeners } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { checkOptions, required, type Spec, STRICT } from "../shared/arguments/check.ts";
@@ -36,7 +36,7 @@ export class Api {
     this.#readOnly = readOnly;
   }
 
-  /** Returns the result to send. */
+  /** Executes the named API request and returns the response body. */
   async call(name: string, request: IncomingMessage, response: ServerResponse): Promise<unknown> {
     const body = await readJson(request);
     const token = tokenOf(request);

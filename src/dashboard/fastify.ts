@@ -1,4 +1,4 @@
-/** The Fastify plugin. Fastify is not a dependency, so the part of its API in use is declared here. */
+/** The Fastify plugin. Fastify is not a dependency, so this module declares the parts of its API that it uses. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 interface Fastify {

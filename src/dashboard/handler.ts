@@ -19,7 +19,7 @@ export interface DashboardOptions {
   readonly endpoints?: string | readonly string[];
   /** Connection settings for `endpoints`, such as `tls`. With `user`, every visitor acts as that user. */
   readonly connection?: Omit<ConnectStoreOptions, "signal">;
-  /** Refuses every change. Default false. */
+  /** Rejects all write operations; default false. */
   readonly readOnly?: boolean;
   /** The dashboard's DNS names, as `name` or `name:port`. `localhost` and IP addresses are always allowed. */
   readonly allowedHosts?: readonly string[];
@@ -45,7 +45,7 @@ const DASHBOARD: Spec<DashboardOptions> = {
     rule('a host such as "ops.example.com"', (host) => typeof host === "string" && parseHost(host) !== null),
   ),
   basePath: is.matching(/^\/[^?#\s]*$/, 'a path such as "/admin/quorate"'),
-  // An ignored option, such as `auth`, could leave the dashboard more open than intended.
+  // Reject unknown options. Ignoring one, such as `auth`, could leave the dashboard less protected than intended.
   [STRICT]: true,
 };
 

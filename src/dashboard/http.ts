@@ -70,7 +70,7 @@ function asHttpError(error: unknown): HttpError {
 
 /** Returns the parsed body, whether or not a body parser has read it already. */
 export async function readJson(request: IncomingMessage & { readonly body?: unknown }): Promise<unknown> {
-  // Also a CSRF defence: another site can send this type only after a CORS preflight.
+  // Requiring this content type also prevents CSRF, because another site can send it only after a CORS preflight.
   const type = request.headers["content-type"] ?? "";
   if (!/^application\/json\s*(;|$)/i.test(type)) {
     throw new HttpError(415, "INVALID_ARGUMENT", `Content-Type is ${JSON.stringify(type)}: send application/json`);
@@ -100,7 +100,7 @@ async function readBytes(request: IncomingMessage): Promise<Buffer> {
       chunks.push(chunk);
     }
   } finally {
-    // Discards the rest of an oversized body, so that the sender gets to read the error.
+    // Discards the rest of an oversized body, so that the sender can read the error.
     request.resume();
   }
   return Buffer.concat(chunks);

@@ -60,7 +60,7 @@ export class Identity {
   }
 
   async #probe(): Promise<boolean> {
-    // The probe includes the login.
+    // The timeout must also cover the login that the probe triggers.
     const timeoutMs = Math.max(MIN_PROBE_MS, this.connection?.options.timeoutMs ?? 0);
     try {
       await (await this.client()).kv.get("quorate-dashboard-probe", { consistency: "serializable", timeoutMs });

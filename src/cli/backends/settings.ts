@@ -1,4 +1,4 @@
-/** Maps the client options to a backend's, or rejects them by name. */
+/** Maps the CLI's client options to a backend's options, and rejects unsupported ones with an error that names them. */
 import type { Command } from "commander";
 import { QuorateError } from "../../errors.ts";
 import { backendOf, givenValue, isSwitchEnabled, timeoutOf, tlsOf, userOf, valueOf } from "../client-settings.ts";
@@ -32,7 +32,7 @@ export function backendSettingsOf(
   return { connectTimeoutMs: timeoutOf(timeout), ...(tls && { tls }), ...(user && { user }) };
 }
 
-/** Rethrows an error of `connect` with the CLI's flags and remedies in place of the library's. */
+/** Rethrows an error from `connect`, with the library's option names and remedies replaced by the CLI's. */
 export function rethrowWithFlags(error: unknown): never {
   if (error instanceof QuorateError) {
     error.message = error.message
@@ -48,7 +48,7 @@ export function rethrowWithFlags(error: unknown): never {
   throw error;
 }
 
-/** Rejects those of a subcommand's own options that only a Quorate or etcd cluster supports. */
+/** If another backend is selected, rejects the named options, which only a Quorate or etcd cluster supports. */
 export function rejectOnBackends(command: Command, terminal: Terminal, names: readonly string[]): void {
   const backend = backendOf(command, terminal);
   const name = names.find((one) => command.getOptionValue(one) !== undefined);

@@ -23,7 +23,7 @@ export interface SavedKey {
 
 export interface SavedUser {
   readonly user: string;
-  /** Empty: the user has no password. Null: the source cluster does not export hashes. */
+  /** An empty string if the user has no password. Null if the source cluster does not export password hashes. */
   readonly passwordHash: string | null;
   readonly roles: readonly string[];
 }
@@ -36,7 +36,7 @@ export interface SavedRole {
 
 /** The state of a cluster other than keys and leases. */
 export interface ClusterState {
-  /** Hexadecimal; null if unknown. */
+  /** The bootstrap ID in hexadecimal, or null if it is unknown. */
   readonly bootstrapId: string | null;
   readonly authEnabled: boolean;
   readonly users: readonly SavedUser[];

@@ -61,13 +61,13 @@ for (const command of [["backup"], ["snapshot", "save"]]) {
     if (name !== "backup") assert.match((await quorate("snapshot", "status", `${file}-new`)).stderr, /is incomplete/);
   });
 
-  test(`${name} fails if the log is gone`, async () => {
+  test(`${name} fails if the log is missing`, async () => {
     const { dataDir, segment, file } = copy();
     rmSync(segment);
     assert.equal((await quorate(...command, "--data-dir", dataDir, file)).code, 1);
   });
 
-  test(`${name} succeeds after a torn tail`, async () => {
+  test(`${name} succeeds if the log ends in a torn write`, async () => {
     const { dataDir, segment, file } = copy();
     await appendFile(segment, Buffer.alloc(100, 7));
     const { code, stderr } = await quorate(...command, "--data-dir", dataDir, file);

@@ -31,7 +31,10 @@ export function waitQueueOf({ key, lease }: SavedKey): ByteString | null {
   return key.slice(0, at).split("//")[0] ?? "";
 }
 
-/** Live instances register again by themselves. A restored copy of their key would make that fail with TAKEN. */
+/**
+ * Whether the key registers a service instance. Live instances re-register automatically, and a restored copy of their
+ * key would make that fail with TAKEN.
+ */
 export function isRegistration({ key, lease }: SavedKey): boolean {
   return lease !== 0n && parseServiceKey(key) !== null;
 }
@@ -40,13 +43,16 @@ export function isBlockIdCounter({ key }: SavedKey): boolean {
   return /^ids\/.+\/\/next$/s.test(key);
 }
 
-/** The lease of a key, and the leases of the writes in a prepared transaction branch. */
+/** Returns the key's lease and, for a prepared transaction branch, the leases of its writes. */
 export function leasesOf(saved: SavedKey): LeaseId[] {
   const writes = [...(preparedBranch(saved)?.writes.values() ?? [])];
   return [saved.lease, ...writes.map((write) => write?.lease ?? 0n)].filter((id) => id !== 0n);
 }
 
-/** The value with the lease IDs in it replaced. A prepared write on an expired lease becomes a delete, as at commit. */
+/**
+ * Returns the value with its embedded lease IDs replaced. A prepared write on an expired lease becomes a delete, as it
+ * would at commit.
+ */
 export function valueWithLeases(saved: SavedKey, newIdOf: (id: LeaseId) => LeaseId | null): ByteString {
   const branch = preparedBranch(saved);
   if (branch === null) return saved.value;
@@ -62,7 +68,7 @@ function preparedBranch(saved: SavedKey): BranchRecord | null {
   try {
     return decodeBranch({ ...saved, modRevision: 0 });
   } catch (error) {
-    // Another application's key with the same prefix.
+    // The key belongs to another application that uses the same prefix.
     if (hasCode(error, "MALFORMED")) return null;
     throw error;
   }

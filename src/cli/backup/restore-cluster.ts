@@ -76,8 +76,8 @@ async function automaticRevision(target: Target, backup: BackupMetadata, merge: 
   if (merge && current >= backup.revision && (await isSourceOf(target, backup))) return 0;
   const now = Date.now();
   const revision = defaultRevision(backup, now);
-  // A revision this high shows that an earlier restore used 16 digits. Another cluster may have been restored that way
-  // since.
+  // A revision this high means that an earlier restore used a 16-digit revision (the time in microseconds). Another
+  // cluster may since have been restored in the same way.
   if (current >= LONG_REVISION) return Math.max(revision, microseconds(now));
   if (backup.savedAt === undefined && revision < LONG_REVISION)
     target.warn(olderRestoreWarning(`repeat this restore with --merge --revision ${microseconds(now)}`));

@@ -139,7 +139,7 @@ class KeyWriter {
     }
   }
 
-  /** A value at the request size limit fits into a put but not into a transaction. */
+  /** Writes one key with a plain put. A value at the request size limit fits into a put but not into a transaction. */
   async #putAlone(saved: SavedKey): Promise<void> {
     if (await this.#exists(saved)) {
       if (!this.#options.overwrite) throw await this.#conflict([saved]);

@@ -12,7 +12,7 @@ test("the default revision has at most 14 digits until 2055, and grows by 100,00
   assert.equal(defaultRevision({ revision: 200 }, NOW), defaultRevision(file, NOW));
 });
 
-test("any sequence of backups and restores raises the revision, and keeps it short", () => {
+test("any sequence of backups and restores raises the revision, and keeps it within 14 digits", () => {
   const files = [{ revision: 200, savedAt: NOW }];
   let highest = 200;
   for (let step = 1, now = NOW; step <= 500; step++) {
@@ -25,7 +25,7 @@ test("any sequence of backups and restores raises the revision, and keeps it sho
   }
 });
 
-test("a file that is ahead of the clock stays short, and later restores of it are higher", () => {
+test("if a file's revision is ahead of the clock, later restores get higher revisions that stay within 14 digits", () => {
   const revision = defaultRevision({ revision: 1, savedAt: NOW }, NOW) + 1e12;
   for (const file of [{ revision, savedAt: NOW }, { revision }]) {
     // The clock passes the file's revision after 116 days.

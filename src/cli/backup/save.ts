@@ -46,7 +46,7 @@ export async function clusterSource(store: Store, state: ClusterState): Promise<
     },
     async ttlOf(lease) {
       const { ttlSeconds, grantedTtlSeconds } = await store.leaseState(lease, false);
-      // The store rounds down.
+      // Add one second, because the store rounds the remaining TTL down.
       return ttlSeconds < 0 ? null : Math.min(ttlSeconds + 1, grantedTtlSeconds);
     },
   };

@@ -19,7 +19,7 @@ const BBOLT_MAGIC = "edda0ced";
 
 export interface SnapshotFile extends SnapshotHeader {
   readonly path: string;
-  /** Computed from the content. */
+  /** The SHA-256 digest, computed from the file's content. */
   readonly sha256: Buffer;
 }
 

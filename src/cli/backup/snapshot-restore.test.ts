@@ -51,7 +51,7 @@ test("format 1 restores with its revisions, history, leases and users", async ()
   assert.deepEqual([keyspace.auth.isEnabled, keyspace.auth.users()], [true, ["root"]]);
 });
 
-test("a single member's revision follows the clock; the members of a larger cluster agree on theirs", async (t) => {
+test("a single member's revision is derived from the clock; the members of a larger cluster all get the same revision", async (t) => {
   let now = Date.UTC(2040, 0);
   t.mock.method(Date, "now", () => ++now);
   const [first, second] = [await restore(fixture), await restore(fixture)];

@@ -93,8 +93,9 @@ function automaticRevision(file: SnapshotFile, { initialCluster, warn }: Snapsho
 }
 
 /**
- * Differs from the original ID even with the same flags, so clients detect the restore and old members are refused.
- * Members that were restored from different files, or to different revisions, refuse each other instead of diverging.
+ * Returns the restored cluster's ID. It differs from the original ID even with the same flags, so clients detect the
+ * restore and old members are refused. Members that were restored from different files, or to different revisions,
+ * refuse each other instead of diverging.
  */
 function restoredClusterId(fromFlags: ClusterId, { sha256 }: SnapshotFile, revision: number): ClusterId {
   return createHash("sha256").update(sha256).update(`${fromFlags} ${revision}`).digest().readBigUInt64BE(0);

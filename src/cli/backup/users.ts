@@ -1,4 +1,7 @@
-/** Saves and restores users and roles. The etcd API exposes no password hashes, so those need Quorate at both ends. */
+/**
+ * Saves and restores users and roles. The etcd API exposes no password hashes, so passwords are preserved only if both
+ * clusters run Quorate.
+ */
 import { randomBytes } from "node:crypto";
 import { GrpcStatus } from "../../errors.ts";
 import { ROOT } from "../../server/state-machine/auth/auth.ts";
@@ -41,7 +44,8 @@ async function readWithoutHashes({ client, warn }: Admin): Promise<ClusterState>
   for (const role of (await client.call(auth.roleList, {})).roles)
     roles.push(savedRole(role, (await client.call(auth.roleGet, { role })).perm));
   if (users.length > 0) warn("users are saved without passwords: etcd and older Quorate versions do not export them");
-  // etcd 3.4 has no AuthStatus. Assuming that it is enabled only causes a warning at restore.
+  // etcd 3.4 has no AuthStatus, so assume that authentication is enabled if the root user exists. A wrong guess only
+  // causes a warning at restore.
   const status = await nullOn(client.call(auth.authStatus, {}), GrpcStatus.unimplemented);
   return { bootstrapId: null, authEnabled: status?.enabled ?? users.some(({ user }) => user === ROOT), users, roles };
 }
@@ -82,7 +86,7 @@ async function restoreRoles({ client }: Admin, roles: readonly SavedRole[]): Pro
       const perm = { permType: access, key: Buffer.from(key, "base64"), rangeEnd: Buffer.from(rangeEnd, "base64") };
       await client.call(auth.roleGrantPermission, { name, perm }).catch((error: unknown) => {
         if (key !== "" || rangeEnd === "" || !hasStatus(error, GrpcStatus.invalidArgument)) throw error;
-        // etcd 3.7 rejects an empty start. No key is empty, so this is the same range.
+        // etcd 3.7 rejects an empty start key. Keys cannot be empty, so starting at "\0" gives the same range.
         return client.call(auth.roleGrantPermission, { name, perm: { ...perm, key: Uint8Array.of(0) } });
       });
     }

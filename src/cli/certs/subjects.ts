@@ -13,7 +13,7 @@ const LOOPBACK = ["localhost", "127.0.0.1", "::1"];
 const MAX_NAME_BYTES = 64;
 
 export interface Subject {
-  /** The name of its files, without the extension. */
+  /** The base name of the certificate and key files. */
   readonly file: string;
   readonly commonName: string;
   readonly hosts?: readonly string[];

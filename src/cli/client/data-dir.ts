@@ -1,4 +1,4 @@
-/** `--data-dir` of the client commands: the command becomes one of the processes that share the directory. */
+/** Implements `--data-dir` for client commands, which join the processes that share the directory. */
 import fs from "node:fs";
 import { join } from "node:path";
 import { CallFailure } from "../../client/connection/channel.ts";
@@ -32,7 +32,8 @@ export async function attach(dataDir: string, settings: Settings, signal?: Abort
     throw usageError(`${flag} is not shared: start the application with shared: true, or use --endpoints for a server`);
   }
   try {
-    // Without this check, a paused host that still accepts connections would be waited for as if it were starting.
+    // Without this check, the command would mistake a paused host that still accepts connections for one that is
+    // starting, and wait for it.
     await dialHost(dataDir, timeoutMs, signal).then(
       (channel) => channel.close(),
       (error: unknown) => {

@@ -5,7 +5,10 @@ import { GrpcStatus } from "../../errors.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import type { Method } from "../../shared/wire/methods.ts";
 
-/** Before its first response, a member may wait for a lost leader and then scan all its data. */
+/**
+ * The minimum timeout between responses. Before its first response, a member may have to wait for a leader election and
+ * then scan all its data.
+ */
 const MIN_IDLE_MS = 60_000;
 
 /** @param timeoutMs limits the wait for each response, not the whole call */

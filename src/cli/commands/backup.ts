@@ -129,7 +129,7 @@ async function hasUsers(path: string): Promise<boolean> {
   try {
     return await containsUsers(linesOf(path));
   } catch {
-    // It is missing, or it is not a backup.
+    // The file is missing or is not a backup.
     return false;
   }
 }

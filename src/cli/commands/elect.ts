@@ -85,7 +85,7 @@ function validateOptions(
     throw usageError("--highest requires --observe: to join a ranked election, use --number");
 }
 
-/** Only a Quorate or etcd cluster has lease IDs. */
+/** The elected leader. `lease` is set only on a Quorate or etcd cluster. */
 type Leader = ElectedLeader & { readonly lease?: bigint };
 
 function observe(terminal: Terminal, command: Command, name: string, { highest }: ElectOptions): Promise<void> {

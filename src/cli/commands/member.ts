@@ -20,7 +20,7 @@ function memberJson(member: Member): JsonObject {
   });
 }
 
-/** A member that was added but has never started has no name yet. */
+/** Formats a member as a table row. A member that was added but has never started has no name yet. */
 function memberRow(member: Member): string[] {
   return [
     hexId(member.ID),
@@ -119,7 +119,10 @@ function addAdd(member: Command, terminal: Terminal): void {
   });
 }
 
-/** The variables are pasted into a shell, and contain names that other members chose. */
+/**
+ * Quotes a value for a shell. Users paste the printed variables into a shell, and they contain names chosen by other
+ * members.
+ */
 function shellQuoted(value: string): string {
   return /["$`\\!]/.test(value) ? `'${value.replaceAll("'", "'\\''")}'` : `"${value}"`;
 }

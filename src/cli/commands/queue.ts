@@ -79,7 +79,10 @@ function addPartitions(command: Command): void {
     .addOption(new Option("--lanes <number>", "older name of --partitions").argParser(wholeNumber(1)).hideHelp());
 }
 
-/** Keeps the name that the user gave, so that the library's range error uses it. */
+/**
+ * Returns the partition count under the option name that the user gave (`partitions` or `lanes`), so that the library's
+ * range error uses that name.
+ */
 function partitionOptions(command: Command): Pick<QueueOptions, "partitions" | "lanes"> {
   const { partitions, lanes } = command.opts<QueueOptions>();
   if (partitions === undefined) return lanes === undefined ? {} : { lanes };
@@ -145,7 +148,7 @@ interface SendFlags {
   readonly lines?: boolean;
 }
 
-/** Each message in flight takes over 10 KB of memory. */
+/** The number of messages sent per batch. It is limited because each message in flight takes over 10 KB of memory. */
 const SEND_BATCH = 1_000;
 
 function addSend(queue: Command, terminal: Terminal): void {

@@ -16,7 +16,7 @@ import { type Terminal, warn } from "../terminal.ts";
 import { formatSize } from "./endpoint.ts";
 import { setHelp } from "./help.ts";
 
-/** Flags that `serve` has too, and that are parsed by its code. */
+/** Flags that are shared with `serve` and parsed by the same code. */
 const MEMBER_FLAGS: readonly (readonly [name: string, value: string, help: string])[] = [
   ["data-dir", "path", "directory to create; must be missing or empty (default: <name>.quorate)"],
   ["name", "text", "name of this member (default: default)"],
@@ -149,7 +149,10 @@ function addRestore(group: Command, terminal: Terminal): void {
   );
 }
 
-/** Also accepts Go's `--name=true` and `--name=false`. An optional value would consume a file name that follows. */
+/**
+ * Adds a boolean flag that also accepts Go's `--name=true` and `--name=false`. These are separate options, because an
+ * option with an optional value would consume a following file name.
+ */
 function addSwitch(command: Command, name: string, help: string): void {
   const option = new Option(`--${name}`, help);
   command.addOption(option);

@@ -3,7 +3,7 @@ import type { TaskDetails } from "../../client/work/tasks/handle.ts";
 import type { TaskError } from "../../client/work/tasks/task-error.ts";
 import { escapeText, jsonText } from "./work-arguments.ts";
 
-/** Field and value pairs. The lines of a stack trace have an empty field. */
+/** Returns a task's details as field and value pairs. The lines of a stack trace have an empty field. */
 export function detailRows(details: TaskDetails<unknown>): string[][] {
   const rows = [["input", "input" in details ? escapeText(jsonText(details.input)) : "(not retained)"]];
   for (const event of ["submitted", "due", "started", "finished"] as const) {
@@ -18,7 +18,7 @@ export function detailRows(details: TaskDetails<unknown>): string[][] {
   return rows;
 }
 
-/** An error with its stack, code and causes. Control characters are escaped. */
+/** Formats an error with its stack, code and causes. Control characters are escaped. */
 export function errorLines({ name, message, stack = "", code, cause, errors = [] }: TaskError): string[] {
   const text = stack !== "" && stack.includes(message) ? stack : `${name}: ${message}\n${stack}`;
   const nested = (label: string, inner: TaskError): string[] =>

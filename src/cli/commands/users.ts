@@ -241,7 +241,8 @@ export function addRole(program: Command, terminal: Terminal): void {
           throw usageError(`${JSON.stringify(access)} is not a permission: use read, write or readwrite`);
         const range = rangeOf(keys, options);
         const { header } = await client.call(methods.roleGrantPermission, { name, perm: { permType, ...range } });
-        // A grant replaces the previous one on its range, which may have allowed more.
+        // A grant replaces the previous grant on its range, so also revoke the older form with an empty start key,
+        // which may have allowed more.
         if (keys[0] === "")
           await client
             .call(methods.roleRevokePermission, { role: name, ...withEmptyKey(range) })

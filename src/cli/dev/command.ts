@@ -110,7 +110,7 @@ async function runDev(settings: DevOptions, terminal: Terminal): Promise<void> {
   process.exit(0);
 }
 
-/** A failure is only a warning, because the cluster is useful without the dashboard. */
+/** Starts the dashboard. A failure only causes a warning, because the cluster is useful without the dashboard. */
 async function startDashboard(
   plans: readonly MemberPlan[],
   port: number,

@@ -31,7 +31,7 @@ export function storageOf(text: string): FileStorage {
   }
 }
 
-/** As in the AWS CLI, the prefix is not percent-decoded. */
+/** Parses an S3 URL. As in the AWS CLI, the prefix is not percent-decoded. */
 function bucketOf(url: string): FileStorage {
   const [, bucket, prefix = "", query] = /^s3:\/\/([\w.-]+)(?:\/([^?]*))?(?:\?(.*))?$/is.exec(url.trim()) ?? [];
   if (bucket === undefined) {

@@ -60,7 +60,7 @@ async function fileSource(path: string): Promise<Source> {
   return { chunks: chunksOf(file), size: stats.isFile() ? stats.size : 0, [Symbol.asyncDispose]: () => file.close() };
 }
 
-/** Reuses one buffer, because `put` copies each chunk. */
+/** Yields the file's contents in chunks. Reuses one buffer, because `put` copies each chunk. */
 async function* chunksOf(file: FileHandle): AsyncGenerator<Uint8Array> {
   const buffer = Buffer.alloc(CHUNK_BYTES);
   for (;;) {

@@ -100,7 +100,10 @@ function responseOpJson(op: ResponseOp): JsonObject {
   }
 }
 
-/** The header contains only the revision, because a `WatchBatch` does not identify the member that sent it. */
+/**
+ * Converts a watch batch to JSON. The header contains only the revision, because a `WatchBatch` does not identify the
+ * member that sent it.
+ */
 export function watchJson({ revision, events }: WatchBatch): JsonObject {
   return {
     Header: { revision },

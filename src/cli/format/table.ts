@@ -23,7 +23,7 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   return `${result.toString()}\n`;
 }
 
-/** Rows of text as plain output, one line each, with control characters escaped. */
+/** Formats rows as plain output, one line each, with control characters escaped. */
 export function plainRows(rows: readonly (readonly string[])[], separator: string): ByteString {
   return rows.map((row) => byteStringOfText(`${row.map((cell) => escapeControls(cell)).join(separator)}\n`)).join("");
 }

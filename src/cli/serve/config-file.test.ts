@@ -99,7 +99,7 @@ test("aliases of values, lists and sections are resolved", () => {
   assert.deepEqual(read(text), { a: "x", b: "x,y", c: "x,y", "key-file": "y", "peer-key-file": "y" });
 });
 
-test("a file is decoded by its BOM, and refused if it is invalid or too large", (t) => {
+test("a file's encoding is detected from its BOM, and an invalid or oversized file is rejected", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-config-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const writeAndRead = (text: string, encoding: BufferEncoding): unknown => {

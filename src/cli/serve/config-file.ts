@@ -34,7 +34,7 @@ const SECTION_PREFIXES: ReadonlyMap<string, string> = new Map([
   ["discovery-auth", "discovery-"],
 ]);
 
-/** Nested keys whose flag has another name. */
+/** Nested keys whose flag has a different name. */
 const RENAMED: ReadonlyMap<string, string> = new Map([
   ["allowed-cn", "client-cert-allowed-cn"],
   ["allowed-hostname", "client-cert-allowed-hostname"],
@@ -119,7 +119,8 @@ export function parseConfigFile(
       if (text === null) return [];
       if (sectionPrefix !== undefined)
         throw usageError(`${where} is a section: write indented name: value lines below it`);
-      // Skipping these as unknown keys would drop a setting because of an invisible character.
+      // Reject a key that contains a non-breaking space. Skipping it as unknown would drop a setting because of an
+      // invisible character.
       if (name.includes("\u00a0")) throw usageError(`${path}:${line}: ${explain("", "\u00a0")}`);
       return [{ name, value: text, line }];
     });

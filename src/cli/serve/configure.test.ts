@@ -125,7 +125,7 @@ test("nested access restrictions are applied or refused, never dropped", async (
   assert.match(problems.join(), /allowed-cn is not supported for clients.*"," has no entries/);
 });
 
-test("a config file disables flags and ETCD_* variables only on etcd's command line", async () => {
+test("a config file disables flags and ETCD_* variables only if the command is invoked as etcd", async () => {
   write("f", "name: file");
   const env = { ETCD_MAX_TXN_OPS: "7", ETCD_CONFIG_FILE: "f" };
   assertAccepted(await read("--name flag", env), { name: "flag", maxTxnOps: 7 }, /takes precedence/);
@@ -136,7 +136,7 @@ test("a config file disables flags and ETCD_* variables only on etcd's command l
   );
 });
 
-test("problems of all sources are reported at once, without follow-on errors", async () => {
+test("problems from all sources are reported at once, without follow-on errors", async () => {
   write("f", "election-timeout: soon\nheartbeat-interval: 500");
   const { problems } = await read("x --nmae a --config-file f --listen-peer-urls a,b --auto-tls=", {
     QUORATE_X: "1",

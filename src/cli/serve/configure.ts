@@ -61,7 +61,7 @@ export async function configure(line: CommandLine, env: SettingSources["env"]): 
   };
 }
 
-/** With a config file, etcd ignores its flags and variables. */
+/** Applies etcd's precedence rule: if a config file is given, flags and `ETCD_*` variables are ignored. */
 function withEtcdPrecedence(sources: SettingSources, report: Report): SettingSources {
   const path = configFilePath(sources) ?? sources.env["ETCD_CONFIG_FILE"];
   if (!path) return sources;

@@ -12,7 +12,7 @@ import type { SettingReader } from "./setting-reader.ts";
 
 const POLL_MS = 250;
 const RETRY_MS = 2_000;
-/** Registering is idempotent, so a write with an unknown outcome is retried too. */
+/** The statuses that are retried. Registering is idempotent, so a write with an unknown outcome is retried too. */
 const TRANSIENT: readonly GrpcStatus[] = [GrpcStatus.unavailable, GrpcStatus.deadlineExceeded];
 
 /** Waits without a time limit for the discovery service and for the other members. */

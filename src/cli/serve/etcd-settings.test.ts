@@ -65,7 +65,7 @@ test("flags, QUORATE_* variables and the config file take precedence", async () 
   }
 });
 
-test("every variable is logged, without its value", async () => {
+test("every variable's name is logged, but not its value", async () => {
   const env = {
     ...COMPOSE,
     ETCD_ROOT_PASSWORD: "s3cret",
@@ -79,7 +79,7 @@ test("every variable is logged, without its value", async () => {
   assert.doesNotMatch(log, /s3cret/);
 });
 
-test("service links and empty variables change nothing", async () => {
+test("service link variables and empty variables are ignored", async () => {
   const links = ["PORT", "SERVICE_HOST", "SERVICE_PORT_CLIENT", "PORT_2379_TCP_ADDR", "DISCOVERY_PORT"];
   const env = Object.fromEntries(links.map((name) => [`ETCD_${name}`, "tcp://10.0.0.1:2379"]));
   assert.deepEqual(await configure({ ...env, ETCD_NAME: "/web/etcd", ETCD_DATA_DIR: "" }), await configure({}));
@@ -105,7 +105,7 @@ test("unsupported discovery and access restrictions stop a new member, but not a
 });
 
 for (const flags of [{}, { "data-dir": "own" }, { name: "a" }]) {
-  test(`a member created without the variables is not redirected: ${JSON.stringify(flags)}`, async () => {
+  test(`a member created without the variables keeps its data directory and addresses: ${JSON.stringify(flags)}`, async () => {
     const before = await bootstrap({}, flags);
     const { config, log } = await configure({ ...COMPOSE, ETCD_PEER_CERT_FILE: "a.pem", ETCD_MAX_TXN_OPS: "7" }, flags);
     assert.deepEqual(config, { ...before, maxTxnOps: 7 });

@@ -24,7 +24,7 @@ import {
   type Settings,
 } from "./sources.ts";
 
-/** The cluster ID is computed from these. */
+/** The settings from which the cluster ID is computed. */
 const IDENTITY = /^(?:name|listen-peer-urls|initial-.+)$/;
 /** The settings that determine the member's identity and addresses. */
 const LOCATION = /^(?:name|data-dir|initial-.+|.+-urls|force-new-cluster)$/;

@@ -9,7 +9,10 @@ interface IntegerKind {
   readonly min: number;
   readonly max: number;
   readonly unit: string | undefined;
-  /** etcd's wider range. Within it, a 0 below `min` selects the default and other values are clamped with a warning. */
+  /**
+   * The wider range that etcd accepts. Within it, 0 selects the default if it is below `min`, and other out-of-range
+   * values are clamped with a warning.
+   */
   readonly accepts?: readonly [number, number];
   readonly negativeIsUnlimited?: boolean;
 }
@@ -184,7 +187,7 @@ export const optionFlags: readonly Flag[] = [
   },
 ];
 
-/** Used only by a member without data. */
+/** The cluster discovery flags. They apply only to a member that has no data yet. */
 export const discoveryFlags: readonly Flag[] = [
   { name: "discovery-srv", kind: text, help: "domain whose SRV records list the initial members" },
   { name: "discovery-srv-name", kind: text, help: "suffix of the SRV service name" },

@@ -19,13 +19,19 @@ const SEMI_SPACE_MIB = 8;
  * of 82 ms.
  */
 const MIN_CORES_FOR_PARALLEL_GC = 4;
-/** Four marking threads would leave the event loop a fifth of the CPU time, and delay heartbeats. */
+/**
+ * V8 options for machines with few cores. Four marking threads would leave the event loop a fifth of the CPU time, and
+ * delay heartbeats.
+ */
 const FEW_CORES_OPTIONS: readonly string[] = ["--no-parallel-scavenge", "--concurrent-marking-max-worker-num=1"];
 /** The maximum fraction of memory for the heap. The rest is left for buffers, the OS and its page cache. */
 const HEAP_SHARE = 0.75;
 /** Node itself and the young generation need about this much outside the old generation. */
 const RESERVED_MIB = 96;
-/** Log entries and network buffers are outside the heap too. They shrink with the limit (`memory-budget.ts`). */
+/**
+ * The maximum memory reserved for log entries and network buffers, which are also outside the heap. They shrink with
+ * the memory limit (`memory-budget.ts`).
+ */
 const MAX_BUFFERS_MIB = 256;
 const MIN_HEAP_MIB = 64;
 

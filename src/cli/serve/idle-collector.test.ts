@@ -16,7 +16,7 @@ test("an idle member collects twice, and again only after its heap has grown", (
   );
 });
 
-test("a small heap is collected only after the start", () => {
+test("a small heap is collected only at startup", () => {
   const policy = new IdlePolicy();
   assert.deepEqual(
     [15, 30].map((mib) => collections(policy, IDLE, mib)),

@@ -10,19 +10,28 @@ const IDLE_UTILIZATION = 0.1;
 const IDLE_CHECKS = 2;
 /** The heap must grow by this factor, so that a member with bursts of traffic does not collect after each one. */
 const GROWTH = 1.5;
-/** In a larger heap the pause is longer, and the young generation matters little. */
+/**
+ * Larger heaps are not collected, because the pause would be longer and the young generation is only a small part of
+ * them.
+ */
 const MAX_HEAP_BYTES = 128 * MIB;
 const MIN_HEAP_BYTES = 48 * MIB;
 /** The first collection finds the sparse pages, and the second compacts them. */
 const PASSES = 2;
-/** V8 starts a collection when external memory grows by 64 MiB. The pages are never touched. */
+/**
+ * The size of the allocation that triggers a collection: V8 starts one when external memory grows by 64 MiB. The
+ * allocated pages are never touched.
+ */
 const TRIGGER_BYTES = 80 * MIB;
 
 /** Decides at each check whether to collect. */
 export class IdlePolicy {
   #idleChecks = 0;
   #passes = 0;
-  /** Zero at first, because loading the code leaves several MiB of garbage. */
+  /**
+   * The heap size that triggers the next collection. Initially 0, because loading the code leaves several MiB of
+   * garbage.
+   */
   #minHeapBytes = 0;
 
   /** @param utilization the event loop's utilization since the last check, from 0 to 1 */

@@ -1,4 +1,7 @@
-/** Process settings of `quorate serve` that need an exec. Runs before the server's modules are loaded. */
+/**
+ * Applies the process settings of `quorate serve` that require re-executing the process. Runs before the server's
+ * modules are loaded.
+ */
 import { raiseHeapLimit } from "./heap.ts";
 import { collectWhenIdle } from "./idle-collector.ts";
 

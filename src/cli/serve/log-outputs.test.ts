@@ -15,14 +15,14 @@ function directory(t: TestContext): string {
   return path;
 }
 
-test("each file is appended to once, however it is named", (t) => {
+test("a file that is listed under several names receives each line once", (t) => {
   const [a, b] = [join(directory(t), "a"), join(directory(t), "b")];
   writeFileSync(a, "old\n");
   openLogOutputs({ logOutputs: [a, b, `file://${a}`, ""] })("new\n", "info");
   assert.deepEqual([readFileSync(a, "utf8"), readFileSync(b, "utf8")], ["old\nnew\n", "new\n"]);
 });
 
-test("unusable files and rotation settings are refused by name", (t) => {
+test("unusable files and invalid rotation settings are rejected with an error that names them", (t) => {
   assert.throws(() => openLogOutputs({ logOutputs: [directory(t)] }), /--log-outputs: cannot open ".*quorate-log-/);
   for (const logRotationConfigJson of ["{", "[]", "1", '{"maxsize":"1"}', '{"maxage":0.5}', '{"compress":1}']) {
     assert.throws(
@@ -57,7 +57,7 @@ test("maxage removes old rotated files and nothing else", async (t) => {
   assert.deepEqual(readdirSync(dir).sort(), kept);
 });
 
-test("the journal gets priorities, and without it lines go to standard error", async (t) => {
+test("lines are sent to the journal with their priority, or to standard error if journald is unavailable", async (t) => {
   const path = join(directory(t), "journal");
   assert.equal(await new Promise((resolve) => journalOutput(path, resolve)("kept\n", "warn")), "kept\n");
 

@@ -11,7 +11,10 @@ import { parseRotation, RotatingFile, type Rotation } from "./log-rotation.ts";
 /** Writes one complete log line. */
 export type LogOutput = (line: string, level: LogLevel) => void;
 
-/** Lines that could not be written are retried with the next one, up to this many bytes. More are dropped. */
+/**
+ * Lines that could not be written are buffered, up to this many bytes, and retried with the next line. Further lines
+ * are dropped.
+ */
 const MAX_WAITING_BYTES = 1024 * 1024;
 const JOURNAL = "systemd/journal";
 const SYSLOG_PRIORITIES: Readonly<Record<LogLevel, number>> = { debug: 7, info: 6, warn: 4, error: 3 };

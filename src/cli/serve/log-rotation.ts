@@ -14,7 +14,7 @@ import { readdir, rm, stat } from "node:fs/promises";
 import { dirname, join, parse } from "node:path";
 
 export interface Rotation {
-  /** In MiB. */
+  /** The file size that triggers a rotation, in MiB. */
   readonly maxsize: number;
   /** Days to keep a rotated file, or 0 for no limit. */
   readonly maxage: number;

@@ -23,7 +23,10 @@ export class SettingReader {
     return text !== undefined && (text !== "" || ["integer", "boolean", "duration"].includes(flagOf(name).kind.type));
   }
 
-  /** Whether no problem was reported for these so far. Checks across settings use it to avoid follow-on errors. */
+  /**
+   * Whether no problem has been reported for these settings so far. Cross-setting checks use it to avoid follow-on
+   * errors.
+   */
   valid(...names: string[]): boolean {
     return !names.some((name) => this.#invalid.has(name));
   }

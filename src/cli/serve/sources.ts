@@ -56,7 +56,10 @@ export function collectSettings(sources: SettingSources, report: Report = failFa
   return new Map([...fileSettings(sources.file ?? [], `${configFilePath(sources)}:`, forEtcd, report), ...given]);
 }
 
-/** Unknown keys are warnings, because etcd skips them. `prefix` precedes the line number in messages. */
+/**
+ * Returns the settings from a config file. Unknown keys only cause warnings, because etcd skips them. `prefix` precedes
+ * the line number in messages.
+ */
 export function fileSettings(
   entries: readonly FileEntry[],
   prefix: string,

@@ -3,7 +3,10 @@ import type { Logger } from "../../environment.ts";
 import { isTlsUrl } from "../../shared/wire/urls.ts";
 import type { ServeConfig } from "./config.ts";
 
-/** Fields are named after the flags. They are listed explicitly, so that no secret is logged. */
+/**
+ * Logs the effective settings, in fields named after the flags. The fields are listed explicitly, so that no secret is
+ * logged.
+ */
 export function logSettings(logger: Logger, config: ServeConfig): void {
   const settings = {
     name: config.name,
@@ -22,7 +25,7 @@ export function logSettings(logger: Logger, config: ServeConfig): void {
   logger.info(settings, "effective settings");
 }
 
-/** Scripts and test containers written for etcd wait for these texts. */
+/** Logs etcd's readiness messages, which scripts and test containers written for etcd wait for. */
 export function logReady(logger: Logger, { listenClientUrls, listenClientHttpUrls = [] }: ServeConfig): void {
   logger.info({}, "ready to serve client requests");
   for (const url of [...listenClientUrls, ...listenClientHttpUrls]) {

@@ -45,14 +45,18 @@ const LAUNCHERS = [
   ["python3", "-I", "-S", "-c", PYTHON],
 ] as const;
 
-/** A command that connects to `NOTIFY_SOCKET` and then executes its arguments. Empty if that is done or impossible. */
+/**
+ * Returns a command that connects to `NOTIFY_SOCKET` and then executes its arguments. Returns an empty array if the
+ * launcher has already run or cannot be used.
+ */
 export function notifyLauncher(): readonly string[] {
   if (process.platform !== "linux" || handoff() !== null) return [];
   const directories = (process.env["PATH"] ?? "/usr/bin").split(delimiter).filter(isAbsolute);
   for (const [name, ...args] of LAUNCHERS) {
     const file = directories.map((directory) => join(directory, name)).find(existsSync);
     if (file === undefined) continue;
-    // A trial run, because there is no way back from exec if the interpreter lacks its socket module.
+    // Do a trial run first, because this process could not recover after exec if the interpreter lacks its socket
+    // module.
     if (spawnSync(file, args, { stdio: "ignore", timeout: HELPER_TIMEOUT_MS }).status === 0) return [file, ...args];
   }
   return [];

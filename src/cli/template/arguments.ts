@@ -36,7 +36,7 @@ export function parsePairs(args: readonly string[]): readonly TemplatePair[] {
   return pairs;
 }
 
-/** Follows symbolic links, as writing the file does. */
+/** Resolves a path by following symbolic links, as writing the file does. */
 function fileOf(path: string): string {
   return existsSync(path) && statSync(path).isFile() ? realpathSync(path) : resolve(path);
 }

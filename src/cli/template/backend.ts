@@ -15,7 +15,7 @@ export type Library = Pick<Quorate, "store" | "services"> | ConsulLibrary;
 export type Pair = Pick<KeyValue, "key" | "value">;
 export type Pairs = ReadonlyMap<ByteString, Pair>;
 
-/** Yields a key, or all keys with a prefix, now and after changes. */
+/** Yields the current state of a key, or of all keys with a prefix, and yields it again after changes. */
 export async function* watchPairs(
   q: Library,
   name: string,

@@ -67,7 +67,7 @@ export function compileTemplate(source: string, text: string, names: readonly st
     autoFilter: true,
     filterFunction: toOutputText,
     plugins: [KEEP_CARRIAGE_RETURNS],
-    // `var`, so that a template may declare the same names itself.
+    // Uses `var`, so that a template may redeclare the same names.
     functionHeader: `var {${names.join(",")}}=it;`,
   });
   eta.readFile = (path: string): string => {

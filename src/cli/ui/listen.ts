@@ -6,7 +6,7 @@ import { oneLine, usageError } from "../failure.ts";
 
 export const DASHBOARD_PORT = 8237;
 
-/** Listens on the first of `ports` that can be used; 0 is any free port. */
+/** Listens on the first usable port in `ports`. Port 0 selects any free port. */
 export async function listen(
   host: string,
   ports: readonly number[],

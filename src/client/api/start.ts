@@ -65,7 +65,7 @@ export async function start(options: StartOptions = {}): Promise<Quorate> {
     pick<EmbeddedMemberOptions>(checked, EMBEDDED_MEMBER),
   );
   const store = await startStore(pick(checked, START_STORE));
-  // A member that listens for peers may have been joined by others, which cannot read its disk.
+  // Other members may have joined a member that listens for peers, and they cannot read files on its disk.
   if (initialCluster.length === 1 && listenPeerUrls.length === 0) storeFilesIn(dataDir, store);
   return new Quorate(store, pick(checked, QUORATE));
 }

@@ -32,7 +32,7 @@ const POLICY = nested<RetryPolicy>({
   [MISPLACED]: { attempts: ATTEMPTS_HINT, maxattempts: ATTEMPTS_HINT, retries: ATTEMPTS_HINT },
 });
 
-/** Rejects `retry: false` and `retry: 0`, which would not turn retries off. */
+/** Validates a retry policy. Rejects `retry: false` and `retry: 0`, which would not turn retries off. */
 export const retryPolicy: Rule = (value, call, name) => POLICY(value, call, name);
 
 /** Returns the delay in ms before the next attempt, after `attempt` failed attempts. */

@@ -1,7 +1,7 @@
 import type { Clock, Random } from "../../environment.ts";
 import { hasCode } from "./operation-context.ts";
 
-/** What background work needs from its client. A `Store` satisfies this interface. */
+/** The parts of a client that background work needs. A `Store` satisfies this interface. */
 export interface BackgroundHost {
   readonly clock: Clock;
   readonly random: Random;

@@ -10,7 +10,7 @@ export function reasonOf(thrown: unknown): string {
   return truncate(stringify(thrown) || placeholder(thrown));
 }
 
-/** `reasonOf` without the name of the error class. */
+/** Like `reasonOf`, but omits the name of the error class. */
 export function messageOf(thrown: unknown): string {
   if (!isError(thrown)) return reasonOf(thrown);
   try {
@@ -19,7 +19,7 @@ export function messageOf(thrown: unknown): string {
     const message: unknown = thrown.message === "" ? errors.map(messageOf).join("; ") : thrown.message;
     return typeof message !== "string" || message === "" ? reasonOf(thrown) : truncate(message);
   } catch {
-    // Validation libraries put other things in `errors`.
+    // `errors` was not an array. Some validation libraries use that property for other data.
     return reasonOf(thrown);
   }
 }

@@ -3,7 +3,7 @@ import type { QuorateError } from "../../errors.ts";
 type Listener = (reason: QuorateError) => void;
 
 interface Link {
-  /** Null once removed. */
+  /** The callback, or null once it has been removed. */
   listener: Listener | null;
   previous: Link | null;
   next: Link | null;

@@ -69,7 +69,7 @@ test("a context ends with its parent, immediately if the parent has already ende
   assert.throws(() => late.throwIfDone(), { code: "ABORTED" });
 });
 
-test("raceWrite reports OUTCOME_UNKNOWN once the write is sent, and sends nothing after the end", async () => {
+test("raceWrite reports OUTCOME_UNKNOWN once the write is sent, and sends nothing after the context has ended", async () => {
   const time = virtualTime();
   using ctx = new OperationContext(time.clock, { timeoutMs: 100 });
   await assert.rejects(time.runUntil(ctx.raceWrite("put", () => never)), { code: "OUTCOME_UNKNOWN" });

@@ -15,7 +15,7 @@ import type { CallOptions } from "./call-options.ts";
 import { operationAborted, operationTimeout, outcomeUnknown, requestAborted, requestTimeout } from "./errors.ts";
 import { Listeners } from "./listeners.ts";
 
-/** Something that ends once, such as a session. */
+/** An object that ends once and notifies its listeners, such as a session. */
 export interface EndSignal {
   /**
    * Calls `listener` with the reason when this ends, or immediately if it has already ended. Returns a function that
@@ -53,7 +53,7 @@ export class OperationContext implements EndSignal, Disposable {
   readonly #nonBlocking: OperationContext | null;
   readonly #cleanups: (() => void)[] = [];
   readonly #listeners = new Listeners();
-  /** Created on first use: most operations need no signal, and one costs as much as a small call. */
+  /** Created on first use, because most operations need no signal and creating one costs as much as a small call. */
   #controller: AbortController | null = null;
   #reason: QuorateError | null = null;
   #isRequest = false;
@@ -177,7 +177,10 @@ export class OperationContext implements EndSignal, Disposable {
     });
   }
 
-  /** `race` for a write. `TIMEOUT` and `ABORTED` mean "no effect", so once it is sent they become `OUTCOME_UNKNOWN`. */
+  /**
+   * Like `race`, for a write. `TIMEOUT` and `ABORTED` mean that a write had no effect, so they become `OUTCOME_UNKNOWN`
+   * once it has been sent.
+   */
   async raceWrite<T>(description: string, send: () => Promise<T>): Promise<T> {
     this.throwIfDone();
     const sent = send();
@@ -189,7 +192,9 @@ export class OperationContext implements EndSignal, Disposable {
     }
   }
 
-  /** `race` that keeps the process alive, for a promise that only unreferenced timers or sockets can settle. */
+  /**
+   * Like `race`, but keeps the process alive. Use it for a promise that only unreferenced timers or sockets can settle.
+   */
   raceKeepingAlive<T>(promise: Promise<T>): Promise<T> {
     const timer = this.#clock.after(MAX_TIMER_MS, () => undefined, true);
     return this.race(promise).finally(() => timer.cancel());

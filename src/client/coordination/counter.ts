@@ -70,7 +70,8 @@ export class Counter {
 }
 
 /**
- * Converts an amount to a bigint. @throws QuorateError `INVALID_ARGUMENT` if it is neither a bigint nor a safe integer
+ * Converts an amount to a bigint.
+ * @throws QuorateError `INVALID_ARGUMENT` if it is neither a bigint nor a safe integer
  */
 export function toBigInt(number: bigint | number, description: string): bigint {
   if (typeof number === "bigint") return number;
@@ -79,7 +80,8 @@ export function toBigInt(number: bigint | number, description: string): bigint {
 }
 
 /**
- * Parses a stored counter value. Returns 0 for null (no key). @throws QuorateError `MISMATCH` if it is not an integer
+ * Parses a stored counter value. Returns 0 for null (no key).
+ * @throws QuorateError `MISMATCH` if it is not an integer
  */
 export function parseCounterValue(value: ByteString | null, description: string): bigint {
   if (value === null) return 0n;

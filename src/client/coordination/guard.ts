@@ -8,7 +8,6 @@
  * Guarantees: a holder that was paused, or that lost the lock without noticing, cannot write after the next holder has
  * acquired the lock. A lock alone cannot guarantee this. A guard covers only keys in the same store; external resources
  * must check the fencing token themselves.
- * is more than a lock alone can promise, for keys of the same store; for other resources check the fence there.
  *
  * Source: Burrows 2006, Chubby's sequencers; Kleppmann 2016.
  */

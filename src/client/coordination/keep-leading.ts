@@ -18,7 +18,8 @@ type Term = HeldLock & { readonly challenged?: AbortSignal };
 
 export function keepLeading<L extends Term>(...call: Parameters<typeof campaignLoop<L>>): Promise<void> {
   const ended = campaignLoop(...call);
-  // As in `endedPromise`: a member's failure is logged, and must not crash a process that does not await this.
+  // A member failure is already logged, so it must not crash a process that does not await this promise (see
+  // `endedPromise`).
   const reported: Promise<void> = ended.catch((error: unknown) => {
     if (isMemberFailure(error)) reported.catch(() => undefined);
     throw error;

@@ -25,7 +25,7 @@ import { ExactlyOnceKey } from "./exactly-once-key.ts";
 
 /** Options for `ShardedCounter`. */
 export interface ShardedCounterOptions {
-  /** The number of keys that this client spreads its additions over. Clients may differ. Default 16. */
+  /** The number of keys that this client spreads its additions over. Clients may use different values. Default 16. */
   readonly shards?: number;
 }
 

@@ -2,7 +2,7 @@
  * Generates unique, roughly time-ordered 64-bit IDs, most of them without a request to the cluster. An ID consists of
  * 41 bits of time (ms since 2024), a 10-bit worker number and a 12-bit sequence number.
  *
- *     snowflake/<name>//worker/<0…1023>     a client's claim on a worker number, on its session's lease; value: as below
+ *     snowflake/<name>//worker/<0…1023>     a client's claim on a worker number, on its session's lease; value: its `until`
  *     snowflake/<name>//until/<0…1023>      permanent; all IDs of this worker have an earlier timestamp (ms)
  *
  * Guarantees: IDs are unique regardless of clock behaviour, because a worker uses only timestamps that it has reserved,
@@ -30,7 +30,7 @@ import { exhausted } from "./errors.ts";
 import { Hold } from "./hold.ts";
 import { withSession } from "./with-session.ts";
 
-/** 2024-01-01T00:00:00Z, ms. */
+/** 2024-01-01T00:00:00Z as Unix time in ms. */
 const EPOCH_MS = 1_704_067_200_000;
 const WORKERS = 1_024;
 const WORKER_BITS = 10n;
@@ -142,7 +142,9 @@ export class SnowflakeIds {
     throw exhausted(this.#description, WORKERS);
   }
 
-  /** Activates a claimed worker number. Its IDs start after all that previous holders of the number may have issued. */
+  /**
+   * Activates a claimed worker number. Its IDs start above any ID that a previous holder of the number may have issued.
+   */
   async #startWorker(hold: Hold, number: number, { kvs }: RangeResult, ctx: OperationContext): Promise<void> {
     const until = Number(parseCounterValue(kvs[0]?.value ?? null, this.#description));
     // Also start after this generator's own last ID, because the wall clock may have gone back since then.

@@ -1,11 +1,11 @@
 /**
- * One claim, from its first request to its removal.
+ * The life cycle of one claim, from its first request to its removal.
  *
  *     waiting ──(grant)──▶ held ──(release, loss, close)──▶ removing ──▶ done
  *        └──(taken, error, abort, timeout, close)──────────────▲
  *
  * Removal starts after the holders' signals were aborted and the driver's last `acquire` has settled, so it also covers
- * a grant that arrives after the caller has left.
+ * a grant that arrives after the caller has stopped waiting.
  */
 import type { QuorateError } from "../../errors.ts";
 import { Backoff } from "../connection/backoff.ts";
@@ -24,7 +24,10 @@ export interface Granted<C extends Claim = Claim> {
   readonly lease: Lease;
 }
 
-/** Returns null if the resource is taken and the demand is not blocking. A claim that loses its lease is replaced. */
+/**
+ * Acquires a resource through its driver, starting a new claim if one loses its lease. Returns null if the resource is
+ * taken and the request is non-blocking.
+ */
 export async function contend<C extends Claim>(
   runtime: Runtime,
   driver: LockDriver<C>,
@@ -134,7 +137,7 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
 
   lose(reason: QuorateError): void {
     this.#lifetime.end(reason);
-    // Before the grant, `acquire` throws the reason and its caller releases.
+    // If the claim has not been granted yet, `acquire` throws the reason and its caller releases the claim.
     if (this.#lease !== null) void this.release();
   }
 

@@ -23,7 +23,7 @@ test("unsupported primitives are absent, and unsupported options are rejected be
   assert.equal(backend.requests, 0);
 });
 
-test("observe survives an outage, skips repeats, and ends on return and on close", async () => {
+test("observe survives an outage, skips duplicates, and ends when the iterator returns or the client closes", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   const [first, second] = [q.election("e").observe(), q.election("e").observe()];
@@ -38,7 +38,7 @@ test("observe survives an outage, skips repeats, and ends on return and on close
   assert.equal((await world.runUntil(Promise.all([second.next(), q.close()])))[0].done, true);
 });
 
-test("the last proclaimed value wins over a delayed one, and a removed leader learns of its loss", async () => {
+test("a delayed proclaim does not overwrite a later one, and proclaim fails with SESSION_LOST once the leader's entry is gone", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   const leadership = await world.runUntil(q.election("e").campaign());

@@ -59,7 +59,7 @@ export function createClient<B extends Backend>(
   return Object.assign(client, Object.fromEntries(supported)) as ClientOf<B>;
 }
 
-/** Each method may be used only if the backend has the driver of the same name. */
+/** Creates the client's factory methods. Each may be used only if the backend has the driver of the same name. */
 function providers(runtime: Runtime): Providers {
   const backend = runtime.backend as Required<Backend>;
   return {

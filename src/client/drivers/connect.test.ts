@@ -24,7 +24,7 @@ test("a URL is split into decoded parts", () => {
   assert.equal(parseUrl(new URL("redis://h/"), PLAIN).hosts[0]?.address, "h:6379");
 });
 
-test("an unusable URL is rejected by cause, without its secrets", () => {
+test("an invalid URL is rejected with an error that names the problem and omits secrets", () => {
   const cases: [unknown, RegExp][] = [
     [undefined, /url is undefined/],
     ["u:SECRET@h", /use redis:\/\//],

@@ -34,10 +34,11 @@ export const BACKEND: Spec<BackendOptions> = {
 };
 
 /**
- * Opens a connection within the connect timeout. One that opens too late is closed.
- * @param target for messages, without secrets: `Redis at 127.0.0.1:6379`
- * @param open must close its sockets if it fails or `ctx` ends. `note` records a cause to report on timeout
- * @throws QuorateError `UNAVAILABLE`, `ABORTED`, or the one that `open` threw
+ * Opens a connection within the connect timeout. A connection that opens after the timeout is closed.
+ * @param target describes the server in error messages, without secrets: `Redis at 127.0.0.1:6379`
+ * @param open must close its sockets if it fails or `ctx` ends. It may call `note` to record a cause to report on
+ * timeout.
+ * @throws QuorateError `UNAVAILABLE`, `ABORTED`, or the error that `open` threw
  */
 export async function connectWithTimeout<T extends { close(ctx: OperationContext): unknown }>(
   target: string,

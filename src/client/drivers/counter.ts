@@ -7,7 +7,7 @@ import type { CounterDriver } from "./driver.ts";
 import { CALL } from "./option-rules.ts";
 import { bounded, type Runtime } from "./runtime.ts";
 
-/** A counter over a driver. */
+/** A counter built on a backend's driver. */
 export class BackendCounter implements DistributedCounter {
   readonly name: string;
   readonly #runtime: Runtime;

@@ -1,4 +1,7 @@
-/** The `quorate:hold:*` messages carry a store, a key and a lease ID, so other backends have their own channels. */
+/**
+ * Diagnostics channels of the external backends. They cannot use `quorate:hold:*`, whose messages carry a store, a key
+ * and a lease ID.
+ */
 import { channel } from "node:diagnostics_channel";
 import type { QuorateError } from "../../errors.ts";
 import type { DiagnosticChannel } from "../connection/diagnostics.ts";

@@ -23,13 +23,16 @@ export interface ClaimRequest {
   readonly permits: number;
   /** False for `tryAcquire` and `timeoutMs: 0`. */
   readonly blocking: boolean;
-  /** Ends the hold early, for a driver that sees its key deleted or taken over. */
+  /** Ends the hold early. The driver calls it when it sees that its key was deleted or taken over. */
   readonly lost: (reason: QuorateError) => void;
 }
 
 export interface Grant {
   readonly fence: bigint;
-  /** Terms of a lease for this hold alone, which is renewed until release; or a session that the driver owns. */
+  /**
+   * Either the terms of a dedicated lease, which is renewed until the hold is released, or a session that the driver
+   * owns.
+   */
   readonly lease: LeaseTerms | Lease;
 }
 
@@ -91,7 +94,7 @@ export interface RateLimiterDriver {
   take(ctx: OperationContext): Promise<number | null>;
 }
 
-/** A connected backend. The factories get valid names, do no I/O, and may throw `INVALID_ARGUMENT`. */
+/** A connected backend. Its factory methods receive validated names, do no I/O, and may throw `INVALID_ARGUMENT`. */
 export interface Backend {
   readonly capabilities: Capabilities;
   lock(name: string): LockDriver;

@@ -54,7 +54,7 @@ class BackendLeadership extends BackendHold implements HeldLeadership {
   }
 }
 
-/** A leader election over a driver. */
+/** A leader election built on a backend's driver. */
 export class BackendElection implements DistributedElection {
   readonly name: string;
   readonly #runtime: Runtime;

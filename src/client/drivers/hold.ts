@@ -10,7 +10,7 @@ import type { Runtime } from "./runtime.ts";
 export class BackendHold implements HeldLock {
   readonly what: string;
   readonly fence: bigint;
-  /** Lets the CLI stop its child process ahead of the deadline. */
+  /** The hold's lease. The CLI uses it to stop its child process before the deadline. */
   readonly lease: Pick<Lease, "heldUntil" | "ttlMs" | "lastError">;
   readonly #runtime: Runtime;
   readonly #state: HoldState;

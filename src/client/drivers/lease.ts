@@ -7,7 +7,7 @@ import { leaseClosed, leaseLost } from "./errors.ts";
 
 export interface LeaseTerms {
   readonly ttlMs: number;
-  /** The monotonic time before the request that started the TTL was sent. */
+  /** The monotonic time just before sending the request that started the TTL. */
   readonly sentAt: number;
   /** How long before the end of the TTL another client may take over. Added to the usual safety margin. */
   readonly marginMs?: number;

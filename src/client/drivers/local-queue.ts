@@ -10,7 +10,7 @@ export class LocalQueue {
     return true;
   }
 
-  /** The caller must `leave` if and only if this resolves. */
+  /** Waits for the mutex of `key`. The caller must call `leave` if and only if this resolves. */
   async enter(key: string, ctx: OperationContext): Promise<void> {
     if (this.tryEnter(key)) return;
     const waiters = this.#waiters.get(key);

@@ -70,7 +70,7 @@ for (const options of [{}, { marginMs: 1_200 }, { sharedSession: true }, { local
   });
 }
 
-test("a grant that arrives after its own deadline is replaced", async () => {
+test("a lock is acquired again if the grant arrives after its lease has expired", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   backend.delayMs = script([1, TTL_MS], 1);
@@ -94,7 +94,7 @@ test("a lost response does not make a claim wait for itself", async () => {
   assert.notEqual(await world.runUntil(q.lock("a").tryAcquire()), null);
 });
 
-test("a refusal is not retried, and a timeout names the last failure", async () => {
+test("PERMISSION_DENIED is not retried, and a timeout reports the last failure", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   backend.fault = () => permissionDenied("no access");
@@ -139,7 +139,7 @@ test("a reentrant lock is freed by its last release", async () => {
 });
 
 for (const localQueue of ["untilAcquired", "untilReleased"] as const) {
-  test(`the ${localQueue} queue serves in order and skips a waiter that left`, async () => {
+  test(`the ${localQueue} queue serves waiters in order and skips a waiter that has left`, async () => {
     const world = new FakeWorld();
     const { q, backend } = world.connect({ localQueue });
     const order: number[] = [];

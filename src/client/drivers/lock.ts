@@ -21,7 +21,7 @@ export interface LockSettings extends DistributedLockOptions {
   readonly spec: Spec<CallOptions>;
 }
 
-/** A lock, a semaphore or one side of a read-write lock, over a driver. */
+/** A lock, a semaphore or one side of a read-write lock, built on a backend's driver. */
 export class BackendLock {
   readonly name: string;
   readonly #timed: TimedLock;

@@ -1,4 +1,7 @@
-/** Every spec is strict: ignoring an option of the built-in client, such as `prefix`, could break mutual exclusion. */
+/**
+ * Validation rules for the options of external backends. They are all strict, because ignoring an option of the
+ * built-in client, such as `prefix`, could break mutual exclusion.
+ */
 import { MISPLACED, required, rule, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";

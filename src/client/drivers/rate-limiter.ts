@@ -7,7 +7,7 @@ import type { RateLimiterDriver } from "./driver.ts";
 import { CALL } from "./option-rules.ts";
 import { bounded, type Runtime } from "./runtime.ts";
 
-/** A fixed-window rate limiter over a driver. */
+/** A fixed-window rate limiter built on a backend's driver. */
 export class BackendRateLimiter implements DistributedRateLimiter {
   readonly name: string;
   readonly limit: number;

@@ -29,7 +29,7 @@ export class Runtime {
   /** Ends when `close` stops waiting for releases. */
   readonly connected: Lifetime = new Lifetime();
   readonly #releases = new Set<Promise<void>>();
-  /** The error that each call is retrying. */
+  /** The last error of each call that is being retried. */
   readonly #failures = new WeakMap<OperationContext, QuorateError>();
   readonly #idPrefix: string;
   #ids = 0;
@@ -44,7 +44,7 @@ export class Runtime {
     this.#idPrefix = hex(random.uint64(), 16) + hex(random.uint32() >>> 16, 4);
   }
 
-  /** 80 random bits for the client and a 48-bit sequence number. */
+  /** Returns a unique ID, made of 80 random bits that identify the client and a 48-bit sequence number. */
   nextId(): string {
     return this.#idPrefix + hex(++this.#ids, 12);
   }
@@ -96,7 +96,9 @@ export class Runtime {
     }
   }
 
-  /** Repeats `attempt` while its error is `transient`, until `ctx` ends. Does not keep the process alive. */
+  /**
+   * Retries `attempt` while `transient` returns true for its error, until `ctx` ends. Does not keep the process alive.
+   */
   async retry<T>(
     description: string,
     ctx: OperationContext,
@@ -133,7 +135,10 @@ export class Runtime {
     );
   }
 
-  /** Retries a write that had no effect. If `ctx` ends while one is in flight, the outcome is unknown. */
+  /**
+   * Runs a write, and retries it after errors that mean it had no effect. If `ctx` ends while an attempt is in flight,
+   * the outcome is unknown.
+   */
   async write<T>(description: string, ctx: OperationContext, send: () => Promise<T>): Promise<T> {
     let interrupted = false;
     try {

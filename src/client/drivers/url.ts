@@ -1,4 +1,7 @@
-/** Connection URLs. `URL` cannot parse a list of hosts, and its errors carry the input with its password. */
+/**
+ * Parses connection URLs. The built-in `URL` cannot parse a list of hosts, and its errors include the input with its
+ * password.
+ */
 import { isIP } from "node:net";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { describe } from "../../shared/arguments/describe.ts";
@@ -19,14 +22,14 @@ export interface UrlSyntax {
 }
 
 export interface UrlHost {
-  /** An IPv6 address has no brackets here. */
+  /** The host name or IP address. An IPv6 address has no brackets. */
   readonly host: string;
   readonly port: number;
   /** `host:port`, with an IPv6 address in brackets. */
   readonly address: string;
 }
 
-/** All text is percent-decoded, and empty if absent. */
+/** The parts of a URL. Each string is percent-decoded, and is empty if the part is absent. */
 export interface ParsedUrl {
   readonly scheme: string;
   readonly hosts: readonly UrlHost[];

@@ -10,7 +10,7 @@ export function blockCount(size: number): number {
 }
 
 export async function sha256(bytes: Uint8Array): Promise<Uint8Array> {
-  // Web Crypto copies its input, and completes outside a simulated clock.
+  // Prefer Node's crypto module. Web Crypto copies its input, and completes independently of a simulated clock.
   const node = globalThis.process?.getBuiltinModule?.("node:crypto");
   if (node !== undefined) return node.hash("sha256", bytes, "buffer");
   return new Uint8Array(await crypto.subtle.digest("SHA-256", bytes.slice()));
@@ -69,8 +69,8 @@ export class ByteBuffer {
 }
 
 /**
- * Regroups chunks into blocks. They are copies, because a source may reuse its buffer after a block was checksummed.
- * With `reuse`, block n is overwritten once block n + 2 is requested.
+ * Regroups chunks into blocks. The blocks are copies, because a source may reuse its buffer after a block was
+ * checksummed. With `reuse`, block n is overwritten once block n + 2 is requested.
  */
 export async function* inBlocks(
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,

@@ -115,7 +115,7 @@ export class Catalog {
     await this.writeIdempotent([isAbsent(id)], [putOp(id, randomId(this.store.random))], ctx);
   }
 
-  /** Points a path at contents, replacing `previous`. */
+  /** Returns the operations that point `path` at the contents in `record`, replacing `previous`. */
   publish(path: string, record: FileRecord, previous: FileVersion | null | undefined): RequestOp[] {
     const replaced = previous?.object === record.object ? [] : this.unreference(previous);
     return [
@@ -125,7 +125,10 @@ export class Catalog {
     ];
   }
 
-  /** Starts the grace period of a file's contents. Belongs in the transaction that replaces or deletes the file. */
+  /**
+   * Returns the operations that start the grace period of a file's contents. Include them in the transaction that
+   * replaces or deletes the file.
+   */
   unreference(file: FileVersion | null | undefined): RequestOp[] {
     return file ? [putOp(this.layout.state(file.object), unreferencedAt(this.store.clock.wallClock()))] : [];
   }

@@ -72,7 +72,7 @@ export class Files {
   }
 
   /**
-   * Creates or replaces a file. It becomes visible at once and whole, after every storage has stored it. A failed put
+   * Creates or replaces a file. It becomes visible atomically, after every storage has stored it. A failed put
    * closes the stream.
    * @throws QuorateError `FENCED`, `CONFLICT`, `SESSION_LOST`, `OUTCOME_UNKNOWN`, or the error of a storage or the stream
    */
@@ -110,7 +110,7 @@ export class Files {
   }
 
   /**
-   * Yields files in the byte order of their paths, fetched in pages of one revision.
+   * Yields files in the byte order of their paths. They are fetched in pages, all at the same revision.
    * @throws QuorateError `COMPACTED` if that revision is compacted meanwhile: continue with `after`
    */
   async *list(options?: FileListOptions): AsyncGenerator<FileInfo, void, undefined> {
@@ -177,7 +177,7 @@ export class Files {
     }
   }
 
-  /** Reads every copy of every file and reports the bad ones. With `repair`, also rewrites them. */
+  /** Reads every copy of every file and reports the bad copies. With `repair`, also rewrites them. */
   async verify(options?: FileVerifyOptions): Promise<FileVerifyReport> {
     options = checkOptions("files.verify", options, rules.VERIFY);
     using ctx = this.#context(options);

@@ -65,7 +65,10 @@ export class Collector {
     return this.#report;
   }
 
-  /** Merging a backup into a cluster can bring back a file without the live state of its contents. */
+  /**
+   * Marks the contents of every existing file as live. Merging a backup into a cluster can restore a file without that
+   * state.
+   */
   async #reviveReferenced(): Promise<void> {
     const { layout } = this.#catalog;
     for await (const page of this.#catalog.pages(layout.files, this.#ctx)) {
@@ -136,7 +139,7 @@ export class Collector {
   #isDue(state: KeyValue | undefined): boolean {
     const { graceMs = DEFAULT_GRACE_MS } = this.#options;
     if (state === undefined) return graceMs === 0;
-    // After a merged backup, a second path may refer to the contents. Only the next run's scan would find it.
+    // After a backup is merged, a second path may refer to the contents. Only the next run's scan would find that path.
     if (state.modRevision > this.#startRevision) return false;
     const since = unreferencedSince(state.value);
     return since !== null && (graceMs === 0 || since + graceMs <= this.#startedAt);

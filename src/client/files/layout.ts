@@ -17,7 +17,7 @@ export interface FileVersion extends FileRecord, FileInfo {}
 
 export const MAX_INLINE_DIGESTS = 16;
 
-/** Values of a state key. Contents go from uploading to live to unreferenced, and only a restore takes them back. */
+/** The values of a state key. Contents go from uploading to live to unreferenced. Only a restore can reverse this. */
 export const UPLOADING = "uploading";
 export const LIVE = "live";
 
@@ -25,7 +25,7 @@ export function unreferencedAt(wallClock: number): ByteString {
   return String(Math.ceil(wallClock));
 }
 
-/** The time in an unreferenced state, or null for any other state. */
+/** Returns the time at which the contents became unreferenced, or null for any other state. */
 export function unreferencedSince(state: ByteString): number | null {
   return /^\d+$/.test(state) ? Number(state) : null;
 }
@@ -56,7 +56,9 @@ export function sumsOf(object: string): string {
   return `${object}.sums`;
 }
 
-/** The contents that a name in a storage belongs to, or null for a foreign name. */
+/**
+ * Returns the name of the contents that a stored object belongs to, or null if the file set did not generate `name`.
+ */
 export function objectOf(name: string): string | null {
   return OBJECT_NAME.exec(name)?.[1] ?? null;
 }

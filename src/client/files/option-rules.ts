@@ -56,7 +56,7 @@ export const FILES: Spec<types.FilesOptions> = {
   session: is.session,
 };
 
-// Strict, because an ignored condition or grace period would lose data.
+// Unknown options are rejected, because ignoring a misspelled condition or grace period could lose data.
 export const WRITE: Spec<types.FileWriteOptions> = { ...is.CALL, lock, ifRevision: is.revision, [STRICT]: true };
 export const GC: Spec<types.FileGcOptions> = {
   ...is.CALL,

@@ -28,9 +28,9 @@ export interface StorageRead extends StorageCall {
 export interface StoredObject {
   /** The full name, including the folder. */
   readonly name: string;
-  /** In bytes. */
+  /** The size in bytes. */
   readonly size: number;
-  /** Unix time in ms. */
+  /** The modification time, as Unix time in ms. */
   readonly modifiedAt: number;
 }
 

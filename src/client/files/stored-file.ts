@@ -24,7 +24,7 @@ export interface StoredFile extends FileInfo {
 }
 
 const MAX_BUFFER_BYTES = 2 ** 31;
-/** Just below the longest string of V8. */
+/** Just below V8's maximum string length. */
 const MAX_TEXT_BYTES = 500 * 2 ** 20;
 
 export function storedFile(reader: Reader, clock: Clock): StoredFile {

@@ -27,7 +27,7 @@ export type FileContents =
 /** The metadata of one version of a file. */
 export interface FileInfo {
   readonly path: string;
-  /** In bytes. */
+  /** The size in bytes. */
   readonly size: number;
   /** Hex SHA-256 of the contents. Above 1 MiB: SHA-256 of the digests of the 1 MiB blocks, then `-` and their count. */
   readonly checksum: string;
@@ -126,7 +126,7 @@ export interface FileProblem {
 export interface FileVerifyReport {
   /** The number of files checked. */
   readonly files: number;
-  /** Their total size. */
+  /** The total size of the files checked, in bytes. */
   readonly bytes: number;
   readonly problems: readonly FileProblem[];
 }
@@ -148,7 +148,7 @@ export interface FileGcOptions extends CallOptions {
 export interface FileGcReport {
   /** The number of contents deleted. */
   readonly deleted: number;
-  /** The space freed. */
+  /** The number of bytes freed. */
   readonly bytes: number;
   /** The number of unreferenced contents kept: they are in their grace period, still being uploaded, or inherited. */
   readonly kept: number;

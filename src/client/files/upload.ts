@@ -1,8 +1,8 @@
 /**
- * One put: register new contents, write them, then commit.
+ * Uploads a file: registers the new contents, writes them, then commits.
  *
- * The state key exists on the session's lease before the first byte is written, and the commit requires it. So contents
- * that a storage lists and that have no state key can never be committed, however long their writer was paused.
+ * The state key is created on the session's lease before the first byte is written, and the commit requires that key.
+ * Stored contents without a state key can therefore never be committed, however long their writer was paused.
  */
 
 import { invalidArgument } from "../../shared/arguments/check.ts";
@@ -21,7 +21,7 @@ import type { FileStorage } from "./storage.ts";
 import { deleteObject, writeAll } from "./transfer.ts";
 import type { FilePutOptions } from "./types.ts";
 
-/** Bounds the cleanup after a failed put. Garbage collection removes the rest. */
+/** The timeout of the cleanup after a failed put. Garbage collection removes anything that is left. */
 const CLEANUP_MS = 5_000;
 
 export interface Upload {

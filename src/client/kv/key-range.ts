@@ -19,8 +19,8 @@ export type Keys =
   | { readonly from?: Key; readonly to?: Key };
 
 /**
- * Returns the full key within a namespace. @throws QuorateError `INVALID_ARGUMENT` if that is empty, or `key` is
- * neither text nor bytes
+ * Returns the full key within a namespace.
+ * @throws QuorateError `INVALID_ARGUMENT` if the full key is empty, or `key` is neither text nor bytes
  */
 export function keyIn(namespace: ByteString, key: Key): ByteString {
   const relativeKey = byteStringOf(key, "a key");

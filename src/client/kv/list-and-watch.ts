@@ -98,7 +98,10 @@ export function applyEvent(kvs: Map<ByteString, KeyValue>, { type, kv }: WatchEv
   else kvs.delete(kv.key);
 }
 
-/** Compares every field, because a restored cluster may reuse a revision for another write. */
+/**
+ * Returns true if two entries are equal. Compares every field, because a restored cluster may reuse a revision for
+ * another write.
+ */
 function isSame(a: KeyValue, b: KeyValue): boolean {
   return (
     a.modRevision === b.modRevision &&

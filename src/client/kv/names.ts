@@ -16,8 +16,8 @@ export function namePrefix(kind: string, name: string): ByteString {
 }
 
 /**
- * Percent-encodes a user-supplied name or ID as one key segment, which is ASCII and has no slashes. @throws
- * QuorateError `INVALID_ARGUMENT`
+ * Percent-encodes a user-supplied name or ID as one key segment, which is ASCII and has no slashes.
+ * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function keyPart(text: string, description: string): ByteString {
   return encodeURIComponent(identifier(text, "key encoding", description));
@@ -30,7 +30,7 @@ export function textOfPart(part: ByteString): string {
 
 const MAX_PART_LENGTH = 512;
 
-/** An ID, key or name that `keyPart` can encode. */
+/** Validates an ID, key or name that is to be encoded with `keyPart`. */
 export const identifier: Rule = (value, call, name) => {
   if (typeof value !== "string" || value === "" || value.length > MAX_PART_LENGTH) {
     throw badValue(value, call, name, `give a string of 1 to ${MAX_PART_LENGTH} characters`);

@@ -38,8 +38,8 @@ const RANGE: Spec<RangeOptions> = {
 const DEFAULT_PAGE_SIZE = 500;
 
 /**
- * Yields the entries of a range, one page at a time. @throws QuorateError `COMPACTED` if the revision is compacted
- * during the iteration
+ * Yields the entries of a range, one page at a time.
+ * @throws QuorateError `COMPACTED` if the revision is compacted during the iteration
  */
 export async function* entries<Out>(
   store: Store,

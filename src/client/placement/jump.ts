@@ -87,7 +87,7 @@ export function bucketOf(low: number, high: number, buckets: number): number {
   return bucket;
 }
 
-/** The upper 32 of the 64 bits of a product of two unsigned 32-bit numbers. */
+/** Returns the upper 32 bits of the 64-bit product of two unsigned 32-bit numbers. */
 function highOfProduct(a: number, b: number): number {
   const low = (a & 0xffff) * (b & 0xffff);
   const middle = (a >>> 16) * (b & 0xffff) + Math.floor(low / 2 ** 16);

@@ -23,7 +23,7 @@ export function murmur3(key: PlacementKey, seed: number): number {
   return hash(scratch, encoder.encodeInto(key, scratch).written, seed);
 }
 
-/** An unsigned 53-bit number from two independent hashes. */
+/** Returns an unsigned 53-bit hash of the key, combined from two independent 32-bit hashes. */
 export function murmur53(key: PlacementKey, seed: number): number {
   return (murmur3(key, seed) >>> 11) * 2 ** 32 + murmur3(key, ~seed >>> 0);
 }

@@ -42,15 +42,15 @@ export const validPlacement: Rule = is.objectWith(
   "preference",
 );
 
-/** Nodes are the user's own objects, which may have any other members. */
+/** Validates a list of nodes. Additional properties are allowed, because nodes are the application's own objects. */
 const nodeList = is.listOf(is.objectWith("a node { id, weight?, zone? }", "id"));
 
-/** Zones are only compared with each other, so a number works as it is. */
+/** Validates a zone. Numbers are accepted too, because zones are only compared with each other. */
 export const validZone: Rule = (value, call, name) =>
   typeof value === "number" || typeof value === "bigint" ? value : is.string(value, call, name);
 
 export function weightOf({ weight = 1 }: PlacementNode): number {
-  // `checkNodes` also accepts "2".
+  // `checkNodes` also accepts a numeric string, such as "2".
   return Number(weight);
 }
 

@@ -39,7 +39,10 @@ export interface Leaseholder extends EndSignal {
   gone(cause?: unknown): void;
 }
 
-/** A marker that a transaction writes on the session's lease when it succeeds. Others may write the same marker. */
+/**
+ * A marker key that a transaction puts on the session's lease when it succeeds. Other transactions may write the same
+ * marker.
+ */
 export interface Mark {
   readonly key: ByteString;
   readonly value: ByteString;
@@ -288,8 +291,8 @@ export class ExactlyOnceWriter {
   }
 
   /**
-   * Retries an idempotent call until it succeeds. @throws QuorateError if the session ends or the error is not
-   * retryable
+   * Retries an idempotent call until it succeeds.
+   * @throws QuorateError if the session ends or the error is not retryable
    */
   async #retry<T>(run: (ctx: OperationContext) => Promise<T>): Promise<T> {
     const { store } = this.#session;

@@ -161,7 +161,10 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     return this;
   }
 
-  /** Calls `handle` when the session ends, before `signal` aborts, or now if it has. Returns an unsubscribe function. */
+  /**
+   * Calls `handle` when the session ends, before `signal` is aborted, or immediately if it has already ended. Returns
+   * an unsubscribe function.
+   */
   onEnd(handle: (reason: QuorateError) => void): () => void {
     this.check();
     return this.#lifetime.onEnd(handle);

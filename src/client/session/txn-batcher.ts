@@ -133,7 +133,10 @@ export class TxnBatcher {
     return this.#enqueue(write, "afterEvent", endSignal);
   }
 
-  /** Like `add`, but waits for the end of the event-loop iteration, because handlers finish in separate microtasks. */
+  /**
+   * Like `add`, but defers the batch to the end of the event-loop iteration, so that handlers that finish in separate
+   * microtasks share it.
+   */
   addLater(write: BatchedWrite): Promise<WriteResult> {
     return this.#enqueue(write, "soon");
   }

@@ -16,7 +16,10 @@ import { EMPTY_CONTEXT, guarded, registry, runIn, SCOPE, spanOf, withSpan } from
 /** Headers that may hold a trace context. */
 export type Carrier = Readonly<Record<string, string>>;
 
-/** A queue message has a message ID, a topic message an offset, and a task an ID. */
+/**
+ * The fields that identify a message in a span: the message ID for a queue, the offset for a topic, or the ID for a
+ * task.
+ */
 interface Identified {
   readonly messageId?: string;
   readonly offset?: string;
@@ -46,8 +49,8 @@ const CARRIER: TextMapGetter<Carrier> & TextMapSetter<Record<string, string>> = 
 const sending = new Set<Destination>();
 
 /**
- * Returns true if the send must be wrapped in `traceSend`, which calls it again. An untraced send costs only this
- * check, and the sends of a batch share the batch's span. Call it before the first `await`.
+ * Returns true if a send method must call itself again through `traceSend`. An untraced send costs only this check, and
+ * the sends of a batch share the batch's span. Call this before the first `await`.
  */
 export function needsSendSpan(destination: Destination): boolean {
   return registry().trace !== undefined && !sending.has(destination);
@@ -85,7 +88,7 @@ function whileSending<T>(destination: Destination, send: () => T): T {
   }
 }
 
-/** Runs one attempt in a child span of the send. The context in which the worker was started is not inherited. */
+/** Runs one attempt in a child span of the send span. The context in which the worker was started is not inherited. */
 export function traceProcess<T>(destination: Destination, message: Received, run: () => Promise<T>): Promise<T> {
   if (registry().trace === undefined) return run();
   const parent = extract(EMPTY_CONTEXT, message.headers);

@@ -110,7 +110,7 @@ export class RunningTransaction implements GlobalTransaction {
     const changes = [...this.#branches].flatMap(([name, { irreversibleChanges }]) =>
       irreversibleChanges ? [`${name}: ${irreversibleChanges}`] : [],
     );
-    // An SQL barrier, also behind HTTP, reports it as an error.
+    // An SQL barrier reports irreversible changes by throwing this error, including through an HTTP participant.
     if (changes.length === 0 && hasCode(cause, "PARTIALLY_COMMITTED")) return cause as QuorateError;
     return changes.length === 0 ? null : partiallyCommitted(changes.join("; "), cause);
   }

@@ -13,8 +13,8 @@ export class InFlightCalls {
   }
 
   /**
-   * Runs and counts a call. @throws QuorateError `INVALID_ARGUMENT` if the callback has ended; otherwise the call's own
-   * error
+   * Runs and counts a call.
+   * @throws QuorateError `INVALID_ARGUMENT` if the callback has ended; otherwise the call's own error
    */
   async run<T>(call: () => Promise<T>): Promise<T> {
     if (this.#hasEnded) throw transactionEnded();

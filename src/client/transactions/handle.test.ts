@@ -32,7 +32,7 @@ function assertLacksProbes(handle: Handle): void {
   for (const key of PROBES) assert.deepEqual([handle[key], key in handle], [undefined, false], String(key));
 }
 
-// None of these connects before its first call.
+// None of these participants connects before its first call.
 for (const [participant, method] of [
   [postgres("postgres", "postgres://127.0.0.1/unused"), "query"],
   [mariadb("mariadb", "mysql://127.0.0.1/unused"), "query"],

@@ -1,8 +1,9 @@
 /**
  * The handle that `tx.on(participant)` returns before the branch has begun. Its methods wait for the branch.
  *
- * Libraries probe objects for optional methods, so a handle has only the methods of the branch's own handle. Until that
- * exists they are known from `Participant.handleMethods`. Without that list, any name may turn out to be a method.
+ * Libraries probe objects for optional methods, so this handle exposes only the methods of the branch's own handle.
+ * Until the branch has begun, their names come from `Participant.handleMethods`. Without that list, every name is
+ * treated as a possible method.
  */
 
 import { invalidArgument } from "../../shared/arguments/check.ts";
@@ -13,7 +14,10 @@ import type { Branch, Participant } from "./participant.ts";
 type Method = (...args: unknown[]) => Promise<unknown>;
 type Callback = (error: unknown) => unknown;
 
-/** The `handleMethods` of the SQL participants. Their drivers' `query` also takes a callback; a handle's does not. */
+/**
+ * The `handleMethods` of the SQL participants. Unlike a driver's `query`, a handle's `query` does not accept a
+ * callback.
+ */
 export const SQL_METHODS: readonly string[] = Object.freeze(["query"]);
 
 /**
@@ -50,7 +54,7 @@ export function handleOf(
       const method: unknown = Reflect.get(handle, name);
       if (typeof method === "function") return await Reflect.apply(method, handle, args);
       const problem = `${name} is not a method of the handle of ${participant.name}`;
-      // A library that probed for a synchronous method discards this promise, which must not end the process.
+      // A library that expects a synchronous method discards this promise. Its rejection must not crash the process.
       result.catch(() => undefined);
       warnOnce(`${problem}: list the methods in the participant's handleMethods`, "QUORATE_UNKNOWN_METHOD");
       throw invalidArgument(`${problem}: see that participant's documentation`);
@@ -64,7 +68,7 @@ export function handleOf(
     methods.set(name, method);
     return method;
   };
-  /** Returns null if the result is not known until the branch has begun. */
+  /** Returns whether `name` is a method of the handle, or null if that is unknown until the branch has begun. */
   const isMethod = (name: string): boolean | null => {
     // A handle must not be thenable, so that awaiting it yields the handle itself.
     if (name === "then" || name in Object.prototype) return false;
@@ -81,7 +85,7 @@ export function handleOf(
   });
 }
 
-/** `pg` also takes the callback as a field of the first argument. */
+/** Returns the callback among a call's arguments, if any. `pg` also accepts it as a field of the first argument. */
 function callbackOf(args: readonly unknown[]): Callback | undefined {
   const { callback }: { readonly callback?: unknown } = Object(args[0]);
   return [...args, callback].find((argument): argument is Callback => typeof argument === "function");

@@ -14,7 +14,8 @@ export interface DatabaseOptions {
 const SPEC = { isolation: is.oneOf("read uncommitted", "read committed", "repeatable read", "serializable") };
 
 /**
- * Returns the validated isolation level, which is safe to put into SQL text. @throws QuorateError `INVALID_ARGUMENT`
+ * Returns the validated isolation level, which is safe to put into SQL text.
+ * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function isolationOf(call: string, options: DatabaseOptions | undefined): IsolationLevel | undefined {
   return checkOptions(call, options, SPEC).isolation;

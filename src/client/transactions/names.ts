@@ -56,7 +56,10 @@ export function parseTransactionName(name: string): NameParts | null {
   return { realm, slot, epoch: Number.parseInt(epoch, 36) };
 }
 
-/** Never matches `NAME`, so two-phase recovery of any release leaves these branches alone. */
+/**
+ * Matches the name of a three-phase transaction. These names never match `NAME`, so two-phase recovery in every release
+ * ignores their branches.
+ */
 const THREE_PHASE = /^quorate-3pc-([0-9a-f]{16})-[0-9a-z]{1,13}-[0-9a-z]{1,11}$/;
 
 /** @param client a random number that identifies the coordinating client */
@@ -68,7 +71,7 @@ export function isThreePhase(name: string): boolean {
   return THREE_PHASE.test(name);
 }
 
-/** The realm of the coordinator's store, for either protocol; null if the name is invalid. */
+/** Returns the coordinator ID in a two-phase or three-phase transaction name, or null if the name is invalid. */
 export function realmOf(name: string): string | null {
   return THREE_PHASE.exec(name)?.[1] ?? parseTransactionName(name)?.realm ?? null;
 }

@@ -22,7 +22,9 @@ interface Queued extends Replacement {
   leave: () => void;
 }
 
-/** Well below etcd's default limit of 128 operations per transaction. */
+/**
+ * The maximum number of records per request. It is well below etcd's default limit of 128 operations per transaction.
+ */
 const BATCH_SIZE = 48;
 const DEFAULT_TIMEOUT_MS = 10_000;
 
@@ -39,7 +41,7 @@ export class RecordBatches {
     this.#write = write;
   }
 
-  /** A caller that times out or cancels does not affect the rest of its batch. */
+  /** Adds a replacement to the next batch. A caller that times out or cancels does not affect the rest of its batch. */
   async replace(replacement: Replacement, call: CallOptions): Promise<boolean> {
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = call;
     using ctx = new OperationContext(this.#clock, { ...call, timeoutMs });

@@ -161,7 +161,8 @@ export class Transactions implements AsyncDisposable {
       random: store.random,
       participants: this.#participants,
       callTimeoutMs: CALL_TIMEOUT_MS,
-      // Every cluster calls its own store "kv".
+      // Every cluster names its own store "kv", so in another cluster's transaction that name refers to a different
+      // store.
       isForeign: async (participant, name, call) => participant === KV && (await realm.read(call)) !== realmOf(name),
       isInFlight: (name) => this.#inFlight.has(name),
       ended: (name, outcome) => {
@@ -235,7 +236,7 @@ export class Transactions implements AsyncDisposable {
     using ctx = new OperationContext(this.#store.clock, options, this.#lifetime);
     const threePhasePass = this.#sweeper.pass(ctx);
     const twoPhasePass = this.#recovery.pass().catch(async (error: unknown) => {
-      // Three-phase recovery works without the cluster, and its result must not be lost.
+      // Three-phase recovery works without the cluster, so report its result even if two-phase recovery failed.
       const { committed, aborted, errors } = await threePhasePass;
       if (committed + aborted + errors.length === 0) throw error;
       return { slots: 0, committed: 0, aborted: 0, errors: [error] };
@@ -442,7 +443,7 @@ export class Transactions implements AsyncDisposable {
       };
     }
     const call = { timeoutMs: ROLLBACK_TIMEOUT_MS };
-    // `rollback` must not throw, but one that does must not keep the outcome from being reported.
+    // `rollback` must not throw. If an implementation throws anyway, the outcome must still be reported.
     await Promise.allSettled(branches.map(async ({ branch }) => await branch?.rollback(call)));
     return { participants: branches.map(({ participant }) => adaptFailedParticipant(participant)), rejection };
   }

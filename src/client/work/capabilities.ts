@@ -1,4 +1,4 @@
-/** What a queue or topic offers and guarantees. `docs/backends.md` compares the backends. */
+/** The features and guarantees of a queue or topic. `docs/backends.md` compares the backends. */
 export interface MessageCapabilities {
   /** `"quorate"` stands for an embedded member, a Quorate cluster or etcd. */
   readonly backend: "quorate" | "rabbitmq" | "kafka";

@@ -51,7 +51,10 @@ export interface GroupMessage<T = unknown> extends ReceivedMessage<T> {
 
 /** Receives messages singly or in batches. Disposal closes it and releases unsettled messages. */
 export interface MessageConsumer<Message> extends AsyncIterable<Message>, AsyncDisposable {
-  /** Waits for a message, then returns up to `max`. Returns none once closed. @throws QuorateError `TIMEOUT`, `ABORTED` */
+  /**
+   * Waits for a message, then returns up to `max` messages. Returns an empty array once the consumer is closed.
+   * @throws QuorateError `TIMEOUT`, `ABORTED`
+   */
   receive(options?: ReceiveOptions): Promise<readonly Message[]>;
   /** Stops receiving and releases prefetched messages. Messages already received can still be settled. */
   close(): Promise<void>;
@@ -87,9 +90,9 @@ export interface MessageProcessorOptions extends MessageConsumerOptions {
 /** Messages that were rejected, could not be decoded, or used up their attempts. */
 export interface DeadLetterQueue<Letter> {
   list(options?: CallOptions): AsyncGenerator<Letter, void, undefined>;
-  /** Redelivers the letter with this `messageId` or `offset`, with its attempts reset. Returns false if not found. */
+  /** Redelivers the dead letter with this `messageId` or `offset`, with its attempts reset. Returns false if not found. */
   replay(id: string): Promise<boolean>;
-  /** Deletes the letter with this `messageId` or `offset`. Returns false if not found. */
+  /** Deletes the dead letter with this `messageId` or `offset`. Returns false if not found. */
   drop(id: string): Promise<boolean>;
 }
 

@@ -14,7 +14,10 @@ import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { RECEIVE } from "./option-rules.ts";
 
-/** `timeoutMs: 0` takes what is buffered. The first `receive` starts the consumer, so it gets this long for a fetch. */
+/**
+ * The timeout of the first `receive` with `timeoutMs: 0`. That call starts the consumer, so it must wait for a fetch.
+ * Later calls with `timeoutMs: 0` take only buffered messages.
+ */
 const FIRST_FETCH_MS = 1_000;
 
 export interface ReceiveBufferOptions<Message> {
@@ -30,7 +33,7 @@ export interface ReceiveBufferOptions<Message> {
   readonly keepAlive?: boolean;
 }
 
-/** Messages whose `held` becomes false while they are buffered are skipped. */
+/** A FIFO buffer of prefetched messages. Messages whose `held` becomes false while they are buffered are skipped. */
 export class ReceiveBuffer<Message extends { readonly held: boolean }> {
   readonly #clock: Clock;
   readonly #options: ReceiveBufferOptions<Message>;
@@ -102,7 +105,10 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
     }
   }
 
-  /** Returns the oldest message, if any, without waiting. Throws a reported error, but not the failure. */
+  /**
+   * Returns the oldest message, if any, without waiting. Throws an error given to `report`, but not one given to
+   * `fail`.
+   */
   poll(): Message | undefined {
     if (!this.#isStarted) {
       this.#isStarted = true;
@@ -164,7 +170,10 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
     this.#wakeAll();
   }
 
-  /** Closes at once, with `failure` if given, but wakes the receivers that are already waiting only after `cleanUp`. */
+  /**
+   * Closes the buffer immediately, with `failure` if given. Receivers that are already waiting are woken only after
+   * `cleanUp` has finished.
+   */
   async shutDown(failure: { readonly error: unknown } | null, cleanUp: () => Promise<void>): Promise<void> {
     if (failure !== null) this.#failure = failure;
     this.#closed.abort();

@@ -1,8 +1,14 @@
-/** Any bytes as text that survives JSON, URLs and form fields: UTF-8 with the escapes `\\`, `\r` and `\xNN`. */
+/**
+ * Encodes arbitrary bytes as text that is safe in JSON, URLs and form fields: UTF-8 with the escapes `\\`, `\r` and
+ * `\xNN`.
+ */
 import { isUtf8 } from "node:buffer";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 
-/** Browsers rewrite carriage returns in form fields, and do not display other control characters. */
+/**
+ * Whether the bytes can be edited as text without escaping. Browsers rewrite carriage returns in form fields, and do
+ * not display other control characters.
+ */
 export function isPlainText(bytes: Uint8Array): boolean {
   return isUtf8(bytes) && !/(?![\n\t])\p{Cc}/u.test(Buffer.from(bytes).toString());
 }

@@ -1,4 +1,4 @@
-/** Browsing and editing keys. Keys travel in the form of `escaped-bytes.ts`. */
+/** Routes for browsing and editing keys. Keys are sent in the encoding of `escaped-bytes.ts`. */
 import { type Entry, GrpcStatus, put, QuorateError, remove } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
@@ -16,7 +16,7 @@ interface KeyMetadata {
 export interface KeyVersion extends KeyMetadata {
   readonly value: string;
   readonly escaped: boolean;
-  /** `value` is only the start of the stored value, and must not be written back. */
+  /** True if `value` is only the start of the stored value, in which case it must not be written back. */
   readonly truncated: boolean;
   readonly sizeBytes: number;
 }

@@ -67,7 +67,7 @@ function nameIfStuck(kind: SagaName["kind"], entry: Entry): SagaName | null {
   try {
     return entry.json<{ state: unknown }>().state === "stuck" ? { kind, type, id: decodeURIComponent(id) } : null;
   } catch {
-    // An application's own key that only resembles a saga record.
+    // The value is not a saga record, but application data under a similar key.
     return null;
   }
 }

@@ -5,7 +5,7 @@ import * as is from "../../shared/arguments/rules.ts";
 export const PAGE_SIZE = 25;
 
 export interface NameFilter {
-  /** A case-insensitive part of the name. */
+  /** A substring of the name to search for, ignoring case. */
   readonly search?: string;
   /** The `next` of the previous page. */
   readonly after?: string;

@@ -136,7 +136,7 @@ export type Input =
    * Requests a read index. The result appears in `reads` or `refused`. A follower forwards the request to its leader.
    */
   | { readonly type: "read"; readonly id: number }
-  /** A peer forwarded the entry that was just proposed, and waits for its commit. */
+  /** Reports that a peer forwarded the entry that was just proposed, and is waiting for it to be committed. */
   | { readonly type: "awaited"; readonly peer: MemberId }
   /**
    * Reports whether a peer has watchers, which wait for every commit. Until the first report, it is assumed to have
@@ -156,7 +156,7 @@ export type Input =
       /** Last index to discard, at most the snapshot's. Later entries are retained for slightly lagging peers. */
       readonly upTo: number;
     }
-  /** Drop entries up to this index from memory, as far as they are applied and durable. The disk keeps them. */
+  /** Drops entries up to this index from memory, provided that they are applied and durable. The disk keeps them. */
   | { readonly type: "trim"; readonly upTo: number }
   /** A complete, verified snapshot from a leader is on disk and may be installed. */
   | { readonly type: "snapshotReceived"; readonly from: MemberId; readonly snapshot: SnapshotMeta }

@@ -50,7 +50,7 @@ describe("a read request", () => {
   });
 });
 
-it("frequent heartbeat responses cause one check for lost entries per interval", () => {
+it("a leader checks for lost entries at most once per interval, regardless of the number of heartbeat responses", () => {
   const harness = new RaftHarness();
   harness.settle();
   harness.propose();

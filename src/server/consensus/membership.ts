@@ -15,7 +15,7 @@ export interface Membership {
   readonly outgoing: readonly MemberId[];
   /** Members that receive the log but do not vote. */
   readonly learners: readonly MemberId[];
-  /** Voters of `outgoing` only that become learners when the joint membership is left. */
+  /** Members that vote only in `outgoing`, and become learners when the joint membership is left. */
   readonly learnersNext: readonly MemberId[];
 }
 
@@ -168,7 +168,7 @@ export function validateMembership(membership: Membership): string | null {
   return null;
 }
 
-/** For log lines: `voters 1,2,3 outgoing 4 learners 5`, ids in hexadecimal. */
+/** Formats a membership for logging, with IDs in hexadecimal: `voters 1,2,3 outgoing 4 learners 5`. */
 export function describeMembership(membership: Membership): string {
   const list = (name: string, ids: readonly MemberId[]): string =>
     ids.length === 0 ? "" : ` ${name} ${ids.map((id) => id.toString(16)).join(",")}`;

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { engines } from "./engines.ts";
 import { Cluster } from "./testing/cluster.ts";
 
-/** Long compared with the simulated disks and the tick. */
+/** The deferral delay, which is much longer than the simulated disk latency and the tick interval. */
 const DELAY_MS = 200;
 
 for (const [name, kind] of engines) {

@@ -68,7 +68,10 @@ export interface RunningMember {
   stop(options?: StopOptions): Promise<void>;
 }
 
-/** The maximum difference between members' clock rates, as a fraction of the leader lease's duration. */
+/**
+ * The maximum difference between members' clock rates. The leader lease allows for this fraction of the election
+ * timeout as clock drift.
+ */
 const CLOCK_DRIFT = 0.1;
 /**
  * Lower bound of the frame size limit. Frames carry snapshot chunks and batches, and a single request may fill a batch.

@@ -30,7 +30,7 @@ export class BootstrapId {
   #id: bigint;
   #isSaved: boolean;
   #saving: Promise<void> | null = null;
-  /** Null before `start` and after `stop`. */
+  /** The local member. Null before `start` and after `stop`. */
   #member: LocalMember | null = null;
   #retry: Scheduled | null = null;
   #unsubscribe: (() => void) | null = null;

@@ -30,7 +30,7 @@ export interface ClusterDescription {
   readonly members: readonly Member[];
   /** The IDs of removed members. They are never reused. */
   readonly removed: readonly MemberId[];
-  /** Missing in the responses of members of command format 1. */
+  /** The state of the member that sent this description. Missing if that member supports only command format 1. */
   readonly responder?: Responder;
 }
 

@@ -25,7 +25,7 @@ function decodeResponder(value: unknown): Responder {
   };
 }
 
-/** Returns null if the bytes are not a valid description. */
+/** Decodes a cluster description. Returns null if the bytes are not a valid description. */
 export function decodeDescription(bytes: Uint8Array): ClusterDescription | null {
   try {
     const value = JSON.parse(new TextDecoder().decode(bytes)) as Record<string, unknown>;

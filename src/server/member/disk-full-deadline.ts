@@ -1,8 +1,13 @@
-/** Limits how long a member that is starting waits for disk space. It cannot lead or read before its first write. */
+/**
+ * Limits how long a starting member waits for disk space. A member cannot lead or serve reads before its first write.
+ */
 import type { Clock, Scheduled } from "../../environment.ts";
 import { diskFull } from "../persistence/errors.ts";
 
-/** Long enough for the member to free space by deleting the files that it keeps only as an optimization. */
+/**
+ * How long the disk may stay full. This gives the member time to delete the files that it keeps only as an
+ * optimization.
+ */
 const GRACE_MS = 5_000;
 const POLL_MS = 250;
 

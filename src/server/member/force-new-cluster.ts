@@ -23,7 +23,8 @@ export async function forceNewCluster(
   if ((await readIdentityFile(disk, dataDir)) !== "missing") {
     await seedStorage(environment, dataDir, { identity: null, segmentBytes }, async (storage) => {
       const seed = await plan(storage, options, engines, environment);
-      // The file takes precedence over the snapshot, so it is cleared first. The member rewrites it when it starts.
+      // The bootstrap ID file takes precedence over the snapshot, so clear it first. The member rewrites it when it
+      // starts.
       if (seed !== null) await writeBootstrapId(disk, dataDir, 0n);
       return seed;
     });
@@ -58,7 +59,7 @@ async function plan(
     .map(({ id }) => id)
     .filter((id) => id !== memberId);
   const savedEpoch = state === null ? 0 : (choice.kind.inspector.state(state)?.epoch ?? 0);
-  // A lower saved epoch means that an earlier attempt crashed after its snapshot.
+  // A lower saved epoch means that an earlier attempt crashed after it wrote its snapshot.
   if (others.length === 0 && skipped === 0 && savedEpoch >= last.epoch) return null;
 
   if (skipped > 0) logger.warn({ skipped }, "--force-new-cluster discards the entries after a gap in the log");

@@ -14,7 +14,7 @@ export interface GatewayRequestOptions {
   /** The size limit of one JSON message. */
   readonly maxBytes: number;
   readonly isSequence: boolean;
-  /** An empty body counts as one empty message. */
+  /** Called with each JSON message. An empty body counts as one empty message. */
   readonly onMessage: (json: string) => void;
   readonly onEnd: () => void;
   /** Called on failure, including when another handler throws. No handler is called afterwards. */
@@ -62,7 +62,8 @@ export class GatewayRequest {
   }
 
   #receive(chunk: Uint8Array): void {
-    // An oversized body is read to its end and discarded: many clients read no response while they send.
+    // Read an oversized body to its end and discard it, because many clients do not read the response until they have
+    // finished sending.
     if (this.#isDone || this.#isTooLarge) return;
     if (!this.#exchange.retain(chunk.length)) return this.#exchange.abort();
     this.#body.append(chunk);

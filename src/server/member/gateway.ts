@@ -20,7 +20,7 @@ import { Lock } from "../../shared/wire/gen/v3lockpb/lock_pb.ts";
 import type { Method } from "./grpc-listener.ts";
 import { HttpCall, type HttpCallContext } from "./http-call.ts";
 
-// Built on first use: the package decodes protobuf descriptors only when they are read.
+// The routes are built on first use, because the package decodes protobuf descriptors lazily.
 let routes: ReadonlyMap<string, DescMethod> | undefined;
 const listRoutes = (): [string, DescMethod][] => [
   ["/v3/kv/range", KV.method.range],

@@ -46,7 +46,8 @@ class Fixture {
   call(path: string, request: Uint8Array, options: { deadlineMs?: number } = {}): Promise<Uint8Array | CallFailure> {
     const { deadlineMs } = options;
     return new Promise((resolve) => {
-      // Only the server enforces it: a client-side deadline could expire before the request is sent.
+      // Set the deadline as a header, so that only the server enforces it. A client-side deadline could expire before
+      // the request is sent.
       const metadata = new Metadata();
       if (deadlineMs !== undefined) metadata.set("grpc-timeout", `${deadlineMs}m`);
       this.client.makeUnaryRequest(path, asBuffer, asIs, request, metadata, (error, response) => {

@@ -113,7 +113,10 @@ function serializableRead({ replica }: HealthContext): FailureReason {
   }
 }
 
-/** Unlike a client's read, which waits for the next leader, this probe fails as soon as there is no leader. */
+/**
+ * Probes the member with a linearizable read. Unlike a client's read, which waits for the next leader, it fails as soon
+ * as there is no leader.
+ */
 function linearizableRead({ replica, view }: HealthContext): Promise<FailureReason> {
   if (!view.hasLeader) return Promise.resolve(etcdErrors.noLeader().message);
   const { promise, resolve } = Promise.withResolvers<FailureReason>();

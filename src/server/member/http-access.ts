@@ -23,7 +23,10 @@ export class HttpAccess {
     return this.#hosts.has(host.toLowerCase()) ? null : host;
   }
 
-  /** Unlike in etcd, an empty list allows no origin: otherwise any web page could write to a member on localhost. */
+  /**
+   * Returns true if the origin is allowed. Unlike in etcd, an empty list allows no origin, because any web page could
+   * otherwise write to a member on localhost.
+   */
   allowsOrigin(origin: string): boolean {
     return this.#origins.has("*") || this.#origins.has(origin.toLowerCase());
   }

@@ -26,7 +26,9 @@ export interface HttpCallContext {
 
 /** JSON bytes allowed per protobuf byte. Base64 expands data by a factor of 1.33, and field names add more. */
 const JSON_EXPANSION = 1.5;
-/** A stream's messages up to this size are one HTTP/1 chunk each, for clients that parse chunks instead of lines. */
+/**
+ * Stream messages up to this size are each written as one HTTP/1 chunk, for clients that parse chunks instead of lines.
+ */
 const ONE_CHUNK_BYTES = 4 * 1024 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
@@ -39,7 +41,9 @@ export class HttpCall implements BidiCall {
   readonly #flow: Flow;
   readonly #request: GatewayRequest;
   readonly #response: GatewayResponse;
-  /** Set by `kvEncoder`. It replaces the bytes of the unary response. */
+  /**
+   * The JSON document of a KV response, set by `kvEncoder`. If set, it is sent instead of the unary response's bytes.
+   */
   #kvDocument: JsonDocument | null = null;
   #scheduled: WorkItem | null = null;
   #isStreaming = false;

@@ -18,13 +18,13 @@ export interface HttpOptions extends HealthContext {
   readonly metricsText: () => string;
   readonly healthSucceeded: Counter;
   readonly healthFailed: Counter;
-  /** Null on a metrics port. */
+  /** The routes that only a client port serves. Null on a metrics port. */
   readonly client: ClientRoutes | null;
 }
 
 export interface ClientRoutes {
   readonly access: HttpAccess;
-  /** Null if it is disabled. */
+  /** The JSON gateway, or null if it is disabled. */
   readonly gateway: Gateway | null;
 }
 
@@ -62,7 +62,8 @@ export function createHttpListener(options: HttpOptions): HttpListener {
 }
 
 function createHttp1Server(connections: HttpConnections, serve: HttpHandler): Server {
-  // Idle connections are closed by `connections`: Node would do it after 5 s, while proxies still use them.
+  // Disable Node's keep-alive timeout, which closes idle connections after 5 s while proxies still use them.
+  // `connections` closes them instead.
   const server = createServer({ maxHeaderSize: 16_384, keepAliveTimeout: 0 }, (request, response) => {
     connections.begin(request, response);
     serve(new Http1Exchange(request, response));

@@ -1,4 +1,4 @@
-/** A request to Node's HTTP/1 server. */
+/** Adapts a request to Node's HTTP/1 server to the `HttpExchange` interface. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { CallPeer } from "../../shared/grpc/call.ts";

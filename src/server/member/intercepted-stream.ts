@@ -56,8 +56,8 @@ export class InterceptedStream implements BidiCall, Linked<InterceptedStream> {
   }
 
   /**
-   * The handler also runs when the server ends the stream. The gRPC server cannot be relied on for that, because it
-   * does not finish a stream whose client has stopped reading.
+   * Registers a cancellation handler, which also runs when the server ends the stream. The gRPC server does not
+   * reliably report that, because it does not finish a stream whose client has stopped reading.
    */
   onCancel(handle: () => void): void {
     if (this.#ended === null) handle();
@@ -122,7 +122,7 @@ export class InterceptedStream implements BidiCall, Linked<InterceptedStream> {
   release(): void {
     if (this.#held === null) return;
     try {
-      // Resuming first lets the service pause again.
+      // Resume before delivering the buffered input, so that the service can pause the stream again.
       if (!this.cancelled) this.resume();
       for (const deliver of this.#held) if (!this.cancelled) deliver();
     } catch (error) {

@@ -7,7 +7,7 @@
  *   three election timeouts without a leader, so that the client can switch to a member that is not partitioned.
  * - With authentication enabled, most calls require a login or the root role.
  * - A call with a new JWT waits until it is verified.
- * - A call that an outdated user or role could let through waits until this member has caught up.
+ * - A call that stale users or roles could wrongly authorize waits until this member has caught up.
  * - With an audit log, each outcome is recorded. Services record the requests on bidirectional streams themselves.
  * - When the member stops, open streams end with `server stopped`, so that clients fail over immediately.
  */
@@ -46,7 +46,10 @@ const LEARNER_METHODS: ReadonlySet<string> = new Set([
 
 export class Interceptor {
   readonly #options: InterceptorOptions;
-  /** A list, because a Set is rehashed constantly when streams are as short as a single lease renewal. */
+  /**
+   * The open streams. A linked list is used because many short streams, such as single lease renewals, would constantly
+   * rehash a Set.
+   */
   readonly #streams = new LinkedQueue<InterceptedStream>();
   #openStreams = 0;
   readonly #unsubscribe: () => void;
@@ -56,7 +59,8 @@ export class Interceptor {
     this.#options = options;
     this.#unsubscribe = options.view.onChange(() => {
       this.#updateNoLeaderTimer();
-      // A joining member accepts streams before its log shows that it is a learner, and may then lag without bound.
+      // A joining member accepts streams before its log shows that it is a learner. End them, because a learner can lag
+      // arbitrarily far behind.
       if (options.view.isLearner)
         this.#endStreams(etcdErrors.notSupportedForLearner, ({ path }) => !LEARNER_METHODS.has(path));
     });

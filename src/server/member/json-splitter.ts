@@ -17,7 +17,10 @@ export class JsonSplitter {
     return this.#end - this.#start;
   }
 
-  /** Copies the chunk, so that a body in tiny chunks does not retain the buffer of each. */
+  /**
+   * Appends a copy of the chunk, so that a body that arrives in tiny chunks does not retain each chunk's underlying
+   * buffer.
+   */
   append(chunk: Uint8Array): void {
     if (this.#end + chunk.length > this.#buffer.length) {
       const larger = Buffer.allocUnsafe(2 * this.length + chunk.length);

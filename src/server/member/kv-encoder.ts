@@ -4,7 +4,7 @@ import type { Call } from "../../shared/grpc/call.ts";
 import type { DeleteRangeResult, RangeResult, ResponseHeader, TxnResult } from "../../shared/wire/kv.ts";
 import { encodeDeleteRangeResponse, encodeRangeResponse, encodeTxnResponse } from "../../shared/wire/kv-codec.ts";
 
-/** Each method returns the bytes to pass to the call's response callback. */
+/** Encodes KV responses. Each method returns the bytes to pass to the call's response callback. */
 export interface KvEncoder {
   range(header: ResponseHeader, result: RangeResult): Uint8Array;
   deleteRange(header: ResponseHeader, result: DeleteRangeResult): Uint8Array;

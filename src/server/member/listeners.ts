@@ -11,7 +11,7 @@ export interface ListenerPlan {
 }
 
 /**
- * URLs that differ only in their use of TLS share a listener.
+ * Returns the listeners for the URLs. URLs that differ only in their use of TLS share a listener.
  * @throws QuorateError `CONFIG` naming an invalid URL
  */
 export function planListeners(urls: readonly string[], encryption: Encryption | null): ListenerPlan[] {

@@ -68,9 +68,14 @@ export interface MemberOptions {
   readonly snapshotCount?: number;
   /** Number of entries kept in memory after a snapshot so that slow followers can catch up. Default: 5,000. */
   readonly snapshotCatchupEntries?: number;
-  /** Quota for live data in bytes. 0 selects the default: 2 GiB, or with `start` as much as fits into memory. */
+  /**
+   * Quota for live data in bytes. 0 selects the default of 2 GiB, which `start()` reduces to fit the available memory.
+   */
   readonly quotaBackendBytes?: number;
-  /** Bytes of history kept for reads and watches at old revisions. 0 means unlimited. Default: 256 MiB, or with `start` less if memory is short. */
+  /**
+   * Bytes of history kept for reads and watches at old revisions. 0 means unlimited. Default: 256 MiB, which `start()`
+   * reduces to fit the available memory.
+   */
   readonly historyBudgetBytes?: number;
   /** Compaction by age or revision count, in addition to the history budget. Default: off. */
   readonly autoCompaction?: AutoCompaction;
@@ -145,7 +150,7 @@ export interface MemberOptions {
   readonly authToken?: string;
   /** Seconds after which an unused `simple` token expires. By default tokens last 24 hours. */
   readonly authTokenTtl?: number;
-  /** Path of a file that records the user, operation, key and verdict of requests. */
+  /** Path of the audit log, which records the user, operation, key and authorization result of each request. */
   readonly auditLog?: string;
   /** Keeps the data and removes all other members, to recover from a permanent loss of quorum. Default: false. */
   readonly forceNewCluster?: boolean;

@@ -41,7 +41,7 @@ export interface MemberTuning {
   readonly maxPendingCommands: number;
   readonly maxPendingBytes: number;
   readonly maxStateBytes: number;
-  /** Counted against the quota for each key, in addition to its size. */
+  /** Bytes charged against the quota for each key, in addition to the key's size. */
   readonly keyReserveBytes: number;
   /** A call times out after this duration plus two election timeouts. */
   readonly callTimeoutMs: number;

@@ -20,7 +20,10 @@ import { startServer } from "./server.ts";
 import { MEMBER } from "./thread/option-checks.ts";
 import { openTlsContexts } from "./tls/contexts.ts";
 
-/** Below this many bytes, a call into zlib costs more than it saves (measured: 50 against 17 ns at 20 bytes). */
+/**
+ * The minimum input size for zlib's CRC-32. For smaller inputs the call overhead outweighs the gain (measured at 20
+ * bytes: 50 ns with zlib, 17 ns without).
+ */
 const ZLIB_MIN_BYTES = 200;
 
 /**
@@ -34,9 +37,10 @@ export async function startMember(options: MemberOptions): Promise<RunningMember
 }
 
 /**
- * Starts a member with the caller's own server.
+ * Starts a member whose client server is created by `openServer`.
  *
- * @param ownsThread whether no application code runs in this thread; if so, a member without peers may block on its disk
+ * @param ownsThread true if no application code runs in this thread, which allows a member without peers to block on
+ * disk IO
  */
 export async function startMemberWithServer(
   options: MemberOptions,

@@ -1,7 +1,7 @@
 /**
  * Fits a member into its memory limits. Local buffers are always scaled down to fit. A configured quota or history
  * budget is left unchanged, because clients must see the same results whichever member leads. `start()` and `quorate
- * dev` scale down the defaults of those two.
+ * dev` scale down the default quota and history budget.
  */
 import { RECORD_OVERHEAD_BYTES } from "../state-machine/record.ts";
 import type { MemberOptions } from "./member-options.ts";
@@ -44,7 +44,7 @@ export function capacityOf({ total, heap }: MemoryLimits): number {
   return Math.max(MIN_CAPACITY_BYTES, Math.min(inTotal, (heap - BASE_HEAP_BYTES) * HEAP_SHARE));
 }
 
-/** Replaces a missing quota or history budget by its default, or by less if that does not fit. */
+/** Fills in the default for a missing quota or history budget, reduced if necessary to fit the memory limits. */
 export function fitDataLimits(given: DataLimits, memory: MemoryLimits): Required<DataLimits> {
   const capacity = capacityOf(memory);
   const history = Math.min(DEFAULT_HISTORY_BUDGET_BYTES, Math.floor(capacity * HISTORY_SHARE));

@@ -27,9 +27,12 @@ export function nodeFlags(): string[] {
   return [process.env["NODE_OPTIONS"] ?? "", ...process.execArgv];
 }
 
-/** V8 reports only the sum of both generations, and a worker's `resourceLimits` ignore the flags. */
+/**
+ * Returns the size limit of V8's old generation. It has to be derived, because V8 reports only the sum of both
+ * generations, and a worker's `resourceLimits` do not reflect the flags.
+ */
 function oldSpaceBytes(flags: readonly string[]): number {
-  // Not imported, because every program that imports the library loads this file.
+  // Load these modules lazily, because every application that imports the library loads this file.
   const { getHeapStatistics } = process.getBuiltinModule("node:v8");
   const { resourceLimits } = process.getBuiltinModule("node:worker_threads");
   const both = getHeapStatistics().heap_size_limit;

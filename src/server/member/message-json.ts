@@ -97,7 +97,7 @@ function validateField(field: DescField, value: unknown): unknown {
   return value;
 }
 
-/** Line breaks are allowed, because many encoders insert them. */
+/** Returns true if the text is valid base64. Line breaks are allowed, because many encoders insert them. */
 function isBase64(text: string): boolean {
   const digits = text.replace(/[\r\n]/g, "");
   return digits.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(digits);

@@ -165,7 +165,10 @@ export class Metrics {
   }
 }
 
-/** Caches the two series that differ in the `success` label. Each appears on first use. */
+/**
+ * Returns a function that selects the series for a value of the `success` label. Each series is created on first use
+ * and cached.
+ */
 export function bySuccess(family: (labels: Labels) => Histogram, labels: Labels = {}): (success: boolean) => Histogram {
   const series: Histogram[] = [];
   // Labels are sorted as in etcd's output, for scripts that search the text.
@@ -178,7 +181,7 @@ export function bySuccess(family: (labels: Labels) => Histogram, labels: Labels 
   return (success) => series[Number(success)] ?? create(success);
 }
 
-/** Formatted as in Go, because Prometheus 2 compares `le` labels as text. */
+/** Formats a bucket bound as Go does, because Prometheus 2 compares `le` labels as text. */
 function formatBound(bound: number): string {
   return bound < 1e6 ? String(bound) : bound.toExponential().replace(/\+(\d)$/, "+0$1");
 }

@@ -42,7 +42,10 @@ export async function readDataDirectory(environment: Environment, path: string):
   }
 }
 
-/** Applies a stored log, committed or not, to its snapshot. `skipped` counts the last entries that cannot be applied. */
+/**
+ * Applies a stored log, committed or not, on top of its snapshot. `skipped` counts the trailing entries that cannot be
+ * applied.
+ */
 export async function replayLog(
   clock: Clock,
   storage: SnapshotSource,

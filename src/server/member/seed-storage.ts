@@ -1,4 +1,7 @@
-/** Starts a member's log from given data with a new membership: for `snapshot restore`, `repair` and --force-new-cluster. */
+/**
+ * Initializes a member's storage from a given state with a new membership. Used by `snapshot restore`, `repair` and
+ * --force-new-cluster.
+ */
 import type { Environment, Random } from "../../environment.ts";
 import type { Position } from "../consensus/engine.ts";
 import type { EngineKind } from "../consensus/engines.ts";
@@ -17,7 +20,7 @@ const CHUNK_BYTES = 1 << 20;
 export interface Seed {
   readonly engine: EngineKind;
   readonly keyspace: Keyspace;
-  /** Must be later than every position in the storage. */
+  /** The log position of the seed. Must be later than every position in the storage. */
   readonly position: Position;
   /**
    * Replaces the secret that signs login tokens. A new cluster needs a new secret, because its data may lack the
@@ -34,7 +37,8 @@ export function soleMemberState(members: MemberRegistry, self: Member, random: R
   return {
     members: [self],
     removedMembers: known.filter((id) => id !== self.id),
-    // These fields also exclude old members that are unknown to this member. Format 1 members have no bootstrap ID.
+    // A new bootstrap ID also excludes old members that this member does not know of. Members that support only command
+    // format 1 have no bootstrap ID, so `requiredFormat` excludes them.
     bootstrapId: random.uint64() || 1n,
     requiredFormat: Math.max(2, members.requiredFormat),
   };

@@ -28,7 +28,7 @@ test("docs/metrics.md lists exactly the exported families", () =>
     );
   }));
 
-test("call latency is in seconds, and kept per method only if extensive", () =>
+test("call latency is reported in seconds, and per-method histograms exist only with extensive metrics", () =>
   withServer(async (harness) => {
     const metrics = metricsOf(harness, "extensive");
     const meter = metrics.meter("/etcdserverpb.KV/Put", "unary");
@@ -38,7 +38,7 @@ test("call latency is in seconds, and kept per method only if extensive", () =>
     assert.doesNotMatch(metricsOf(harness).text(), /grpc_server_handling_seconds/);
   }));
 
-test("clients cannot create series without bound", () =>
+test("clients cannot create an unbounded number of series", () =>
   withServer(async (harness) => {
     const metrics = metricsOf(harness);
     const meter = metrics.meter("/etcdserverpb.KV/Put", "unary");

@@ -29,7 +29,7 @@ export interface ServiceContext {
   readonly limits: ServiceLimits;
   /** Identifies callers and checks their permissions. */
   readonly access: Access;
-  /** Absent without `--audit-log`. */
+  /** The audit log. Absent without `--audit-log`. */
   readonly audit?: Audit | undefined;
   /**
    * Aborted when the member stops accepting calls. This ends the calls that wait for other clients, such as lock

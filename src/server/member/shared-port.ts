@@ -23,7 +23,7 @@ const DETECTION_TIMEOUT_MS = 10_000;
 export interface SharedPortOptions {
   readonly http2: (socket: Socket) => void;
   readonly http1: (socket: Socket) => void;
-  /** Null for plaintext only. */
+  /** The TLS configuration, or null if the port accepts only plaintext. */
   readonly encryption?: Encryption | null;
   /** Accepts plaintext connections in addition to TLS. */
   readonly allowsPlaintext?: boolean;
@@ -63,7 +63,7 @@ export async function listen(address: Address, options: SharedPortOptions): Prom
   server.on("drop", () => options.onConnectionRejected?.());
   const close = async (): Promise<void> => {
     for (const socket of undecided) socket.destroy();
-    // Does not wait for open connections: their owners end them.
+    // Do not wait for open connections, because the servers that took them over close them.
     server.close();
     if (secure !== server) secure?.close();
   };

@@ -5,7 +5,7 @@ import type { Method } from "./grpc-listener.ts";
 /** These methods wait for other clients, so a long duration does not indicate a slow member. */
 const BLOCKING: ReadonlySet<string> = new Set(["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"]);
 
-/** Returns the method itself if the threshold is 0. */
+/** Wraps a method so that its slow requests are logged. Returns the method unchanged if the threshold is 0. */
 export function logSlowRequests(
   method: Method,
   thresholdMs: number,
@@ -21,7 +21,7 @@ export function logSlowRequests(
       const startedAt = clock.now();
       const requestBytes = request.length;
       method.handle(request, call, (error, response) => {
-        // Rounded up like the flag, so that a threshold below 1 ms works.
+        // Round up, as is done for the flag's value, so that a threshold below 1 ms works.
         const durationMs = Math.ceil(clock.now() - startedAt);
         if (durationMs >= thresholdMs) {
           const outcome = error === null ? { responseBytes: response.length } : { error: error.code };

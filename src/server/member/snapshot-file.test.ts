@@ -12,7 +12,9 @@ function put(keyspace: Keyspace, key: string, value: string): void {
   keyspace.apply(clusterCommand({ type: "put", request }));
 }
 
-/** Checks the framing, and loads the result. */
+/**
+ * Encodes a snapshot, checks its sizes and digest, and loads it into a new keyspace. Calls `between` after each piece.
+ */
 function roundTrip(keyspace: Keyspace, between: () => void = () => undefined): Keyspace {
   const blobs: Buffer[] = [];
   const totals: number[] = [];
@@ -60,7 +62,7 @@ test("writes and compactions during the download do not change the snapshot", ()
   assert.deepEqual(history(saved), before);
 });
 
-test("the file has the users, but neither alarms nor the cluster's token secret", () => {
+test("the file contains the users, but neither the alarms nor the cluster's token secret", () => {
   const keyspace = new Keyspace();
   for (const operation of [AuthOperation.userAdd, AuthOperation.userGrantRole, AuthOperation.enable])
     keyspace.apply(

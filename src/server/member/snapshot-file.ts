@@ -28,9 +28,9 @@ export interface SnapshotHeader {
 }
 
 export interface SnapshotPiece {
-  /** Valid until the next piece is requested. */
+  /** The piece's bytes, which are valid only until the next piece is requested. */
   readonly blob: Uint8Array;
-  /** Bytes after this piece, without the digest. */
+  /** The number of bytes that follow this piece, excluding the digest. */
   readonly remaining: number;
 }
 
@@ -40,7 +40,8 @@ export function bodyBytes(imageBytes: number): number {
 }
 
 /**
- * Encodes the keyspace as it is at the first `next`. A first pass measures the size, and yields null after each slice.
+ * Encodes the keyspace as of the first call to `next`. A first pass measures the size, and yields null after each
+ * slice.
  * @throws QuorateError IMAGE_OVERTAKEN, from `next`
  */
 export function* snapshotPieces(
@@ -77,7 +78,7 @@ export function* snapshotPieces(
     filled = 0;
     return { blob, remaining };
   };
-  // No yield between the passes: the image pins its history only while it is being read.
+  // Do not yield between the two passes, because the image pins its history only while it is being read.
   for (let chunk of image.chunks(PIECE_BYTES, toPortableState)) {
     while (chunk.length > 0) {
       const part = chunk.subarray(0, PIECE_BYTES - filled);

@@ -3,7 +3,7 @@ import type { TLSSocket } from "node:tls";
 import type { CallPeer } from "../../shared/grpc/call.ts";
 import { remoteIpOf } from "../../shared/node/bind.ts";
 
-/** Identifies the client of an accepted socket. Call it once per connection: it parses the certificate. */
+/** Identifies the client of an accepted socket. Call it only once per connection, because it parses the certificate. */
 export function peerOf(socket: Socket | TLSSocket): CallPeer {
   const address = `${remoteIpOf(socket) ?? "unknown"}:${socket.remotePort ?? 0}`;
   const isEncrypted = "encrypted" in socket;

@@ -1,6 +1,7 @@
 /**
- * A restarted member applies most of its log only after a leader confirms it. If the quorum is lost for good, that never
- * happens, and a snapshot of the applied state would silently lack acknowledged writes.
+ * Rebuilds the keyspace from the whole recovered log, for snapshots taken without a quorum. A restarted member applies
+ * most of its log only after a leader confirms it. If the quorum is permanently lost, that never happens, and a
+ * snapshot of the applied state would silently lack acknowledged writes.
  */
 import type { Clock } from "../../environment.ts";
 import type { GroupStorage } from "../persistence/storage.ts";
@@ -9,8 +10,8 @@ import type { Keyspace } from "../state-machine/keyspace.ts";
 import { replayLog } from "./read-data-directory.ts";
 
 /**
- * Call it before the replica starts. The returned function builds the state of the whole recovered log, once. It returns
- * null as soon as the member has had a leader.
+ * Returns a function that replays the whole recovered log and caches the resulting keyspace. That function resolves to
+ * null if the log is empty or the member has had a leader since it started. Must be called before the replica starts.
  */
 export function unconfirmedLog(replica: Replica, storage: GroupStorage, clock: Clock): () => Promise<Keyspace | null> {
   let { entries } = storage.recovered;

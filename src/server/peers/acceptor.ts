@@ -13,13 +13,13 @@ import {
 import { Inbound, type InboundEvents } from "./inbound.ts";
 import type { FrameKind } from "./transport.ts";
 
-/** Queries and notifications that the acceptor directs to the transport. */
+/** The callbacks through which the acceptor queries and notifies the transport. */
 export interface AcceptorEvents {
   /** Returns true if the peer is in the transport's member list. */
   isListed(peer: MemberId): boolean;
   /** Returns true if the peer was removed from the cluster. A removed member ID is never reused. */
   isRemoved(peer: MemberId): boolean;
-  /** Whether the log has commands that a member of command format 1 cannot apply. */
+  /** Returns true if the log has commands that a member that supports only command format 1 cannot apply. */
   refusesFormat1(): boolean;
   /** Returns the cluster description that is sent in response to a cluster query from a non-member. */
   describe(): Uint8Array;
@@ -138,8 +138,8 @@ export class Acceptor {
     }
     const existing = this.#connected.get(hello.from);
     if (existing !== undefined && existing.hello.nonce !== hello.nonce && existing.inbound.isAlive) {
-      // For example, a process started from a copy of the data directory. Two processes that vote and acknowledge under
-      // one member ID could lose committed entries.
+      // The second process may have been started from a copy of the data directory. Two processes that vote and
+      // acknowledge under one member ID could lose committed entries.
       return refusal(
         identity,
         HandshakeCode.sameMember,
@@ -154,7 +154,10 @@ export class Acceptor {
     return refusal(identity, HandshakeCode.tooManyUnknown, reason);
   }
 
-  /** A refused peer retries every second, possibly forever, so a repeated reason is logged only at debug level. */
+  /**
+   * Logs a refusal. A refused peer retries every second, possibly forever, so a repeated reason is logged only at debug
+   * level.
+   */
   #logRefusal(peer: MemberId, remote: string, { code, reason }: HandshakeResponse): void {
     const isNewReason = this.#loggedRefusals.get(peer) !== reason;
     if (this.#loggedRefusals.size >= MAX_LOGGED_REFUSALS) this.#loggedRefusals.clear();

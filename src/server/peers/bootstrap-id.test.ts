@@ -27,7 +27,7 @@ test("links stay up while members learn the same bootstrap ID", async () => {
   await w.close();
 });
 
-test("linked members that learn different bootstrap IDs exchange no further frame", async () => {
+test("connected members that learn different bootstrap IDs exchange no further frames", async () => {
   const w = await startPair();
   w.a.transport.setBootstrapId(7n);
   await w.advance(100);

@@ -10,7 +10,7 @@ export interface TransportContext {
   readonly network: Network;
   readonly logger: Logger;
   readonly identity: LocalIdentity;
-  /** 0n until it is known; never changes after that. */
+  /** The cluster's bootstrap ID, or 0n until it is known. It never changes after that. */
   bootstrapId: bigint;
   /** The addresses that this member advertises to its peers. */
   readonly advertised: readonly Address[];

@@ -146,7 +146,7 @@ suite("frames", () => {
   });
 });
 
-test("payloads from borrowed chunks outlive them, and damage to a large payload is detected", () => {
+test("payloads from borrowed chunks stay valid after the chunk is reused, and corruption of a large payload is detected", () => {
   const payloads = [10, 0, 50_000, 20_000].map((size) => Uint8Array.from({ length: size }, (_, i) => i % 251));
   const stream = Buffer.concat(payloads.map((payload, i) => frame(1, 0, i, payload)));
   stream[stream.length - 9_000] = 255;

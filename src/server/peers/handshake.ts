@@ -29,7 +29,7 @@ const DIAL_BACK = 1;
 const HAS_BOOTSTRAP_ID = 2;
 const BOOTSTRAP_ID_BYTES = 8;
 const RESPONSE_BYTES = 28;
-/** Valid bodies fit within this limit. A larger declared length means that the sender is not a Quorate peer. */
+/** The maximum size of a handshake body. A larger declared length means that the sender is not a Quorate peer. */
 const MAX_BODY_BYTES = 1024;
 const MAX_REASON_BYTES = 512;
 
@@ -66,7 +66,10 @@ export interface Hello {
   readonly isDialBack?: boolean;
   /** The sender's advertised addresses. Missing if the sender is an older version or is not listening. */
   readonly addresses?: readonly Address[];
-  /** 0n if the sender does not know the ID yet. Missing if the sender supports only command format 1. */
+  /**
+   * The cluster's bootstrap ID, or 0n if the sender does not know it yet. Missing if the sender supports only command
+   * format 1.
+   */
   readonly bootstrapId?: bigint;
 }
 
@@ -131,7 +134,7 @@ export function encodeBootstrapId(id: bigint): Uint8Array {
   return bytes;
 }
 
-/** Null if there are too few bytes. */
+/** Decodes a bootstrap ID. Returns null if there are too few bytes. */
 export function decodeBootstrapId(bytes: Uint8Array): bigint | null {
   return bytes.length < BOOTSTRAP_ID_BYTES ? null : new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(0, true);
 }

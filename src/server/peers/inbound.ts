@@ -45,7 +45,7 @@ interface UpState {
   silentIntervals: number;
 }
 
-/** Queries and notifications that a connection directs to the acceptor. */
+/** The callbacks through which a connection queries and notifies the acceptor. */
 export interface InboundEvents {
   /** Decides whether to accept the peer that sent `hello` from the address `remote`. */
   authorize(hello: Hello, remote: string): HandshakeResponse;

@@ -85,7 +85,7 @@ export class Link {
   #failures = 0;
   /** The `isDialBack` flag of the last hello that was sent. */
   #sentDialBack = false;
-  /** The bootstrap ID that the peer was last sent. */
+  /** The bootstrap ID that was last sent to the peer. */
   #sentBootstrapId = 0n;
   /** Counter for choosing among the peer's addresses round-robin. */
   #nextAddress = 0;
@@ -179,7 +179,10 @@ export class Link {
     state.sent = false;
   }
 
-  /** Sends a bootstrap ID that became known after the hello. Reconnecting instead could start an election. */
+  /**
+   * Sends a bootstrap ID that became known after the hello. It is sent on the open connection, because reconnecting
+   * could trigger an election.
+   */
   announceBootstrapId(): void {
     const { bootstrapId } = this.#context;
     if (this.#state.type !== "up" || this.#sentBootstrapId === bootstrapId) return;

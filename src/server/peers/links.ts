@@ -26,9 +26,9 @@ import type { FrameKind, LinkStatus, Peer, Transport, TransportEvents, Transport
 export interface TransportOptions {
   readonly environment: Pick<Environment, "clock" | "random" | "network" | "logger">;
   readonly identity: TransportIdentity;
-  /** Default: unknown until `setBootstrapId`. */
+  /** The cluster's bootstrap ID. Default: unknown until `setBootstrapId` is called. */
   readonly bootstrapId?: bigint;
-  /** Whether to refuse members of command format 1. Default: no. */
+  /** Returns true if members that support only command format 1 must be refused. Default: always false. */
   readonly refusesFormat1?: () => boolean;
   /** Addresses to listen on for peers. Port 0 selects a free port, which `addresses` reports. */
   readonly listenAddresses: readonly Address[];
@@ -52,7 +52,7 @@ export interface TransportOptions {
 export interface PeerTransport extends Transport {
   /** The bound addresses, in the order of `listenAddresses`. */
   readonly addresses: readonly Address[];
-  /** Disconnects and refuses members with another bootstrap ID. */
+  /** Sets the bootstrap ID. Members with a different bootstrap ID are then disconnected and refused. */
   setBootstrapId(id: bigint): void;
   /** Returns the traffic counters for a peer, or null if there is no link to it. */
   traffic(peer: MemberId): LinkTraffic | null;

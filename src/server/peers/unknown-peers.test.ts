@@ -1,4 +1,6 @@
-/** Tests members of which only one lists the other: dial-back, notification of removal, and identity checks. */
+/**
+ * Tests pairs of members in which only one lists the other: dial-back, notification of removal, and identity checks.
+ */
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import fc from "fast-check";
@@ -21,7 +23,7 @@ interface Member {
   readonly transport: PeerTransport;
   readonly machine: VirtualMachine;
   readonly frames: string[];
-  /** "up 2", "lost 2: reason", "removed by 2", in order. */
+  /** The recorded events in order, such as "up 2", "lost 2: reason" and "removed by 2". */
   readonly events: string[];
   readonly warnings: string[];
 }

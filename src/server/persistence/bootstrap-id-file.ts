@@ -15,7 +15,7 @@ function encode(id: bigint): Buffer {
   return Buffer.from(`${digits} ${checksum(Buffer.from(digits), 0).toString(16).padStart(8, "0")}\n`);
 }
 
-/** 0n if the file is missing or damaged. */
+/** Reads the bootstrap ID. Returns 0n if the file is missing or damaged. */
 export async function readBootstrapId(disk: Disk, directory: string): Promise<bigint> {
   try {
     const bytes = await readWhole(disk, `${directory}/${NAME}`, encode(0n).length);

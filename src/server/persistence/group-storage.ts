@@ -19,7 +19,7 @@ export class LogGroup implements GroupStorage {
   #recovered: Recovered | null;
   #state: Uint8Array | null;
   #untrusted: boolean;
-  /** True while the group is untrusted and no record says so yet. */
+  /** True if the group is untrusted but the log does not record that yet. */
   #needsUntrustedRecord: boolean;
   #lastWrite: number | null = null;
 

@@ -19,7 +19,7 @@ export function encodeIdentity(identity: StorageIdentity): Buffer {
   return Buffer.from(`${JSON.stringify({ ...body, checksum: checksumOf(body) })}\n`);
 }
 
-/** Returns null if the content is damaged or has an unknown format. */
+/** Decodes an identity file. Returns null if the content is damaged or has an unknown format. */
 export function decodeIdentity(bytes: Uint8Array): StorageIdentity | null {
   const { clusterId, memberId, engine } = parse(bytes);
   if (!isId(clusterId) || !isId(memberId) || typeof engine !== "string") return null;

@@ -29,12 +29,15 @@ const maxSegmentBytes = 256 * 1024 * 1024;
 
 export const logName = "log";
 export const snapshotsName = "snapshots";
-/** Where `snapshot restore` and `repair` write before they move their files into place. */
+/** The staging directory in which `snapshot restore` and `repair` write their files before moving them into place. */
 export const stagingName = "quorate-restore.tmp";
 /** Entries that an interrupted initialization may leave in a directory that has no identity yet. */
 const unfinishedNames: readonly string[] = [newIdentityName, tailName, logName, snapshotsName];
 
-/** Entries that a data directory may have and still count as empty. `fixtures` holds the certificates of --auto-tls. */
+/**
+ * Returns true for entries that are ignored when checking whether a data directory is empty. `fixtures` holds the
+ * certificates of --auto-tls.
+ */
 export function isIgnoredName(name: string): boolean {
   return name.startsWith("lock-") || name === "lost+found" || name === "fixtures";
 }
@@ -53,7 +56,7 @@ export interface StorageOptions {
   readonly events: StorageEvents;
   /** Initializes a directory that holds unrelated files, with a warning. */
   readonly allowOtherFiles?: boolean;
-  /** From 4 KiB to 256 MiB; default 64 MiB. */
+  /** The size of a log segment, from 4 KiB to 256 MiB. Default: 64 MiB. */
   readonly segmentBytes?: number;
   readonly segmentReuse?: ReusePolicy;
 }

@@ -106,7 +106,7 @@ export class Preallocator {
     return spare;
   }
 
-  /** Accepts the return of a spare that the caller could not use. */
+  /** Takes back a spare that the caller could not use. */
   giveBack(spare: PreallocatedSegment): void {
     this.#ready = spare;
   }

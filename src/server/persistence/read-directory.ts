@@ -82,7 +82,8 @@ export async function lockForReading(disk: Disk, directory: string): Promise<{ r
     return await disk.lock(directory, { keepStale: true });
   } catch (error) {
     if (isBusy(error)) throw wrongDirectory(asError(error).message, error);
-    // No member can run where a lock cannot be created, as on a read-only copy.
+    // The lock cannot be created, for example on a read-only copy. No member can run in such a directory, so no lock is
+    // needed.
     return { release: () => Promise.resolve() };
   }
 }

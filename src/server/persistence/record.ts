@@ -11,7 +11,7 @@ import { InvariantViolation } from "../../errors.ts";
 import { cachedCrc32 } from "../../shared/wire/crc-cache.ts";
 import { checksum, mix } from "./checksum.ts";
 
-/** The numbers are part of the disk format. */
+/** The record types. The numbers are part of the disk format. */
 export const RecordType = {
   /** An entry of a group's log. `kind` is the entry's kind. */
   entry: 1,

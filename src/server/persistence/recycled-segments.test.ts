@@ -10,7 +10,7 @@ const LARGE = 600;
 const dataOf = (index: number, bytes = LARGE) => Buffer.alloc(bytes, index);
 const recycled = (machine: Machine) => machine.disk.files.filter((path) => path.includes("recycled-"));
 
-/** A log of several segments that a snapshot covers. */
+/** Creates a log of several segments that are covered by a snapshot. */
 async function coveredLog(seed: number, { pauseMs = 0, bytes = LARGE } = {}) {
   const machine = new Machine(seed);
   const running = await machine.open(OPTIONS);

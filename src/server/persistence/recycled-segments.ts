@@ -1,8 +1,10 @@
 /**
- * Released segments that a busy log overwrites instead of making new ones. Their blocks are allocated, so they need
- * neither zero-filling nor a metadata update per write. Old records fail verification under the new header's seed.
+ * Keeps released segments, which a busy log overwrites instead of creating new ones. Their blocks are already
+ * allocated, so they need neither zero-filling nor a metadata update per write. Old records fail verification under the
+ * new header's seed.
  *
- * They only take space that the log had before, and are deleted when it slows down, the disk is full or the member stops.
+ * The files use only space that the log already occupied. They are deleted when the write rate drops, the disk is full
+ * or the member stops.
  */
 import type { Clock, Disk, Scheduled } from "../../environment.ts";
 import { isFull } from "./errors.ts";
@@ -18,7 +20,7 @@ export interface ReusePolicy {
   readonly busyMs: number;
 }
 
-/** Smaller batches leave time to zero a spare, so their segments are deleted as soon as they are released. */
+/** With smaller batches there is time to zero-fill a spare segment, so released segments are deleted immediately. */
 export const defaultReusePolicy: ReusePolicy = { batchBytes: 64 * 1024, busyMs: 30_000 };
 
 interface Context {
@@ -41,7 +43,7 @@ export class RecycledSegments {
   readonly #failed: (error: unknown) => void;
   readonly #files: Released[] = [];
   #lastFilledAt = Number.NEGATIVE_INFINITY;
-  /** Set while the log is busy. */
+  /** Timer that deletes the files once the log is no longer busy. Null if the log is not busy. */
   #expiry: Scheduled | null = null;
   #removing: Promise<void> = Promise.resolve();
 
@@ -65,7 +67,9 @@ export class RecycledSegments {
     this.#lastFilledAt = clock.now();
   }
 
-  /** Takes a released segment if the log is busy. If this returns false, the caller deletes it. */
+  /**
+   * Keeps a released segment for reuse if the log is busy. If this returns false, the caller must delete the segment.
+   */
   async keep(segment: Released & { readonly sequence: number }): Promise<boolean> {
     const { disk, directory, segmentBytes } = this.#context;
     if (this.#expiry === null || this.bytes >= MAX_SEGMENTS * segmentBytes) return false;
@@ -76,7 +80,7 @@ export class RecycledSegments {
       if (isFull(error)) return false;
       throw error;
     }
-    // After a crash, a new header under the old name would look like corruption.
+    // Make the rename durable first. After a crash, a new header under the old name would look like corruption.
     await disk.syncDirectory(directory);
     this.#files.push({ path, bytes: segment.bytes });
     if (this.#expiry === null) await this.clear();

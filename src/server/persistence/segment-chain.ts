@@ -28,7 +28,10 @@ const onDemandSegmentBytes = 4 * 1024 * 1024;
  * uses little disk space.
  */
 const growthFactor = 4;
-/** With batches this large, zeroing ahead costs more than growing the file, so the spare is made slowly. */
+/**
+ * With batches this large, zero-filling in advance costs more than growing the file, so the spare segment is prepared
+ * slowly.
+ */
 const largeBatchBytes = 64 * 1024;
 
 /**
@@ -85,7 +88,9 @@ export interface ChainStart {
   readonly orphans: readonly string[];
   /** Segments outside the log, to set aside. */
   readonly unusable: readonly string[];
-  /** Whether only zeros follow the last good batch. Anything else may be acknowledged data, and is never cut off. */
+  /**
+   * Whether only zeros follow the last valid batch. Any other bytes may be acknowledged data, and are never truncated.
+   */
   readonly endsCleanly: boolean;
   /** The highest segment number and batch number used so far, and the chain hash after the last batch. */
   readonly sequence: number;
@@ -280,7 +285,8 @@ export class SegmentChain {
     const first = this.#encoder.finish(this.#chain);
     const path = `${directory}/${segmentName(header.sequence)}`;
     try {
-      // One write: under load, each step would wait for a long event-loop iteration, and the disk would seem stalled.
+      // Zero-fill in a single write. Under load, each separate write would wait for a long event-loop iteration, and
+      // the disk would appear stalled.
       if (spare === null) await file.writeAndSync(zeroPieces(capacity), 0);
       await append(file, [encodeSegmentHeader(header), ...first.pieces], 0);
       await disk.rename(temporaryPath, path);

@@ -24,7 +24,11 @@ interface Context {
   readonly logger: Logger;
 }
 
-/** Renames a file. On a full disk it may keep its name. @throws DiskError */
+/**
+ * Renames a file by adding the suffix. If the disk is too full for the rename, logs a warning and leaves the name
+ * unchanged.
+ * @throws DiskError
+ */
 export async function setAside({ disk, logger }: Context, path: string): Promise<void> {
   const target = unusedPath(path, await earlierCopies(disk, path));
   try {
@@ -37,7 +41,11 @@ export async function setAside({ disk, logger }: Context, path: string): Promise
   logger.warn({ path }, `set an unusable file aside as ${target}`);
 }
 
-/** Copies a segment whose intact part stays in use, unless such a copy exists or does not fit. @throws DiskError */
+/**
+ * Sets aside a copy of a damaged segment whose intact part stays in use. Keeps no new copy if an identical one exists
+ * or the disk is full.
+ * @throws DiskError
+ */
 export async function setCopyAside({ disk, logger }: Context, path: string): Promise<void> {
   const content = await readWhole(disk, path, maxSegmentFileBytes);
   const copies = await earlierCopies(disk, path);

@@ -30,7 +30,7 @@ export interface SnapshotsContext {
   readonly barrier: () => Promise<void>;
   /** Called on a disk error after which the storage cannot be trusted. */
   readonly failed: (error: Error) => void;
-  /** A snapshot did not fit on the disk. */
+  /** Called when a snapshot does not fit on the disk. */
   readonly full?: () => void;
 }
 

@@ -39,9 +39,9 @@ export interface Recovered {
 }
 
 export interface StorageEvents {
-  /** All writes of the group up to this number are on disk. */
+  /** Called when all writes of the group up to number `write` are on disk. */
   durable(group: GroupId, write: number): void;
-  /** A batch of the log was written and synced in this many milliseconds. */
+  /** Called after a log batch has been written and synced, with the duration in milliseconds. */
   synced?(tookMs: number): void;
   /**
    * Called with true when the disk is full, and with false when it has space again. Writes that do not fit wait and are

@@ -25,7 +25,7 @@ export interface ApplierEvents {
   /** Called after each entry of any kind has been applied. */
   entryApplied(entry: Entry): void;
   membershipApplied(membership: Membership, context: Uint8Array): void;
-  /** A member's name or addresses changed. */
+  /** Called when a member's name or addresses have changed. */
   membersChanged(): void;
   leaseGranted(id: bigint, ttlSeconds: number): void;
   leaseRevoked(id: bigint): void;

@@ -10,7 +10,7 @@ import { entryWeight } from "./batch.ts";
 export class Backpressure {
   readonly #limitBytes: number;
   readonly #applier: Pick<Applier, "backlogBytes">;
-  /** Oldest first. */
+  /** The writes that are not durable yet, oldest first. */
   readonly #unsynced: { readonly number: number; readonly bytes: number }[] = [];
   #unsyncedBytes = 0;
   #durable = 0;

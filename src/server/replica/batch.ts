@@ -18,7 +18,7 @@ const FORMAT = 1;
 
 /** Maximum size of the commands in one batch, in bytes. A single larger command gets a batch of its own. */
 export const MAX_BATCH_BYTES: number = 1 << 20;
-/** Minimum bytes that a command counts for backpressure, because even a short command can be slow to apply. */
+/** Minimum weight of a command for backpressure, in bytes, because even a short command can be slow to apply. */
 export const MIN_COMMAND_WEIGHT = 2048;
 
 const LOW_BITS = 2 ** 32;
@@ -30,7 +30,7 @@ export interface BatchId {
   readonly sequence: number;
 }
 
-/** Encoded size a command adds to a batch. */
+/** Returns the number of bytes that a command adds to an encoded batch. */
 export function sizeInBatch(command: Uint8Array): number {
   return 4 + command.length;
 }
@@ -120,7 +120,8 @@ export function decodeForward(payload: Uint8Array): ForwardedBatch | null {
   const sequence = Number(view.getBigUint64(12, true));
   if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(sequence)) return null;
   const part = payload.subarray(FORWARD_HEADER_BYTES);
-  // The log keeps the batch, which must not retain a much larger buffer.
+  // Copy the batch if it is a small part of its buffer, because the log would otherwise keep the whole buffer in
+  // memory.
   const batch = 2 * part.length > payload.buffer.byteLength ? part : new Uint8Array(part);
   try {
     decodeBatch(batch);

@@ -20,7 +20,7 @@ export interface CompactorOptions {
   readonly historyBudgetBytes: number;
   readonly autoCompaction: AutoCompaction;
   readonly quotaBytes: number;
-  /** Counted against the quota for each key, in addition to its size. Default: 0. */
+  /** Bytes counted against the quota for each key, in addition to its size. Default: 0. */
   readonly keyReserveBytes?: number;
 }
 
@@ -37,7 +37,7 @@ export class Compactor {
   readonly #logger: Logger;
   /** True if the warning that the quota is reached has been logged, and the condition has not cleared since. */
   #loggedQuotaReached = false;
-  /** Oldest first. */
+  /** Samples of the revision over time, oldest first. */
   #samples: { at: number; revision: number }[] = [];
   #lastRevisionModeRunAt = Number.NEGATIVE_INFINITY;
   #proposedRevision = -1;

@@ -125,7 +125,9 @@ export class LeaderCalls {
     );
   }
 
-  /** Never retried, because a change with an unknown outcome could be applied twice. */
+  /**
+   * Requests a membership change. It is never retried, because a change with an unknown outcome could be applied twice.
+   */
   async changeMembership(change: MemberChange): Promise<MemberChanged> {
     if (this.#ports.stopped()) throw etcdErrors.serverStopped();
     if (this.isLeader) return await this.#changeAsLeader(change);

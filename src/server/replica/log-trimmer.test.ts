@@ -5,7 +5,7 @@ import { put, TestCluster, type TestClusterOptions } from "./testing/replica-clu
 
 const VALUE: string = "x".repeat(1_000);
 
-/** Starts a cluster in which one trimming step is four puts. */
+/** Starts a cluster that trims its log in steps of four puts. */
 async function start(ids: bigint[], options: TestClusterOptions = {}): Promise<TestCluster> {
   const cluster = await TestCluster.bootstrap(ids, { catchUpBytes: 5_000, ...options });
   await cluster.leader();

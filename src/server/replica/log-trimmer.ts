@@ -2,7 +2,7 @@
  * Drops log entries from memory once every member has applied and synced them, without waiting for a snapshot. They stay
  * on disk. While a member lags, is down or does not support the request, only snapshots shorten the log.
  *
- * The responses affect only cost: a member that needs a dropped entry after all, such as a new one, gets a snapshot.
+ * Trimming is always safe: a member that still needs a dropped entry, such as a new member, receives a snapshot.
  */
 import type { Engine, Input } from "../consensus/engine.ts";
 import type { ReplicaOptions } from "./options.ts";

@@ -50,6 +50,6 @@ export interface ReplicaOptions {
 export interface ReplicaEvents {
   /** Called on an invariant violation or data corruption. The replica has stopped, and the member must shut down. */
   failed(error: unknown): void;
-  /** This member was removed from the cluster. */
+  /** Called when this member has been removed from the cluster. */
   removed(): void;
 }

@@ -60,7 +60,10 @@ export class PeerMeter implements Transport {
     this.#connected.add(id);
   }
 
-  /** Also called for each failed connection attempt, which is not a disconnect. */
+  /**
+   * Counts a disconnect if the peer was connected. It is also called for failed connection attempts, which are not
+   * counted.
+   */
   linkLost(id: MemberId): void {
     const peer = this.#counters.peers.get(id);
     if (this.#connected.delete(id) && peer !== undefined) peer.disconnects++;
@@ -79,8 +82,8 @@ export class PeerMeter implements Transport {
   }
 
   /**
-   * Peers ignore unknown operations, so a new one could not measure older members. Every version rejects a lease query
-   * without an ID at once and without side effects, and that response completes the round trip.
+   * Measures the round-trip time with a lease query that has no ID, which every version rejects immediately and without
+   * side effects. A dedicated operation would not work with older members, because peers ignore unknown operations.
    */
   #probe(id: MemberId, rpc: PeerRpc): void {
     const startedAt = this.#clock.now();

@@ -14,7 +14,7 @@ import { FrameKind, type Transport } from "../peers/transport.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Numbers are part of the wire format. */
+/** The RPC operations. The numbers are part of the wire format. */
 export const Operation = { renewLease: 1, leaseTimeToLive: 2, changeMembership: 3, retainedIndex: 5 } as const;
 export type Operation = (typeof Operation)[keyof typeof Operation];
 
@@ -125,7 +125,7 @@ export class PeerRpc {
 }
 
 function encodeFrame(id: number, code: number, body: unknown): Uint8Array {
-  // The spaces reserve the header, which saves a second buffer.
+  // The leading spaces reserve the bytes of the header, which avoids a second buffer.
   const bytes = encoder.encode(`     ${JSON.stringify(body)}`);
   new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, id, true);
   bytes[4] = code;

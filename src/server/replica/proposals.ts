@@ -89,7 +89,8 @@ export class Proposals {
     { onlyInEpoch, late }: ProposeOptions = {},
   ): boolean {
     const isFull = this.#count >= this.#limits.maxCommands || this.#bytes + command.length > this.#limits.maxBytes;
-    // The leader's own commands, compaction and lease expiry, free memory and must get through an overload.
+    // The leader's own commands (compaction and lease expiry) free memory, so they are accepted even during an
+    // overload.
     if (isFull && onlyInEpoch === undefined) return false;
     const order = this.#nextOrder++;
     this.#waiting.push({

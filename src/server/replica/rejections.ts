@@ -9,7 +9,7 @@ type Done = (result: CommandResult) => void;
 export class Rejections {
   readonly #clock: Pick<Clock, "soon">;
   readonly #revision: () => number;
-  /** Shared, because a stack trace costs more than the rest of a rejection. */
+  /** All rejections share one error, because capturing a stack trace costs more than the rest of a rejection. */
   readonly #overloaded = etcdErrors.tooManyRequests();
   readonly #waiting: { readonly done: Done; readonly error: QuorateError }[] = [];
 

@@ -2,7 +2,7 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
 
-/** Keeps a batch within the size limit of a request between members. */
+/** Maximum number of renewals per batch, which keeps a batch within the size limit of a peer request. */
 const MAX_BATCH = 1_000;
 /**
  * Maximum time that a batch waits for the previous one, so that a distant or unreachable leader does not serialize the

@@ -18,7 +18,7 @@ export interface SnapshotChunk {
   readonly content: Uint8Array;
 }
 
-/** Numbers are part of the wire format. */
+/** The receiver's state in an acknowledgement. The numbers are part of the wire format. */
 export const AckState = {
   /** The sender should continue from `offset`. */
   more: 0,
@@ -52,7 +52,7 @@ export function encodeChunk(chunk: SnapshotChunk): Uint8Array[] {
   return [header, chunk.content];
 }
 
-/** Null if malformed. */
+/** Returns null if the payload is malformed. */
 export function decodeChunk(payload: Uint8Array): SnapshotChunk | null {
   if (payload.length < CHUNK_HEADER_BYTES) return null;
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
@@ -79,7 +79,7 @@ export function encodeAck(ack: SnapshotAck): Uint8Array {
   return bytes;
 }
 
-/** Null if malformed. */
+/** Returns null if the payload is malformed. */
 export function decodeAck(payload: Uint8Array): SnapshotAck | null {
   if (payload.length !== ACK_BYTES) return null;
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);

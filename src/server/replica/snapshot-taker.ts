@@ -27,7 +27,7 @@ const MAX_LOG_TO_STATE_RATIO = 8;
 const MAX_DEFERRED_CHANGES = 200_000;
 
 export interface LogUsage {
-  /** Live data and history: about the size of a snapshot. */
+  /** Bytes of live data and history, which is about the size of a snapshot. */
   readonly stateBytes: number;
   /** Keys written or deleted since the member started. */
   readonly changes: number;
@@ -113,8 +113,9 @@ export class SnapshotTaker {
   }
 
   /**
-   * A snapshot contains the history, so taking one per state's worth of log writes every value twice. That is
-   * unnecessary while the log is quick to replay and is not held in memory.
+   * Defers a snapshot that has become due by size, as long as the log is quick to replay and is not held in memory. A
+   * snapshot includes the history, so taking one whenever the log grows by the size of the state would write every
+   * value twice.
    * @param before the size of the log without the latest entries
    */
   #deferIfCheap(before: number): void {

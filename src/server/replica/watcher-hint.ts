@@ -1,7 +1,9 @@
 /**
- * Tells the leader whether this member has watchers. Without any, only its own requests need prompt replication.
+ * Sends the leader a hint about whether this member has watchers. A member without watchers needs prompt replication
+ * only for its own requests.
  *
- * The hint is a forward frame of one byte, 0 or 1. Older leaders ignore it, and a leader assumes that a member has watchers until it receives a hint.
+ * The hint is a forward frame of one byte, 0 or 1. Older leaders ignore it. A leader assumes that a member has watchers
+ * until it receives a hint.
  */
 import type { Status } from "../consensus/engine.ts";
 import { FrameKind } from "../peers/transport.ts";

@@ -39,7 +39,7 @@ export class SnapshotReader {
   readonly #tree: TreeBuilder<Tree> = Tree.builder();
   /** All records newer than the compacted revision, in snapshot order. */
   readonly #changes: KeyRecord[] = [];
-  /** The changes made at the compacted revision itself. */
+  /** The changes made at the compacted revision itself, read from the snapshot's floor blocks. */
   readonly #floor: KeyRecord[] = [];
   #revision = 0;
   #compactRevision = 0;

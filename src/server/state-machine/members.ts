@@ -87,8 +87,11 @@ export class Members implements MemberRegistry {
   }
 
   /**
-   * A snapshot written by an older version has the members but not the ID. Validity therefore depends on the member
-   * list, so that a member that loaded such a snapshot cannot accept a proposal that the others rejected.
+   * Adopts the proposed ID if none is set, and either no member has published a name or been removed yet, or the
+   * proposal is late (see `BootstrapProposal.isLate`).
+   *
+   * A snapshot written by an older version contains the members but not the ID. Validity depends on the member list so
+   * that a member that loaded such a snapshot cannot accept a proposal that the others rejected.
    */
   proposeBootstrapId({ id, isLate }: BootstrapProposal): void {
     const isFirst = this.#removed.size === 0 && this.list().every(({ name }) => name === "");

@@ -263,9 +263,9 @@ export class Mvcc {
   }
 
   /**
-   * Skips ahead to a revision and compacts to it. Snapshots and watches rely on consecutive revisions only after the
-   * compacted one. Does nothing if the revision has been reached.
-   * @throws QuorateError if it is above `MAX_BUMPED_REVISION`
+   * Advances the store to `revision` and compacts to it. Skipping revisions is safe, because snapshots and watches need
+   * consecutive revisions only after the compacted one. Does nothing if the store has already reached `revision`.
+   * @throws QuorateError if `revision` is above `MAX_BUMPED_REVISION`
    */
   bump(revision: number): void {
     if (revision > MAX_BUMPED_REVISION) throw etcdErrors.futureRevision();

@@ -49,7 +49,7 @@ export function checkPageable(request: RangeRequest): void {
   if (hasFilters(request)) throw unsupported("revision filters");
 }
 
-/** Splits a complete result, which holds references to the records and no copy of them. */
+/** Splits a complete result into pages. The result only references the records, and does not copy them. */
 function* splitIntoPages(result: RangeResult, maxBytes: number): Generator<RangeResult, void, undefined> {
   const { keysOnly } = result;
   let kvs: KeyValue[] = [];

@@ -44,8 +44,8 @@ export class Tree {
   #owner: Owner;
   #size: number;
   /**
-   * The last search, which a following read or write of the same key reuses: the child taken at each level, the
-   * position in the leaf, and the record there. Adding or removing a record clears the key.
+   * Caches the last search, so that a following read or write of the same key can reuse it: the child taken at each
+   * level, the position in the leaf, and the record there. Adding or removing a record resets `#soughtKey`.
    */
   #soughtKey: ByteString | null = null;
   readonly #slots: number[] = [];

@@ -24,9 +24,9 @@ export interface Rule {
   <T>(value: T, call: string, name: string): T;
   /** The option must be present. */
   readonly required?: true;
-  /** `null` is a value of this option. For all others it means the same as leaving the option out. */
+  /** `null` is a valid value of this option. For other options, `null` is the same as omitting the option. */
   readonly keepsNull?: true;
-  /** The option is an object or a function, so a falsy value, as from `condition && value`, leaves it out. */
+  /** The option is an object or a function, so a falsy value, as from `condition && value`, is treated as omitted. */
   readonly ignoresFalsy?: true;
   /** Set if the option is an older name of another option: that option's current name. See `olderNameOf`. */
   readonly newName?: string;
@@ -145,8 +145,8 @@ export function checkOptions<T extends object>(call: string, options: T | undefi
 }
 
 /**
- * Returns true for a value that is passed in place of options by `Array.map`, `process.on("SIGTERM")` or `condition &&
- * options`.
+ * Returns true for a value that is passed in place of options by `Array.map`, `process.on("SIGTERM")` or
+ * `condition && options`.
  */
 function isCallbackArgument(value: unknown, spec: Pick<AnySpec, typeof STRICT | typeof NO_INDEX>): boolean {
   if (typeof value === "object" || spec[STRICT]) return false;
@@ -154,7 +154,7 @@ function isCallbackArgument(value: unknown, spec: Pick<AnySpec, typeof STRICT | 
   return value === false || (typeof value === "string" && /^SIG[A-Z\d]+$/.test(value));
 }
 
-/** The options of `spec` alone, for passing part of a checked object to another public call. */
+/** Returns only the options that are in `spec`, for passing part of a checked object to another public call. */
 export function pick<T extends object>(options: NoInfer<T>, spec: Spec<T>): T {
   return Object.fromEntries(Object.entries(options).filter(([name]) => Object.hasOwn(spec, name))) as T;
 }
@@ -187,7 +187,7 @@ function read(value: unknown, spec: AnySpec, call: string, name: string, path: s
   return known;
 }
 
-/** The options for an error message, without their older names. */
+/** Lists the option names for an error message, omitting older names. */
 function listOptions(spec: AnySpec): string {
   return Object.keys(spec)
     .filter((key) => spec[key]?.newName === undefined)
@@ -211,8 +211,8 @@ function isContext(value: object): boolean {
 }
 
 /**
- * Options that many calls accept, so they often appear in an object that is passed to two calls, as in `q.lock(name,
- * o).acquire(o)`.
+ * Options that many calls accept, so they often appear in an object that is passed to two calls, as in
+ * `q.lock(name, o).acquire(o)`.
  */
 const SHARED = new Set(["timeoutMs", "attempts"]);
 
@@ -234,7 +234,7 @@ function reportUnknown(
     return;
   }
   const intended = intendedOption(key, names);
-  // If the right option is set too, nothing is lost by ignoring this one.
+  // If the intended option is also set, the unknown key can safely be ignored.
   const newNameOf = (name: string): string => spec[name]?.newName ?? name;
   const isGiven = (option: string): boolean =>
     names.some((name) => newNameOf(name) === newNameOf(option) && options[name] !== undefined);

@@ -1,6 +1,9 @@
 const MAX_TEXT_LENGTH = 80;
 
-/** A value for an error message: short, on one line, and without the contents of objects, which may hold secrets. */
+/**
+ * Formats a value for an error message. The text is short, has one line, and omits the contents of objects, which may
+ * hold secrets.
+ */
 export function describe(value: unknown): string {
   if (typeof value === "string") {
     const quoted = JSON.stringify(value.slice(0, MAX_TEXT_LENGTH)).replace(/[\u007f-\u009f\u2028\u2029]/g, escaped);
@@ -14,7 +17,7 @@ export function describe(value: unknown): string {
   return `${/^[aeio]/i.test(type) ? "an" : "a"} ${type}`;
 }
 
-/** Also true for object literals of another realm, such as a Jest sandbox. */
+/** Returns true for a plain object, including one from another realm, such as a Jest sandbox. */
 export function isPlainObject(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;

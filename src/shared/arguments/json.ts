@@ -1,7 +1,7 @@
 /**
- * JSON for arguments. A value that would arrive without its contents is rejected, and any other change gets a warning.
+ * Serializes arguments as JSON. A value that would lose its contents is rejected, and any other change causes a warning.
  *
- * Three conventions of `JSON.stringify` are kept, because programs rely on them: `toJSON` is honoured (a `Date` becomes
+ * Three conventions of `JSON.stringify` are kept, because callers rely on them: `toJSON` is honoured (a `Date` becomes
  * its ISO string), properties that are `undefined` are omitted, and a class instance is written as its fields.
  */
 
@@ -11,7 +11,7 @@ import { describe, isPlainObject } from "./describe.ts";
 import { warnConverted } from "./warning.ts";
 
 interface Loss {
-  /** From the root: `.items[2].price`. */
+  /** The path from the root value, such as `.items[2].price`. */
   readonly path: string;
   readonly value: unknown;
   readonly remedy: string;
@@ -25,7 +25,7 @@ export function stringifyExact(value: unknown, call: string, name: string): stri
   return serializing(call, name, () => JSON.stringify(value));
 }
 
-/** A value whose data survives JSON. */
+/** Accepts a value that can be serialized as JSON without losing data. */
 export const jsonValue: Rule = (value, call, name) => {
   const loss = serializing(call, name, () => findLoss(value, "", []));
   if (loss === null) return value;
@@ -34,7 +34,9 @@ export const jsonValue: Rule = (value, call, name) => {
   return value;
 };
 
-/** Names a part of `value` that JSON changes, or returns null. Getters and `toJSON` can throw. */
+/**
+ * Describes a part of `value` that JSON would change, or returns null if there is none. Getters and `toJSON` can throw.
+ */
 export function describeLoss(value: unknown): string | null {
   const loss = findLoss(value, "", []);
   return loss === null ? null : located(loss);
@@ -48,7 +50,7 @@ function located({ path, value }: Loss): string {
 const LONG_NUMBER = /(?<![.\w"])(?:\d{16}|\d+(?:\.\d+)?[eE]\+?\d{3})/;
 
 /**
- * `JSON.parse` that rejects an integer which it would round, and a number which overflows.
+ * Like `JSON.parse`, but rejects an integer that would be rounded and a number that would overflow.
  * @throws SyntaxError, RangeError
  */
 export function parseExact(text: string): unknown {

@@ -1,6 +1,6 @@
 /** Finds the option that an unknown key was meant to be. */
 
-/** Stems of names that other libraries use, and the options that they stand for here, best first. */
+/** Maps the stems of option names in other libraries to the equivalent options here, best match first. */
 const SYNONYMS: readonly (readonly [stems: string, options: string])[] = [
   ["jobid taskid messageid msgid dedupid deduplicationid deduplication idempotencykey", "id"],
   ["tz zone", "timeZone"],
@@ -52,7 +52,10 @@ const SYNONYMS: readonly (readonly [stems: string, options: string])[] = [
 
 const UNIT = /(?<=.)(?:_in|_for)?_(?:ms|msec|millis|milliseconds|s|secs?|seconds|minutes|hours|days|bytes)$/;
 
-/** A name without case, separators and unit: `delay` for `delayMs`, `DELAY_SECONDS` and `delay`. */
+/**
+ * Normalizes a name by removing case, separators and the unit: `delayMs`, `DELAY_SECONDS` and `delay` all become
+ * `delay`.
+ */
 export function stem(name: string): string {
   const words = name.replace(/(?<=[a-z\d])(?=[A-Z])|[-\s]/g, "_").toLowerCase();
   return flat(words.replace(UNIT, ""));

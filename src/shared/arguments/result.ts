@@ -62,7 +62,7 @@ function withoutLargestFields(value: unknown, excessBytes: number): string {
   return "null";
 }
 
-/** A plain copy of `given`, for which `JSON.stringify` does not throw. */
+/** Returns a plain copy of `given` that `JSON.stringify` can serialize without throwing. */
 function copy(given: unknown, key: string, ancestors: readonly object[], budget: { values: number }): unknown {
   const toJson = attempt(() => (given as { toJSON?: unknown } | null)?.toJSON);
   const value = typeof toJson === "function" ? attempt(() => toJson.call(given, key)) : given;

@@ -33,7 +33,7 @@ export const boolean: Rule = converting(exactBoolean, (value) => BOOLEANS.get(va
 
 export const callback: Rule = ignoringFalsy(rule("a function", (value) => typeof value === "function"));
 
-/** Any string: for text that is stored as JSON, which escapes lone surrogates. */
+/** Accepts any string. Use it for text that is stored as JSON, which escapes lone surrogates. */
 export const string: Rule = rule("a string", (value) => typeof value === "string");
 
 /** Whether UTF-8 can encode the string: it has no lone surrogate. */
@@ -74,7 +74,10 @@ export const remark: Rule = converting(textOrNumber, (value) =>
     : undefined,
 );
 
-/** The name of a lock, queue, service and so on. In its keys, two slashes end the name. */
+/**
+ * Creates the rule for the name of a lock, queue, service and so on. A name must not contain "//" or end with "/",
+ * because "//" terminates it in keys.
+ */
 export function nameOf(kind: string): Rule {
   return (value, call, name) => {
     if (typeof value !== "string" || value === "" || value.endsWith("/") || value.includes("//")) {
@@ -96,7 +99,7 @@ export function matching(pattern: RegExp, expected: string): Rule {
   return rule(expected, (value) => typeof value === "string" && pattern.test(value) && isWellFormed(value));
 }
 
-/** Applies `inner` without ever showing the value. */
+/** Applies `inner`, but never includes the value in an error message. */
 export function secret(inner: Rule, expected: string): Rule {
   return (value, call, name) => {
     try {
@@ -137,7 +140,7 @@ const DECIMAL = /^\s*-?(?:\d+(?:\.\d+)?(?:e\d+)?|Infinity)\s*$/;
 
 export const safeInteger: Rule = numeric("a whole number below 2^53", Number.isSafeInteger);
 
-/** 0 stands for the current revision, or for a key that does not exist. */
+/** A revision. 0 means the current revision, or a key that does not exist. */
 export const revision: Rule = integer(0);
 
 /** An upper bound on a count; `Infinity` for none. */
@@ -191,7 +194,7 @@ export function arrayOf(item: Rule, min = 0): Rule {
   };
 }
 
-/** As `arrayOf`, but a Set or an iterator is converted. */
+/** Like `arrayOf`, but also converts a Set or an iterator to an array. */
 export function listOf(item: Rule, min = 0): Rule {
   const isSequence = (value: unknown): value is Iterable<unknown> =>
     typeof value === "object" && value !== null && Symbol.iterator in value && ("add" in value || "next" in value);
@@ -211,18 +214,18 @@ export function recordOf(item: Rule): Rule {
   });
 }
 
-/** For a union: `ofObject` checks objects and arrays, `otherwise` everything else. */
+/** Creates the rule for a union: `ofObject` checks objects and arrays, and `otherwise` checks all other values. */
 export function objectOr(ofObject: Rule, otherwise: Rule): Rule {
   return (value, call, name) => (typeof value === "object" && value !== null ? ofObject : otherwise)(value, call, name);
 }
 
-/** `CallOptions`. */
+/** The spec for `CallOptions`. */
 export const CALL: Spec<{ signal: unknown; timeoutMs: unknown }> = { signal, timeoutMs: timeout };
 
-/** `Pick<CallOptions, "signal">`. */
+/** The spec for `Pick<CallOptions, "signal">`. */
 export const SIGNAL: Spec<{ signal: unknown }> = { signal };
 
-/** `ReadOptions`. */
+/** The spec for `ReadOptions`. */
 export const READ: Spec<{ signal: unknown; timeoutMs: unknown; consistency: unknown }> = {
   ...CALL,
   consistency: objectOr(

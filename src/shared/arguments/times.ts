@@ -4,10 +4,10 @@ import * as is from "./rules.ts";
 /** The longest delay that `setTimeout` supports. It replaces a longer one with 1 ms. */
 export const MAX_TIMER_MS: number = 2 ** 31 - 1;
 
-/** 100 years: due times and leases this long still fit their encodings. */
+/** 100 years. Due times and lease TTLs up to this length still fit their encodings. */
 const MAX_PERIOD_MS = 3_155_760_000_000;
 
-/** Milliseconds for a host timer, which fires at once when it overflows. */
+/** A delay in milliseconds for a native timer, which would fire immediately if the delay overflowed. */
 export const timerDuration: Rule = is.numeric(
   "a number of milliseconds above 0, at most 2^31 - 1",
   (ms) => ms > 0 && ms <= MAX_TIMER_MS,

@@ -3,7 +3,7 @@ interface Host {
   readonly console?: { warn(message: string): void };
 }
 
-/** Bounds memory and output when a program generates its option names. */
+/** Maximum number of distinct warnings, which bounds memory and output if an application generates option names. */
 const MAX_WARNINGS = 1_000;
 
 const warned = new Set<string>();

@@ -1,12 +1,15 @@
 /**
- * A map, in insertion order, for values that are deleted soon. Iteration skips deleted entries, and may skip added ones.
+ * An insertion-ordered map for short-lived values. Iteration skips deleted entries, and may skip added ones.
  *
  * A long-lived `Map` replaces its table every few deletions. The discarded tables are in V8's old generation and still
  * point to their values, so each request, with its stream and buffers, would survive until a full collection. Here the
  * tables point to cells, which are emptied on deletion.
  */
 export class PendingMap<V extends object, K extends number | string = number> {
-  /** An entry that is added to an empty map stays out of the table, which V8 would reallocate on each deletion. */
+  /**
+   * An entry that is added to an empty map is stored here instead of in `#cells`, whose table V8 would reallocate on
+   * each deletion.
+   */
   #first: { readonly key: K; value: V } | null = null;
   readonly #cells = new Map<K, { value: V | undefined }>();
 

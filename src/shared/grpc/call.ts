@@ -15,7 +15,7 @@ export interface CallPeer {
   readonly address: string;
   /** The common name of a verified client certificate, or null. */
   readonly commonName: string | null;
-  /** The connection uses TLS. */
+  /** True if the connection uses TLS. */
   readonly isEncrypted?: boolean;
 }
 
@@ -51,7 +51,7 @@ export type Respond = (error: QuorateError | null, response: Uint8Array) => void
 export interface StreamCall extends Call {
   /** Queues a message. Returns false if the send buffer is full; the caller should then wait for `onDrain`. */
   write(message: Uint8Array): boolean;
-  /** Like `write`, on transports that need not join the parts. Use `writeMessage`. */
+  /** Like `write`, but without joining the parts. Not all transports support it, so call it through `writeMessage`. */
   writeSplit?(message: SplitMessage): boolean;
   /** False while `write` would return false. */
   readonly writable: boolean;
@@ -61,7 +61,7 @@ export interface StreamCall extends Call {
   end(error?: QuorateError): void;
 }
 
-/** `call.write` for either kind of message. */
+/** Writes a plain or split message to the call. */
 export function writeMessage(call: StreamCall, message: OutgoingMessage): boolean {
   if (!(message instanceof SplitMessage)) return call.write(message);
   return call.writeSplit?.(message) ?? call.write(message.joined());

@@ -17,7 +17,7 @@ import { type Linked, LinkedQueue } from "./http2/linked-queue.ts";
  * the budget.
  */
 const SLICE_MS = 8;
-/** Below this much spent time, resetting the budget is not worth a callback. */
+/** The budget is not reset until this much time has been spent, because a reset costs a callback. */
 const MIN_RESET_MS = 1;
 
 export class FairQueue {

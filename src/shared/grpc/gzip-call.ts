@@ -11,7 +11,10 @@ import type { Stream } from "./http2/stream.ts";
 import type { CallHead } from "./request-headers.ts";
 import { type CallContext, ServerCall } from "./server-call.ts";
 
-/** Returns null as soon as the output exceeds `maxBytes`. @throws Error if the input is not valid gzip */
+/**
+ * Decompresses gzip data. Returns null as soon as the output exceeds `maxBytes`.
+ * @throws Error if the input is not valid gzip
+ */
 export type Gunzip = (compressed: Uint8Array, maxBytes: number) => Uint8Array | null;
 
 const COMPRESSED = 1;

@@ -9,7 +9,7 @@ export interface HttpExchange {
   readonly peer: CallPeer;
   /** Schedules the work of a multiplexed connection. Null for HTTP/1. */
   readonly flow: Flow | null;
-  /** The response is complete or aborted, or the client is gone. Later writes are dropped. */
+  /** True if the response is complete or aborted, or the client has disconnected. Later writes are dropped. */
   readonly isClosed: boolean;
   /** A request header by its lower-case name. `host` includes HTTP/2's `:authority`. */
   header(name: string): string | null;

@@ -1,6 +1,6 @@
 /**
- * Timers for call deadlines. Almost all are cancelled within milliseconds, so only those that last longer get a real
- * timer.
+ * Timers for call deadlines. Almost all are cancelled within milliseconds, so a clock timer is created only for those
+ * that last longer.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
 import { type Linked, LinkedQueue } from "./http2/linked-queue.ts";
@@ -44,7 +44,7 @@ export class LazyTimers {
     return timer;
   }
 
-  /** Cancels the shared timer if nothing depends on it. */
+  /** Cancels the shared timer if no timer is waiting to be armed. */
   release(): void {
     if (!this.#unarmed.isEmpty) return;
     this.#shared?.cancel();

@@ -8,7 +8,7 @@ import { bytesOf, TestServer } from "./testing/test-server.ts";
 
 const BDP_PING = frame(FrameType.ping, Flag.none, 0, Uint8Array.of(2, 4, 16, 16, 9, 14, 7, 7));
 
-test("between small responses, grpc-go's bandwidth probe is acknowledged late and other pings at once", () => {
+test("grpc-go's bandwidth probe is acknowledged late while responses are small, and other pings immediately", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Echo", "x"));
@@ -21,7 +21,7 @@ test("between small responses, grpc-go's bandwidth probe is acknowledged late an
   assert.deepEqual(client.frames.at(-1)?.payload, BDP_PING.subarray(9));
 });
 
-test("a large response releases the probe first, and later probes are not delayed while it is sent", () => {
+test("a delayed probe is acknowledged before a large response, and later probes are not delayed while it is sent", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(BDP_PING);

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { Clock } from "../../environment.ts";
 import { ReadScheduler } from "./read-scheduler.ts";
 
-test("input beyond one slice waits for later iterations in order, with its connection paused", () => {
+test("input that exceeds one time slice is handled in order in later iterations, while its connection is paused", () => {
   let now = 0;
   const callbacks: (() => void)[] = [];
   const clock = { now: () => now, soon: (run: () => void): void => void callbacks.push(run) } as Clock;

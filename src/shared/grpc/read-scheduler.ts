@@ -7,7 +7,9 @@
 import type { Clock, Connection } from "../../environment.ts";
 
 const SLICE_MS = 10;
-/** A slice starts only after this much input, so a light load costs no extra callback per request. */
+/**
+ * A time slice starts only after this many bytes of input, so that a light load needs no extra callback per request.
+ */
 const UNTIMED_BYTES = 64 * 1024;
 /** The time is checked between pieces of this size, because one read can hold thousands of requests. */
 const PIECE_BYTES = 64 * 1024;

@@ -23,7 +23,10 @@ export interface CallHead extends RequestHead {
   readonly timeoutMs: number;
   /** The value of `grpc-encoding`: the algorithm used for compressed messages. */
   readonly encoding: string;
-  /** A well-formed request whose content type is not gRPC's. `refusal` applies only if the server has no HTTP handler. */
+  /**
+   * True for a well-formed request with a non-gRPC content type. `refusal` then applies only if the server has no HTTP
+   * handler.
+   */
   readonly isPlainHttp: boolean;
 }
 
@@ -69,7 +72,7 @@ export function readCallHead(
   const target = methods.get(path);
   if (target === undefined) return refused(head, unknownMethodError(path, methods));
   const encoding = fieldValue(fields, "grpc-encoding") ?? "identity";
-  // Spreading `head` is slow, and this runs for every request with a deadline.
+  // Copy the fields individually, because spreading `head` is slow and this runs for every request with a deadline.
   const { contentLength } = head;
   return {
     fields,

@@ -1,6 +1,6 @@
 /**
  * Builds a certification path from a certificate to a trust anchor (RFC 5280 §6). OpenSSL does this in every handshake.
- * This module serves the two cases that OpenSSL does not: open connections, and `anyExtendedKeyUsage`.
+ * This module handles two cases that OpenSSL does not: rechecking open connections, and `anyExtendedKeyUsage`.
  */
 import type { X509Certificate } from "node:crypto";
 import { children, elements, INTEGER } from "./der.ts";
@@ -92,14 +92,18 @@ function isCurrent({ validFromDate, validToDate }: X509Certificate): boolean {
   return validFromDate.getTime() <= now && now <= validToDate.getTime();
 }
 
-/** OpenSSL accepts an anchor without basic constraints if it has version 1, or a key usage that allows signing. */
+/**
+ * Returns true if the certificate is a root without basic constraints. OpenSSL accepts such an anchor if it has version
+ * 1, or a key usage that allows signing.
+ */
 function isLegacyRoot(certificate: X509Certificate): boolean {
   try {
     const { extensions } = fieldsOf(certificate);
     if (extensions.size === 0) return certificate.subject === certificate.issuer;
     return !extensions.has(BASIC_CONSTRAINTS) && extensions.has(KEY_USAGE);
   } catch {
-    // OpenSSL also reads encodings that are not DER.
+    // The certificate cannot be parsed here, although OpenSSL, which also reads encodings other than DER, may accept
+    // it.
     return false;
   }
 }
@@ -117,7 +121,7 @@ function fieldsOf({ raw }: X509Certificate): { algorithm: string; extensions: Ma
   const extensions = new Map<string, Extension>();
   for (const list of wrapper === undefined ? [] : elements(wrapper.content)) {
     for (const extension of children(list)) {
-      // id [critical] value
+      // The fields of an extension are its ID, an optional critical flag, and its value.
       const [id, ...rest] = Array.from(children(extension), ({ content }) => content);
       const value = rest.pop();
       if (id && value) extensions.set(id.toString("hex"), { isCritical: Boolean(rest[0]?.[0]), value });

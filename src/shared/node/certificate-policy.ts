@@ -74,7 +74,10 @@ async function sourceProblem(certificate: X509Certificate, source: string): Prom
   return `x509: certificate is valid for ${names.join(", ")}, not ${source}; add the source address to it, or set --peer-skip-client-san-verification`;
 }
 
-/** Lookups run one at a time, because they share the thread pool with disk writes. */
+/**
+ * Returns true if one of `hosts` matches the IP address `source`, by forward or reverse DNS lookup. Lookups run one at
+ * a time, because they share the thread pool with disk writes.
+ */
 async function resolvesTo(hosts: readonly string[], source: string): Promise<boolean> {
   for (const host of hosts.filter((name) => !name.startsWith("*."))) {
     const found = await addressesOf(host).catch(() => []);

@@ -11,7 +11,7 @@ export class NodeDirectDescriptor implements DirectDescriptor {
   readonly #memory = new ArrayBuffer(BUFFER_BYTES, { maxByteLength: BUFFER_BYTES });
   readonly buffer: Uint8Array = new Uint8Array(this.#memory, 0, BUFFER_BYTES);
 
-  /** Resolves to null if direct IO is unavailable. */
+  /** Reopens the descriptor's file for direct IO. Resolves to null if direct IO is unavailable. */
   static reopen(descriptor: number): Promise<NodeDirectDescriptor | null> {
     const { O_WRONLY, O_DIRECT, O_DSYNC } = fs.constants;
     return new Promise((resolve) => {

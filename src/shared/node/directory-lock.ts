@@ -53,7 +53,10 @@ export async function lockDirectory(
   }
 }
 
-/** A pipe name has one listener at a time, and Windows removes the pipe when its process exits. */
+/**
+ * Locks a directory on Windows with a named pipe. A pipe name has one listener at a time, and Windows removes the pipe
+ * when its process exits.
+ */
 async function lockWithPipe(directory: string): Promise<{ release(): Promise<void> }> {
   const path = (await fs.promises.realpath(directory)).toLowerCase();
   try {

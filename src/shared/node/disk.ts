@@ -117,7 +117,7 @@ class NodeFile implements DiskFile {
   readonly path: string;
   readonly #descriptor: number;
   readonly #mayBlock: () => boolean;
-  /** Opened by the first append. */
+  /** The writer for direct IO, which the first append opens. */
   #direct: DirectWriter | null | undefined;
   #directDescriptor: NodeDirectDescriptor | null = null;
 

@@ -226,7 +226,10 @@ const REASONS: Readonly<Record<string, string>> = {
   ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE: "the remote side presented no certificate",
 };
 
-/** `keylog` is the only event that provides the socket during every handshake. The key material is not used. */
+/**
+ * Calls `handle` once for each socket, during its handshake. Uses `keylog`, the only event that provides the socket
+ * during every handshake. The key material is not used.
+ */
 function onHandshake(server: ReturnType<typeof createServer>, handle: (socket: TLSSocket) => void): void {
   const seen = new WeakSet<TLSSocket>();
   server.on("keylog", (_line, socket) => {
@@ -268,7 +271,7 @@ function loadCredentials(
     ...context,
     ...readPair(certFile, keyFile),
     ...trust.options,
-    // OpenSSL does not verify the certificate of a resumed session.
+    // Disable session resumption, because OpenSSL does not verify the certificate of a resumed session.
     ...(clientCertAuth === true || trustedCaFile !== undefined
       ? { secureOptions: crypto.constants.SSL_OP_NO_TICKET }
       : {}),

@@ -8,8 +8,8 @@ import { MAX_TIMER_MS } from "../arguments/times.ts";
 
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 /**
- * Shorter than the idle timeout of common proxies, so that a request is rarely sent on a connection that is being
- * closed.
+ * The idle timeout of pooled connections. It is shorter than that of common proxies, so that a request is rarely sent
+ * on a connection that is being closed.
  */
 const IDLE_TIMEOUT_MS = 20_000;
 
@@ -114,7 +114,7 @@ export class HttpClient {
       signal?.addEventListener("abort", abort);
       outgoing.on("error", fail).once("close", finish);
       outgoing.once("socket", (socket) => {
-        // After an event-loop stall, a response that has already arrived is read first.
+        // `setImmediate` lets a response that arrived during an event-loop stall be read before the request times out.
         timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, MAX_TIMER_MS)).unref();
         if (options.background === true) socket.unref();
         else socket.ref();

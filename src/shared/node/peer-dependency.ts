@@ -1,4 +1,6 @@
-/** Loads optional peer dependencies. Names stay in variables, so that bundlers do not need the packages. */
+/**
+ * Loads optional peer dependencies. Package names are passed in variables, so that bundlers do not try to resolve them.
+ */
 import { join } from "node:path";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 

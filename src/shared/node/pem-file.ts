@@ -1,7 +1,7 @@
 import { isUtf8 } from "node:buffer";
 import { decodeText, readFileBytes } from "./text-reader.ts";
 
-/** Several times the size of a system's CA bundle. */
+/** The size limit of a PEM file, which is several times the size of a system's CA bundle. */
 const LIMIT = { maxBytes: 4 * 1024 * 1024, remedy: "check that it is a certificate or key file" };
 
 /** The text of a PEM file, or null if it has no PEM block (DER, for example). */

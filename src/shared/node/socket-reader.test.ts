@@ -41,7 +41,7 @@ test("chunks bypass the stream, follow the bytes that it had buffered, and are n
   assert.equal(streamedBytes, 5);
 });
 
-test("a handler that pauses the socket gets nothing until it resumes", async (t) => {
+test("a handler that pauses the socket receives no data until it resumes the socket", async (t) => {
   const { writer, reader } = await pair(t);
   const bytes = { paused: 0, flowing: 0 };
   readSocket(reader, (chunk) => {

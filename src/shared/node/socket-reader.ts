@@ -54,8 +54,9 @@ export function readSocket(
 }
 
 /**
- * Small chunks share blocks. A retained chunk retains its whole block, so blocks are short and hold one size class:
- * otherwise each entry in a follower's log would keep the heartbeats around it in memory.
+ * Returns an allocator that places small chunks in shared blocks. A retained chunk retains its whole block, so blocks
+ * are small and hold one size class. Otherwise each entry in a follower's log would keep the heartbeats around it in
+ * memory.
  */
 function chunkAllocator(): (length: number) => Uint8Array {
   const blocks: { readonly buffer: ArrayBufferLike; free: number }[] = [];

@@ -61,14 +61,14 @@ test("undecodable input is an error that names the encoding and the line", async
   }
 });
 
-test("endless input is refused at the limit", async () => {
+test("unbounded input is rejected when it reaches the size limit", async () => {
   await assert.rejects(readBytes(endless("y\n"), "input", limit), /over the limit of 1024 bytes \(1 KiB\); split it/);
   await assert.rejects(linesOf(endless("y")), /line 1 is over the limit/);
   await assert.rejects(linesOf(endless("\n")), /line 1: too many blank lines/);
   assert.throws(() => readTextFile("/dev/zero", limit), /over the limit/);
 });
 
-test("a file is accepted up to the limit, and refused with its size above it", (t) => {
+test("a file is accepted up to the size limit, and a larger one is rejected with an error that states its size", (t) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-text-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const path = join(directory, "input");

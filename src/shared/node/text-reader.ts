@@ -84,7 +84,10 @@ export function decodeText(bytes: Uint8Array, name: string, layout: TextLayout =
   return crlfToLf(lineEnd === -1 ? text : text.slice(0, lineEnd + 1));
 }
 
-/** `replaceAll` allocates for each match, which takes hundreds of megabytes for millions of lines. */
+/**
+ * Replaces CRLF with LF. Avoids `replaceAll`, which allocates for each match and so needs hundreds of megabytes for
+ * millions of lines.
+ */
 function crlfToLf(text: string): string {
   if (!text.includes("\r\n")) return text;
   const bytes = Buffer.from(text);
@@ -118,7 +121,7 @@ export function inputTooLarge(name: string, limit: SizeLimit, size?: number): Qu
   return inputError(`${name} is ${actual}over the limit of ${formatByteSize(limit.maxBytes)}; ${remedy}`);
 }
 
-/** Blank lines are buffered until it is known whether they end the stream. */
+/** The maximum number of consecutive blank lines. They are buffered until it is known whether they end the stream. */
 const MAX_BLANK_LINES = 100_000;
 
 class LineSplitter {
@@ -171,7 +174,10 @@ class LineSplitter {
 class Decoder {
   readonly #name: string;
   #encoding: Encoding | undefined;
-  /** The start of the input until the encoding is known; afterwards half a UTF-16 code unit. */
+  /**
+   * Bytes carried over to the next chunk: the start of the input until the encoding is known, and afterwards half a
+   * UTF-16 code unit.
+   */
   #carry: Uint8Array = new Uint8Array(0);
 
   constructor(name: string) {

@@ -1,5 +1,5 @@
 /**
- * Which certificates a TLS endpoint trusts. As in Go, every certificate of a CA file is a trust anchor, self-signed or
+ * Determines which certificates a TLS endpoint trusts. As in Go, every certificate of a CA file is a trust anchor, self-signed or
  * not, and `anyExtendedKeyUsage` allows every usage.
  *
  * Node has no public API for either on a server. If its internals change, these certificates are rejected; no other
@@ -14,7 +14,7 @@ const PEM_BLOCK = /-----BEGIN ((?:TRUSTED |X509 )?CERTIFICATE)-----([^-]*)/g;
 type Presented = (socket: TLSSocket) => readonly X509Certificate[];
 
 export class Trust {
-  /** For `createSecureContext` and `tls.connect`. A server also needs `applyTo`. */
+  /** Options for `createSecureContext` and `tls.connect`. A server must also be passed to `applyTo`. */
   readonly options: Pick<SecureContextOptions, "allowPartialTrustChain"> & { ca?: string[] };
   #anchors: readonly X509Certificate[] | undefined;
 
@@ -37,7 +37,7 @@ export class Trust {
     return new Trust({});
   }
 
-  /** Before Node 22.15, only Node's bundled CAs are available. */
+  /** Trusts the operating system's CAs. Before Node 22.15, falls back to Node's bundled CAs. */
   static system(): Trust {
     return new Trust(typeof tls.getCACertificates === "function" ? { ca: tls.getCACertificates("system") } : {});
   }
@@ -53,14 +53,18 @@ export class Trust {
     return this.#anchors;
   }
 
-  /** Call it after each change of the server's secure context, from which Node drops `allowPartialTrustChain`. */
+  /**
+   * Sets `allowPartialTrustChain` on a server. Call this after each change of the server's secure context, because Node
+   * drops the option.
+   */
   applyTo(server: Server): void {
     const { _sharedCreds: shared } = server as { _sharedCreds?: { context?: { setAllowPartialTrustChain?(): void } } };
     if (this.options.allowPartialTrustChain) shared?.context?.setAllowPartialTrustChain?.();
   }
 
   /**
-   * Call it before the socket's handshake ends. Node still checks the host name.
+   * Makes the socket accept certificates with `anyExtendedKeyUsage`. Call this before its handshake ends. Node still
+   * checks the host name.
    * @param presented returns the remote side's certificates, leaf first
    */
   acceptAnyUsage(socket: TLSSocket, remote: "client" | "server", presented: Presented = linkedChain): void {

@@ -18,7 +18,7 @@ test("every range and seed gives zlib's checksum", () => {
   }
 });
 
-test("only a buffer that is marked immutable is read just once", () => {
+test("checksums are cached only for a buffer that is marked immutable", () => {
   const bytes = content(100_000);
   const bytesRead = (): number => {
     let count = 0;

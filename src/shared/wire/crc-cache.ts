@@ -1,6 +1,7 @@
 /**
- * A log entry is checksummed when it is received, for each peer that it is sent to, and for the disk, each time with
- * another seed. CRC-32 is linear, so one pass is enough. With P(n) as the CRC of a buffer's first n bytes:
+ * Caches checksums of immutable buffers. A log entry is checksummed when it is received, for each peer that it is sent
+ * to, and for the disk, each time with a different seed. CRC-32 is linear, so one pass is enough. With P(n) as the CRC
+ * of a buffer's first n bytes:
  *
  *     crc(buffer[a..b], seed) = P(b) ^ (P(a) ^ seed) · x^(8(b - a))    modulo the CRC polynomial
  */
@@ -13,9 +14,12 @@ const MIN_CACHED_BYTES = 16 * 1024;
 const POLYNOMIAL = 0xedb88320;
 const X_TO_THE_8 = 1 << 23;
 
-/** P at each block boundary and at the end. Empty until the first use. */
+/**
+ * For each immutable buffer, the prefix checksums P(n) at each block boundary and at the end. The list is empty until
+ * its first use.
+ */
 const prefixes: WeakMap<ArrayBufferLike, number[]> = new WeakMap();
-/** x^(8 · 2^i) */
+/** `powers[i]` is x^(8 · 2^i), modulo the CRC polynomial. */
 const powers: number[] = [X_TO_THE_8];
 
 /** Declares that nothing in the underlying buffer will change again, so that `cachedCrc32` may cache its checksums. */

@@ -43,7 +43,10 @@ export function decoded<M>(read: (r: Reader, end: number) => M, bytes: Uint8Arra
   return read(r, r.length);
 }
 
-/** A copy of a repeated field to append to. It is nearly always empty, and a literal is faster than a spread. */
+/**
+ * Returns a copy of a repeated field, for appending. The field is nearly always empty, and then a literal is faster
+ * than a spread.
+ */
 export function appendable<T>(earlier: readonly T[]): T[] {
   return earlier.length === 0 ? [] : [...earlier];
 }

@@ -165,7 +165,7 @@ export class Writer {
     }
     if (this.#position < 10) this.#grow(10);
     const chunk = this.#chunk;
-    // Bits above the 28 of four full bytes: the top four of `low`, then `high`.
+    // The low 32 bits are all encoded, so the size depends only on the number of significant bits in `high`.
     const highBits = 64 - Math.clz32(high) - 32;
     const size = Math.ceil((32 + highBits) / 7);
     let at = this.#position - size;

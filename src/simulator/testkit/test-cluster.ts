@@ -52,7 +52,8 @@ const CLIENT_PORT = 2379;
 const DEFAULT_SESSION_MS = 10_000;
 const KEEPALIVE = { timeMs: 10_000, timeoutMs: 5_000 };
 /**
- * The number of TTLs to wait for a lease to expire. A new leader restarts the TTL, so expiry can take longer than one.
+ * The number of TTLs to wait for a lease to expire. A new leader restarts the TTL, so expiry can take longer than one
+ * TTL.
  */
 const EXPIRY_TTLS = 3;
 

@@ -80,7 +80,7 @@ for (const [cause, options, expected] of [
   });
 }
 
-test("on a full disk, an append rejects with ENOSPC and succeeds when it is repeated with space", async () => {
+test("on a full disk, an append rejects with ENOSPC, and a retry succeeds once there is space", async () => {
   const { disk, append, afterCrash, events } = await openLog(1);
   await append(filled(BLOCK, 1), 0);
   disk.capacity = disk.used + 50;

@@ -29,7 +29,7 @@ export class VirtualDisk {
   /** The number of operation steps submitted so far. `writeAndSync` counts as two. */
   operations = 0;
   latency: DiskLatency = { readMs: [0.02, 0.2], writeMs: [0.01, 0.1], syncMs: [0.1, 1] };
-  /** Null: direct IO is unavailable, and appends go through the page cache. */
+  /** The direct IO settings. If null, direct IO is unavailable and appends go through the page cache. */
   directIo: DirectIo | null = null;
   /** The disk's capacity in bytes. */
   capacity: number = Number.POSITIVE_INFINITY;

@@ -5,7 +5,7 @@ import type { VirtualProcess } from "./process.ts";
 
 export type DirectWriteEvent = "direct write" | "blocking direct write" | "short direct write" | "failed direct write";
 
-/** How a disk supports direct IO. */
+/** The direct IO settings of a simulated disk. */
 export interface DirectIo {
   /** The size of the writer's buffer, in whole blocks. */
   readonly bufferBytes: number;

@@ -22,7 +22,7 @@ export class VirtualFile implements DiskFile {
   readonly #inode: Inode;
   readonly #isWritable: boolean;
   #isOpen = true;
-  /** Created by the first append. */
+  /** The writer for direct IO, which the first append creates. */
   #direct: DirectWriter | null = null;
 
   constructor(disk: FileDisk, process: VirtualProcess, path: string, inode: Inode, mode: "read" | "write" | "create") {

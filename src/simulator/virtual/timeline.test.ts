@@ -123,7 +123,7 @@ test("invalid times and overlapping runs are rejected with a descriptive error",
   await run;
 });
 
-test("an event loop that never advances time fails instead of hanging", async () => {
+test("an endless chain of events that never advances time fails instead of hanging", async () => {
   const timeline = new Timeline(() => Promise.resolve());
   const again = (): void => void timeline.at(0, again);
   again();

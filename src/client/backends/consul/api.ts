@@ -31,7 +31,7 @@ export interface ApiSettings {
 
 export interface ApiOptions {
   readonly query?: Readonly<Record<string, string>>;
-  /** Sent as JSON. */
+  /** The request body, sent as JSON. */
   readonly body?: unknown;
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMs?: number;
@@ -44,7 +44,10 @@ export interface ApiOptions {
 }
 
 export interface ApiResponse<T> {
-  /** Undefined for status 404 and for an empty body. `Flags` are strings, because they have 64 bits. */
+  /**
+   * The response body. Undefined for status 404 and for an empty body. `Flags` fields are strings, because they are
+   * 64-bit integers.
+   */
   readonly value: T | undefined;
   /** 200, 404 or 409. */
   readonly status: number;

@@ -5,7 +5,7 @@ export const MAX_LOCK_DELAY_MS = 60_000;
 /** Consul does not announce the end of a lock delay, so waiters poll for it. */
 const POLLING_MARGIN_MS = 1_000;
 
-/** Long enough for a holder's deadline to pass if its session is destroyed early. */
+/** Returns a lock delay that is long enough for a holder's deadline to pass if its session is destroyed early. */
 export function defaultLockDelayMs(sessionTtlMs: number): number {
   return Math.min(sessionTtlMs, MAX_LOCK_DELAY_MS);
 }

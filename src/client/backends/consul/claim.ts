@@ -97,7 +97,7 @@ export class ConsulClaim implements Claim {
     value: string,
     ctx: OperationContext,
   ): Promise<Grant | "taken" | "conflict" | "delayed"> {
-    // Set if an earlier attempt succeeded and its response was lost.
+    // The entry already exists if an earlier attempt succeeded and its response was lost.
     let entry = this.#session && this.#layout.heldBy(state, this.#session.id);
     if (entry === undefined && !this.#layout.isAvailable(state)) return "taken";
     this.#session ??= await ConsulSession.create(this.#api, this.#request.description, this.#terms);

@@ -89,7 +89,7 @@ export class Counters {
     this.#queues.delete(key);
   }
 
-  /** Returns false if another write came first. */
+  /** Tries to write the batch. Returns false if a concurrent write changed the counter first. */
   async #attempt(batch: Batch): Promise<boolean> {
     const { key, description, unresolved } = batch;
     if (batch.updates.every((update) => update.ctx.isDone)) return true;

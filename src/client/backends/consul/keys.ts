@@ -3,8 +3,9 @@ import { createHash } from "node:crypto";
 
 const MAX_PREFIX_LENGTH = 1_024;
 /**
- * An agent rejects characters that its Go version does not know as printable, so these ranges are fixed and old: ASCII,
- * Latin, Greek, Cyrillic, kana, CJK and Hangul. `~` starts an escape, and agents decode `%` again to validate a key.
+ * Matches the characters that must be escaped. An agent rejects characters that its Go version does not consider
+ * printable, so only long-established ranges are allowed: ASCII, Latin, Greek, Cyrillic, kana, CJK and Hangul. `~`
+ * starts an escape sequence, and agents decode `%` again to validate a key.
  */
 const UNSAFE_CHARACTER =
   /[^ -}\u00c0-\u024f\u038e-\u03a1\u03a3-\u03ce\u0400-\u0481\u048a-\u04ff\u3041-\u3096\u30a1-\u30ff\u4e00-\u9fa5\uac00-\ud7a3]|%/gu;

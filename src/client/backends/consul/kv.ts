@@ -72,7 +72,7 @@ export async function transact(
   const { status, value } = await api.request<TransactionResponse>("PUT", "txn", { body });
   if (status === 200) return (value?.Results ?? []).map((result) => result.KV);
   const reasons = (value?.Errors ?? []).map((error) => error.What);
-  // Anchored, because the reasons quote keys, which are the user's text.
+  // The patterns are anchored, because the reasons quote keys, which can contain arbitrary text.
   const has = (pattern: RegExp): boolean => reasons.some((reason) => pattern.test(reason));
   if (has(/^Permission denied/)) {
     throw permissionDenied(

@@ -1,5 +1,5 @@
 /**
- * `quorate/files`: the storages that hold the contents of `q.files()`.
+ * `quorate/files`: the storage backends that hold the contents of `q.files()`.
  *
  * @module
  */

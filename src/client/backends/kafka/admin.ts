@@ -18,7 +18,7 @@ export interface TopicSpec {
   /** If undefined, an existing topic may have any number of partitions. */
   readonly partitions: number | undefined;
   readonly replicationFactor: number | undefined;
-  /** Applies only to a new topic. */
+  /** The topic configuration. It applies only when the topic is created. */
   readonly config: Readonly<Record<string, string | number>>;
 }
 

@@ -49,7 +49,10 @@ export class Assignment {
     this.#extend(joined.at);
   }
 
-  /** Reads the clock, because the expiry timer runs late after the process was paused. */
+  /**
+   * Whether the assignment has not expired. Checks the clock, because the expiry timer fires late after a process
+   * pause.
+   */
   get isValid(): boolean {
     return nodeClock.now() < this.#validUntil;
   }

@@ -91,7 +91,7 @@ export class Client implements KafkaClient {
   }
 }
 
-/** Kafka writes "no limit" as -1. */
+/** Converts a limit to Kafka's format, in which -1 means no limit. */
 function limitOf(value = Infinity): number {
   return value > Number.MAX_SAFE_INTEGER ? -1 : Math.ceil(value);
 }

@@ -51,7 +51,9 @@ export class Connections implements Disposable {
     return await ready;
   }
 
-  /** Resolves even if the response contains error codes, because they apply to single partitions. */
+  /**
+   * Sends a request. Resolves even if the response contains error codes, because they apply to individual partitions.
+   */
   async send<Args extends unknown[], Response>(
     broker: Broker,
     api: API<Args, Response>,
@@ -76,7 +78,7 @@ export class Connections implements Disposable {
     if (this.#open.get(address)?.connection !== connection) return;
     this.#open.delete(address);
     connection.close(() => undefined);
-    // close() alone waits until a silent broker has accepted the buffered data.
+    // close() alone would wait for an unresponsive broker to accept the buffered data.
     connection.socket.destroy();
   }
 }

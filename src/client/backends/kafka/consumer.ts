@@ -23,7 +23,10 @@ import type { Entry, Window } from "./window.ts";
 /** How long running handlers may delay a rebalance. */
 const GRACE_MS = 1_000;
 const GRACE_POLL_MS = 10;
-/** Handlers that never wait for I/O would otherwise starve heartbeats and commits. */
+/**
+ * The consumer yields to the event loop after this long. Handlers that never wait for I/O would otherwise starve
+ * heartbeats and commits.
+ */
 const YIELD_AFTER_MS = 20;
 const DEEP_SEARCH_MS = 5;
 const FINAL_COMMIT_MS = 10_000;
@@ -68,7 +71,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     this.#running = this.#run();
   }
 
-  /** Undelivered messages stay in their windows, so no commit includes them. */
+  /** Does nothing: undelivered messages stay in their windows, so no commit includes them. */
   protected stop(): Promise<void> {
     return Promise.resolve();
   }
@@ -115,7 +118,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
       while (this.held > 0 && nodeClock.now() < deadline) await ctx.sleep(GRACE_POLL_MS);
     } finally {
       revoke(revoked(description));
-      // If this commit fails, the next owner repeats the messages since the previous one.
+      // If this commit fails, the next owner redelivers the messages since the previous commit.
       using last = cluster.context(description, { timeoutMs: FINAL_COMMIT_MS });
       await last.race(assignment.commit()).catch(() => undefined);
       assignment.end(revoked(description));
@@ -126,7 +129,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     const { onLost } = this.#settings;
     if (onLost !== undefined) return onLost(loss);
     const error = messagesLost(this.#group.description, loss.count, loss.partition, loss.offset);
-    // The next commit passes the gap even if `receive` is never called again.
+    // Also warn, because the next commit skips the lost messages even if `receive` is never called again.
     warnOnce(error.message, "QUORATE_MESSAGES_LOST");
     this.report(error);
   }
@@ -153,8 +156,8 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
   }
 
   /**
-   * Schedules a deep search. The timer finds free capacity only if handlers are waiting for something, so fast handlers
-   * never trigger one.
+   * Schedules a deep search, which looks past any number of records with busy keys. When the timer fires, there is free
+   * capacity only if handlers are blocked, so fast handlers never cause a search.
    */
   #searchLater(): void {
     if (this.#isSearchDue) return;

@@ -20,6 +20,6 @@ export interface GroupContext<T = unknown> extends ClientContext {
   readonly replayTopic: TopicSpec;
   readonly codec: Codec<never, T>;
   readonly attempts: number;
-  /** Names the group in errors. */
+  /** Identifies the group in error messages. */
   readonly description: string;
 }

@@ -19,7 +19,7 @@ export interface Joined {
   readonly partitions: readonly number[];
   /** Whether the group leader granted this member's request for all partitions. */
   readonly exclusive: boolean;
-  /** The session timeout started no earlier than this. */
+  /** The earliest time at which the session timeout can have started. */
   readonly at: number;
 }
 
@@ -147,7 +147,10 @@ export class Coordinator implements Disposable {
     this.#connections[Symbol.dispose]();
   }
 
-  /** The range assignor. Only the group leader receives members; they may subscribe to different topics. */
+  /**
+   * Implements Kafka's range assignor. Only the group leader receives the member list, and members may subscribe to
+   * different topics.
+   */
   async #assign(
     members: readonly joinGroupV5.JoinGroupResponseMember[],
   ): Promise<syncGroupV3.SyncGroupRequestAssignment[]> {

@@ -27,13 +27,16 @@ export interface FetchListener {
 export class Fetcher {
   readonly #cluster: Cluster;
   readonly #topic: string;
-  /** Least recently served first: a broker returns an oversized batch only for the first partition that has data. */
+  /**
+   * Ordered with the least recently served first, because a broker returns an oversized batch only for the first
+   * partition that has data.
+   */
   readonly #readers: Set<PartitionReader>;
   readonly #lifetimeCtx: OperationContext;
   readonly #listener: FetchListener;
   readonly #connections: Connections;
   readonly #shareBytes: number;
-  /** Readers, and addresses of brokers, with a request in flight or a pause after an error. */
+  /** The readers and broker addresses that have a request in flight or are backing off after an error. */
   readonly #busy = new Set<PartitionReader | string>();
   #recordsAt = nodeClock.now();
   #isScheduled = false;

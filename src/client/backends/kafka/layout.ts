@@ -16,7 +16,10 @@ export function groupId(name: string): string {
   return isOrdinary && !RESERVED.test(name) ? name : derivedName("name", name);
 }
 
-/** The readable part comes first, so that a prefix ACL for a topic also covers its dead letters. */
+/**
+ * Derives a Kafka name from `parts`. The readable part comes first, so that a prefix ACL for a topic also covers its
+ * dead letters.
+ */
 export function derivedName(kind: "name" | "dead" | "replay", ...parts: readonly string[]): string {
   const readable = parts
     .join(".")

@@ -93,7 +93,10 @@ export class PartitionReader {
   }
 }
 
-/** Fetched bytes outlive the young generation, and V8 lets about 64 MiB of them accumulate before a full collection. */
+/**
+ * Frees a fetched buffer immediately. Such buffers outlive the young generation, and V8 would let about 64 MiB of them
+ * accumulate before a full collection.
+ */
 function free({ buffer, length }: Buffer): void {
   // A smaller view shares its memory with other data.
   if (length === buffer.byteLength) (buffer as ArrayBuffer & { transfer(length: number): unknown }).transfer(0);

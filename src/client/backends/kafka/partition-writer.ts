@@ -17,7 +17,7 @@ const SEQUENCES = 2 ** 31;
 export interface Outgoing {
   readonly record: KafkaRecord;
   readonly size: number;
-  /** In monotonic clock time. */
+  /** The deadline, on the monotonic clock. */
   readonly deadline: number;
   state: "queued" | "sent" | "cancelled";
   /** Position among the records of one call, which share `resolve` and `reject`. */
@@ -28,7 +28,7 @@ export interface Outgoing {
 
 export class PartitionWriter {
   readonly partition: number;
-  /** Null until the producer assigns one. */
+  /** Null until the producer assigns an ID. */
   producerId: bigint | null = null;
   /** True while a request is in flight, and during the backoff after a failed one. */
   busy = false;
@@ -39,7 +39,10 @@ export class PartitionWriter {
   #bytes: Buffer | null = null;
   #epoch = 0;
   #sequence = 0;
-  /** Halved whenever the broker rejects a batch, until the invalid record is isolated. */
+  /**
+   * The maximum number of records per batch. Halved whenever the broker rejects a batch, until the invalid record is
+   * isolated.
+   */
   #maxRecords = Infinity;
 
   constructor(partition: number) {

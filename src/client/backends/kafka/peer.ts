@@ -45,7 +45,10 @@ export function checkNode(version: string): void {
   throw failedPrecondition(`${PACKAGE} does not support Node.js ${version}: upgrade to 22.22, or to 24.6 or later`);
 }
 
-/** Checks for a supported version by its exports, because the package does not export its version number. */
+/**
+ * Checks that the installed version is supported. Inspects the exports, because the package does not export its version
+ * number.
+ */
 export function checkPeer(peer: object): void {
   const absent = REQUIRED.find((name) => !(name in peer));
   if (absent === undefined) return;

@@ -28,7 +28,7 @@ export class Producer {
   readonly #writers: PartitionWriter[] = [];
   readonly #busyBrokers = new Set<string>();
   #unrouted: Outgoing[] = [];
-  /** Null until the topic is known to exist. */
+  /** The topic's batch size limit. Null until the topic is known to exist. */
   #limitBytes: number | null = null;
   #batchBytes = BATCH_BYTES;
   #sticky = randomInt(2 ** 30);

@@ -19,7 +19,10 @@ export interface StoredRecord extends KafkaRecord {
   readonly offset: number;
 }
 
-/** The broker drops a batch whose ID, epoch and sequence number it has already stored. */
+/**
+ * Identifies a batch for deduplication. The broker drops a batch whose producer ID, epoch and sequence number it has
+ * already stored.
+ */
 export interface Sequence {
   readonly producerId: bigint;
   readonly epoch: number;

@@ -4,7 +4,10 @@ import { type StoredRecord, sizeOf } from "./records.ts";
 
 /** Approximate heap cost of an entry, in addition to its record's bytes. */
 const ENTRY_BYTES = 400;
-/** Reading far past a busy key makes records outlive the young generation, which multiplies the heap's size. */
+/**
+ * How many records with busy keys a normal search skips. Reading far past a busy key makes records outlive the young
+ * generation, which multiplies the heap's size.
+ */
 const LOOKAHEAD = 8;
 
 export interface Entry {

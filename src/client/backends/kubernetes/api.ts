@@ -36,7 +36,7 @@ interface Status {
   readonly details?: { readonly kind?: string };
 }
 
-/** Watches have their own pool, so that waiters never hold up renewals. */
+/** The connection pools. Watches have their own pool, so that waiters never delay renewals. */
 interface Pools {
   readonly tls: AgentOptions;
   readonly requests: HttpClient;
@@ -195,7 +195,7 @@ export class Api {
   }
 }
 
-/** 410 means that a watch starts too far in the past. */
+/** Whether a request may be retried after this HTTP status. 410 means that a watch's starting version is too old. */
 function isTransient(status: number): boolean {
   return status === 408 || status === 410 || status === 429 || status >= 500;
 }

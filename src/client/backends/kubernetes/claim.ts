@@ -64,7 +64,9 @@ export class LeaseClaim implements LeaderClaim {
     while (!(await this.#leave(lease, ctx))) ({ lease } = await this.#resource.read(ctx));
   }
 
-  /** The holder is this claim if the response to its write was lost. */
+  /**
+   * Whether the Lease is free or already held by this claim, as it is if the response to this claim's write was lost.
+   */
   #isAvailable({ holder }: LeaseState): boolean {
     return holder === null || holder.record.holderIdentity === this.#identity;
   }
@@ -124,7 +126,7 @@ export class LeaseClaim implements LeaderClaim {
     return false;
   }
 
-  /** Returns false if `lease` is outdated. */
+  /** Releases the Lease. Returns false if `lease` is outdated. */
   async #leave(lease: LeaseObject, { signal }: OperationContext): Promise<boolean> {
     const resource = this.#resource;
     if (this.#ownRecord(lease) !== null) {

@@ -104,7 +104,7 @@ function parse(library: ClientLibrary, path: string): ConfigFile {
   }
 }
 
-/** The first file that defines an entry wins. */
+/** Resolves a context from the kubeconfig files. If several files define the same entry, the first one wins. */
 function select(files: readonly ConfigFile[], wanted: string | undefined): ClusterConfig {
   const paths = files.map(({ path }) => path).join(delimiter);
   const find = <T extends { name: string }>(

@@ -23,7 +23,7 @@ export class Credentials {
     this.#config = config;
   }
 
-  /** Concurrent calls share one run of a plugin. */
+  /** Returns the credentials for a request. Concurrent calls share one run of a plugin. */
   get(): Promise<RequestCredentials> {
     this.#pending ??= this.#load().finally(() => {
       this.#pending = null;

@@ -13,7 +13,7 @@ test("a holder expires one duration after its record was first seen", () => {
   assert.equal(tracker.observe("a", { ...seen, record: { ...record, renewTime: "t1" }, now: 9_500 }), 19_500);
 });
 
-test("wall clocks shorten the wait only as far as both agree", () => {
+test("the wait is shortened only as far as both wall clocks agree", () => {
   const remaining = (serverAgeMs: number, localAgeMs: number): number =>
     new ExpiryTracker().observe("a", { record, now: 0, serverAgeMs, localAgeMs });
   assert.equal(remaining(13_000, 13_000), 0);

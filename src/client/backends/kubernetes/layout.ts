@@ -54,7 +54,7 @@ export function leasesPath(namespace: string): string {
   return `/apis/${GROUP}/v1/namespaces/${namespace}/leases`;
 }
 
-/** A valid Lease name is used as it is, unless it looks like a hashed one. */
+/** Maps a name to a Lease name. A valid Lease name is used unchanged, unless it looks like a hashed one. */
 export function leaseNameOf(name: string): string {
   if (name.length <= MAX_NAME_LENGTH && DNS_SUBDOMAIN.test(name) && !HASHED.test(name)) return name;
   const words = name.slice(0, 60).match(/[A-Za-z0-9]+/g) ?? ["name"];

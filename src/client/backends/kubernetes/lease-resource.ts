@@ -115,8 +115,8 @@ export class LeaseResource {
   }
 
   /**
-   * Ends with the watch, or when the holder is due to expire, because only a fresh read can distinguish expiry from a
-   * stalled watch.
+   * Yields the Lease's changes. Ends when the watch ends or the holder is due to expire, because only a fresh read can
+   * distinguish expiry from a stalled watch.
    */
   async *#changes(query: string, initial: LeaseState, ctx: OperationContext): AsyncGenerator<LeaseState> {
     const stop = new AbortController();

@@ -106,7 +106,8 @@ export class Broker {
       this.#connections.set(role, connection);
       return connection;
     } catch (error) {
-      // The virtual host worked before, and a node also refuses one that is restarting.
+      // The virtual host was accessible before, so treat this as an outage: a node also refuses a virtual host that is
+      // restarting.
       throw hasCode(error, "PERMISSION_DENIED") ? unavailable(messageOf(error), error) : error;
     } finally {
       this.#dialing.delete(role);

@@ -51,7 +51,7 @@ export class Confirms {
     return this.#isOpen && this.connection.isOpen;
   }
 
-  /** The channel must be open, and the batch not empty. */
+  /** Publishes a batch. The channel must be open, and the batch must not be empty. */
   publish(batch: Batch): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       const { indexes, route, body, properties } = batch;
@@ -73,7 +73,8 @@ export class Confirms {
           this.#channel.publish(route.exchange, route.routingKey, body(index), properties(index), callback);
         });
       } catch (error) {
-        // Older versions of amqplib have queued the callback, which would shift every later confirmation.
+        // Stop using the channel: older versions of amqplib have already queued the callback, which would misalign
+        // every later confirmation.
         this.#isOpen = false;
         if ((error as Error).name === "IllegalOperationError") throw requestError(this.#description, error);
         throw invalidArgument(

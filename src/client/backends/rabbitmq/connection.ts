@@ -31,7 +31,10 @@ export class Connection {
     return !this.#socket.signal.aborted;
   }
 
-  /** A channel's error also rejects its pending request, and is followed by `close`. */
+  /**
+   * Opens a channel. Its `error` events are ignored, because an error also rejects the pending request and is followed
+   * by `close`.
+   */
   async channel(): Promise<Channel> {
     return (await this.#model.createChannel()).on("error", () => undefined);
   }
@@ -60,7 +63,10 @@ export class Connection {
   }
 }
 
-/** Never fails. Older versions of amqplib leave `close()` pending if the connection is lost meanwhile. */
+/**
+ * Closes a channel, and never fails. Older versions of amqplib leave `close()` pending if the connection is lost
+ * meanwhile.
+ */
 export function closeChannel(channel: Channel): Promise<void> {
   return new Promise((resolve) => {
     channel.once("close", resolve);

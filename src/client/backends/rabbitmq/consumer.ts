@@ -130,8 +130,8 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
   }
 
   /**
-   * Runs a message alone. A crash costs every prefetched message an attempt, so a poison message would otherwise get
-   * the others dead-lettered too.
+   * Processes a message with no other message in flight. A crash costs every prefetched message an attempt, so a poison
+   * message would otherwise cause the others to be dead-lettered too.
    */
   async #isolate(message: RabbitMessage<T>): Promise<void> {
     const { subscription } = message.delivered;
@@ -146,7 +146,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
     while (this.#moves.size > 0) await Promise.all(this.#moves);
   }
 
-  /** Republishes, because requeueing would count as an attempt. */
+  /** Returns an unprocessed message to the queue by republishing it, because requeueing would count as an attempt. */
   #returnToQueue(delivered: Delivered): void {
     const { raw, context, subscription } = delivered;
     const properties = requeuedProperties(raw, attemptOf(raw) - 1, wasInterrupted(raw));
@@ -161,7 +161,10 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
     this.#moves.add(tracked);
   }
 
-  /** Closing does not wait out an outage: the broker redelivers whatever is left. */
+  /**
+   * Waits for `work` only while the subscription is open, so that an outage does not block closing. The broker
+   * redelivers any unsettled messages.
+   */
   async #whileConnected(work: Promise<void>): Promise<void> {
     const { broker, description } = this.#context;
     using ctx = broker.context(description, { timeoutMs: broker.requestTimeoutMs });

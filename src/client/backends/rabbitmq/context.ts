@@ -9,7 +9,7 @@ import { Topology } from "./topology.ts";
 /** The state that a client's handles on one queue share. */
 export interface QueueContext {
   readonly name: string;
-  /** Names the queue in errors. */
+  /** Identifies the queue in error messages. */
   readonly description: string;
   readonly broker: Broker;
   readonly layout: Layout;

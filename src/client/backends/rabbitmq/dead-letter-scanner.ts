@@ -1,6 +1,6 @@
 /**
  * AMQP cannot browse a queue. A scan takes messages without acknowledging them and then returns them, so a crash loses
- * none. They are invisible meanwhile, so scans exclude each other: between clients, an exclusive queue is the lock.
+ * none. The messages are invisible during a scan, so only one scan may run at a time. Across clients, an exclusive queue serves as the lock.
  */
 import type { Channel, Message } from "amqplib";
 import type { OperationContext } from "../../context/operation-context.ts";

@@ -23,7 +23,10 @@ export class RabbitDeadLetters<T> implements DeadLetterQueue<QueueDeadLetter<T>>
     this.#codec = codec;
   }
 
-  /** Holds nothing on the broker while it yields, so the caller can replay or drop in its loop. */
+  /**
+   * Lists the dead letters. Holds nothing on the broker while it yields, so the caller can replay or drop them while
+   * iterating.
+   */
   async *list(options?: CallOptions): AsyncGenerator<QueueDeadLetter<T>, void, undefined> {
     options = checkOptions("deadLetters.list", options, is.CALL);
     const listed = new Set<string>();

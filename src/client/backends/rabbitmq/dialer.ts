@@ -23,7 +23,7 @@ const SYNTAX: UrlSyntax = {
   path: true,
   manyHosts: true,
 };
-/** RabbitMQ 4.1 refuses the default of amqplib before 0.10.6. */
+/** The maximum frame size. RabbitMQ 4.1 refuses the default that amqplib used before 0.10.6. */
 const FRAME_BYTES = 131_072;
 
 export class Dialer {

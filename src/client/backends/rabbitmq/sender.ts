@@ -53,7 +53,7 @@ export class Sender {
     }
   }
 
-  /** Returns how many of `wanted` messages fit: at least one. */
+  /** Reserves capacity for up to `wanted` messages, and returns how many fit. Throws `QUEUE_FULL` if none does. */
   async #admit(wanted: number, maxLength: number, ctx: OperationContext): Promise<number> {
     const free = (): number => maxLength - this.#baseline - this.#admitted;
     if (free() < wanted || performance.now() - this.#countedAt > RECOUNT_MS) {

@@ -26,7 +26,7 @@ export class Subscription {
   readonly #queue: string;
   readonly #deliver: (raw: Message) => void;
   readonly #credits: Credit[] = [];
-  /** In delivery order. */
+  /** The unsettled messages, in delivery order. */
   readonly #unsettled = new InFlightMap<Message, Credit>();
   readonly #onEnd: () => void;
   #acks: Message[] = [];
@@ -156,7 +156,7 @@ export class Subscription {
     return messageCount;
   }
 
-  /** One frame acknowledges everything before the oldest unsettled message. */
+  /** Sends the pending acknowledgements. One frame covers all messages before the oldest unsettled one. */
   #flush(): void {
     if (this.#pausing !== null) return;
     const acks = this.#acks.sort((a, b) => a.fields.deliveryTag - b.fields.deliveryTag);
@@ -175,7 +175,10 @@ export class Subscription {
     this.#unsettled.delete(raw);
   }
 
-  /** amqplib throws once the channel or its connection is closing. */
+  /**
+   * Calls `send`, and aborts the subscription if it throws, as amqplib does once the channel or its connection is
+   * closing.
+   */
   #write(send: () => void): void {
     try {
       send();

@@ -10,10 +10,16 @@ import { bindingKey, type Layout, TICK_MS } from "./layout.ts";
 
 const REDISCOVER_MS = 30_000;
 
-/** Consumers enforce `attempts`. By default RabbitMQ 4 would drop a message, even a dead letter, after 20 returns. */
+/**
+ * The arguments of a quorum queue. The delivery limit is effectively disabled, because consumers enforce `attempts`. By
+ * default RabbitMQ 4 would drop a message, even a dead letter, after 20 returns.
+ */
 const QUORUM = { "x-queue-type": "quorum", "x-delivery-limit": 2 ** 31 - 1 };
 
-/** RabbitMQ ignores the at-least-once strategy unless overflow is reject-publish. */
+/**
+ * Returns the arguments of a queue that dead-letters to `exchange`. RabbitMQ ignores the at-least-once strategy unless
+ * `x-overflow` is `reject-publish`.
+ */
 function deadLetterTo(exchange: string, routingKey?: string): object {
   return {
     ...QUORUM,
@@ -59,7 +65,7 @@ export class Topology {
     }
   }
 
-  /** Declares nothing: a missing queue is empty. */
+  /** Counts the messages without declaring any queue. A missing queue counts as empty. */
   async counts(): Promise<MessageCounts> {
     // Count the queues in the opposite direction to the message flow, so that no message is counted twice.
     const dead = (await this.count(this.#layout.dead)) ?? 0;
@@ -77,7 +83,7 @@ export class Topology {
     return ((await this.count(this.#layout.main)) ?? 0) + (await this.#countDelayed(limit));
   }
 
-  /** Null if the queue does not exist. */
+  /** Returns a queue's message count, or null if the queue does not exist. */
   async count(queue: string): Promise<number | null> {
     try {
       return (await this.#run((channel) => channel.checkQueue(queue))).messageCount;

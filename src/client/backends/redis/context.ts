@@ -18,7 +18,7 @@ export class Context {
     this.wakeUps = new Channel(connection, WAKE_CHANNEL + this.#clientId);
   }
 
-  /** A globally unique ID, from which scripts derive this client's channel. */
+  /** Returns a globally unique ID, from which scripts derive this client's channel. */
   newId(): string {
     return `${this.#clientId}.${++this.#lastId}`;
   }

@@ -3,7 +3,7 @@ import { slotOf } from "./connection/slot.ts";
 
 const RESERVED = "quorate:";
 
-/** The only key of a primitive other than a lock. */
+/** Returns the key of a primitive other than a lock. Each such primitive has exactly one key. */
 export function keyOf(prefix: string, kind: "semaphore" | "election" | "counter" | "rate", name: string): string {
   return `${prefix}${RESERVED}${kind}:${name}`;
 }

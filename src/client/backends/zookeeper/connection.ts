@@ -63,7 +63,7 @@ export class Connection implements EndSignal {
     return this.#lifetime.onEnd(handle);
   }
 
-  /** Ends the connection if the server owes a response and sends nothing for `timeoutMs`. */
+  /** Closes the connection if a response is pending and the server sends nothing for `timeoutMs`. */
   limitSilence(timeoutMs: number): void {
     if (this.ended) return;
     clearInterval(this.#timer);

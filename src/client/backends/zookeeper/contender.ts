@@ -67,7 +67,7 @@ export class Contender {
       if (this.#node === null) await createPath(connection, parent, parentMode(dialect));
     }
     children ??= await listChildren(connection, parent);
-    // A znode that expired with its session was not evicted.
+    // Check the session first, so that a znode that expired with it is not reported as evicted.
     session.lease.assertHeld();
     if (!children.some((child) => this.is(child))) throw evicted(request.description);
     return children;

@@ -20,7 +20,7 @@ const BITS = { curator: 64, kazoo: 8_192 } as const;
 interface Update {
   readonly apply: (value: bigint) => bigint;
   readonly ctx: OperationContext;
-  /** Receives the value before the update. */
+  /** Called with the counter's value before the update. */
   readonly resolve: (previous: bigint) => void;
   readonly reject: (error: unknown) => void;
 }

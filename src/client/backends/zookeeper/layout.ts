@@ -33,7 +33,7 @@ const KAZOO_PERMIT = /^[0-9a-f]{32}$/;
 
 export interface Entry {
   readonly name: string;
-  /** NaN for a kazoo permit, which has none. */
+  /** The znode's sequence number. NaN for a kazoo permit, which has none. */
   readonly sequence: number;
   /** The semaphore size in the ID. Null for a native client's znode. */
   readonly limit: number | null;

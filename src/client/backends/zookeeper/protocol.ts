@@ -180,7 +180,7 @@ export class Protocol {
     return { opcode: Opcode.multi, path, records, decodeStatus: transactionStatus };
   }
 
-  /** Unlike the other reads, this sets its watch on a missing znode too. */
+  /** Builds an `exists` request. Unlike the other reads, it sets its watch even if the znode is missing. */
   exists(path: string, watch: boolean): Request<Decoded["ExistsResponse"]> {
     return this.#read(Opcode.exists, "ExistsResponse", path, watch);
   }

@@ -158,7 +158,10 @@ export class Session {
     return true;
   }
 
-  /** Closing deletes the session's ephemeral znodes at once. Without a connection, they expire on the server. */
+  /**
+   * Ends the session. Closing it on the server deletes its ephemeral znodes immediately. Without a connection, they
+   * remain until the session expires.
+   */
   #finish(reason: QuorateError): void {
     if (this.#end !== null) return;
     this.#end = reason;

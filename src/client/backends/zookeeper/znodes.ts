@@ -17,7 +17,7 @@ export class Watch implements Disposable {
   }
 }
 
-/** Returns null, and sets no watch, if the znode is missing. */
+/** Reads a znode. Returns null, and sets no watch, if it is missing. */
 export function readNode(
   connection: Connection,
   path: string,
@@ -27,7 +27,7 @@ export function readNode(
   return connection.send(connection.protocol.getData(path, watch !== undefined), Status.noNode);
 }
 
-/** A missing znode has no children, and `watch` then fires on its creation. */
+/** Lists a znode's children. If the znode is missing, the list is empty and `watch` fires when it is created. */
 export async function listChildren(connection: Connection, path: string, watch?: Watch): Promise<string[]> {
   const { protocol } = connection;
   watch?.add(connection, path);

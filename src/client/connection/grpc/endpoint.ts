@@ -6,7 +6,7 @@ import { storeErrors } from "../errors.ts";
 export interface Endpoint {
   /** The endpoint as it was configured or advertised, for output and error messages. */
   readonly text: string;
-  /** `host:port`, an IPv6 host in brackets; or the URL of a Unix socket. */
+  /** `host:port`, with an IPv6 host in brackets, or the URL of a Unix socket. */
   readonly authority: string;
   readonly host: string;
   readonly port: number;

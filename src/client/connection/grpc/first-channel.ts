@@ -1,6 +1,6 @@
 import type { Channel, Dialler } from "../channel.ts";
 
-/** The delay before the next address is tried in parallel (RFC 8305, section 5), ms. */
+/** The delay in ms before the next address is tried in parallel (RFC 8305, section 5). */
 const STAGGER_MS = 250;
 
 /**

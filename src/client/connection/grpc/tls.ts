@@ -21,7 +21,7 @@ export function encryptionOf({ ca, cert, key, serverName, insecureSkipVerify = f
   const pem = (text: string | Uint8Array | undefined): string | undefined =>
     typeof text === "object" ? new TextDecoder().decode(text) : text;
   try {
-    // An empty string stands for an unset variable, as in `node:tls`.
+    // As in `node:tls`, an empty string is treated as not set.
     const trust = ca ? Trust.of(pem(ca) ?? "") : Trust.default();
     const context = createSecureContext({ ...trust.options, cert: pem(cert), key: pem(key), minVersion: "TLSv1.2" });
     return { context, trust, serverName, insecureSkipVerify };

@@ -146,7 +146,7 @@ describe("a write", () => {
     ["a client-side size limit error", failure("REQUEST_TOO_LARGE", GrpcStatus.invalidArgument, false), false],
   ];
   for (const [description, error, isOutcomeUnknown] of cases) {
-    test(`is not retried after this failure: ${description} ${isOutcomeUnknown ? "leaves its outcome unknown" : "is passed on"}`, async () => {
+    test(`is not retried after ${description}, which ${isOutcomeUnknown ? "leaves its outcome unknown" : "is passed on"}`, async () => {
       const world = new StoreFixture();
       const members = threeMembers(world);
       for (const member of members) member.on(methods.put, throwing(error));

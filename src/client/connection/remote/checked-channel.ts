@@ -33,7 +33,10 @@ export class CheckedChannel implements Channel {
   #isObserving = false;
   #acceptedToken: string | undefined;
 
-  /** @param isAdmitted whether `ClusterVerifier` checked its cluster; if so, another cluster has to pass that check too */
+  /**
+   * @param isAdmitted whether `ClusterVerifier` has verified this channel. If so, a response from another cluster makes
+   * the channel report itself as lost, so that the new cluster is verified too.
+   */
   constructor(inner: Channel, identity: ClusterIdentity, credentials: Credentials, isAdmitted: boolean) {
     this.endpoint = inner.endpoint;
     this.#inner = inner;

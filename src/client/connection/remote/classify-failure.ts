@@ -40,21 +40,22 @@ const BY_CODE: Readonly<Record<string, FailureClass>> = {
   NO_LEADER: leaderless,
   NOT_SUPPORTED_FOR_LEARNER: leaderless,
   NOT_CAPABLE: retryLater,
-  // Before the proposal (processInternalRaftRequestOnce in v3_server.go).
+  // Returned before the proposal (processInternalRaftRequestOnce in v3_server.go).
   TOO_MANY_REQUESTS: retryLater,
   // etcd returns it only for reads (read/read.go) and lease lookups. That is not documented, so a write's outcome is unknown.
   LEADER_CHANGED: lost,
-  // While waiting for the result of a proposal (processInternalRaftRequestOnce, parseProposeCtxErr in server.go).
+  // Returned while waiting for the result of a proposal (processInternalRaftRequestOnce, parseProposeCtxErr in server.go).
   SERVER_STOPPED: { mayTakeEffect: true, remedy: "elsewhere", suspectReason: "stopping" },
   REQUEST_CANCELED: lost,
   TIMEOUT: silent,
   TIMEOUT_LEADER_FAIL: silent,
   TIMEOUT_CONNECTION_LOST: silent,
-  // From a member whose apply loop lags (waitAppliedIndex in v3_server.go).
+  // Returned by a member whose apply loop lags (waitAppliedIndex in v3_server.go).
   TIMEOUT_WAIT_APPLIED_INDEX: silent,
-  // Before the proposal, or after the write was applied (apply/quota.go): see ../no-space.ts.
+  // Returned before the proposal, or after the write was applied (apply/quota.go). See ../no-space.ts.
   NO_SPACE: unknown,
-  // Before the proposal (AuthInfoFromCtx), or in place of applying it (apply/auth.go). USER_EMPTY: no token was sent.
+  // Returned before the proposal (AuthInfoFromCtx), or instead of applying it (apply/auth.go). USER_EMPTY means that no
+  // token was sent.
   INVALID_AUTH_TOKEN: needsToken,
   AUTH_OLD_REVISION: needsToken,
   USER_EMPTY: needsToken,

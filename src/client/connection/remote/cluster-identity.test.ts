@@ -127,7 +127,7 @@ describe("a new generation", () => {
     await assert.rejects(world.runUntil(put), { code: "OUTCOME_UNKNOWN" });
   });
 
-  test("does not start with a response that a proxy cached from the old cluster", async () => {
+  test("does not start when a proxy returns a cached response from the old cluster", async () => {
     const world = new ThreeMemberWorld();
     const store = await world.storeOnA();
     world.a.on(methods.range, ({ serializable }: RangeRequest) => ({

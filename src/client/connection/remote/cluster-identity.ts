@@ -69,7 +69,10 @@ export class ClusterIdentity {
   }
 }
 
-/** Describes why a header cannot come from the `known` cluster; null if it can. A revision of 0 is unknown. */
+/**
+ * Describes why a header cannot come from the `known` cluster, or returns null if it can. A revision of 0 means
+ * unknown.
+ */
 export function evidenceOfChange(
   known: Pick<ClusterIdentity, "id" | "revision">,
   clusterId: bigint,

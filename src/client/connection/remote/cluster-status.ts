@@ -30,7 +30,7 @@ export interface ClusterMember {
   readonly isLearner: boolean;
   /** Null if this client could not get the member's status. */
   readonly status: MemberStatus | null;
-  /** Why `status` is null, or null if this client had no way to contact the member. */
+  /** Why the status request failed. Null if it succeeded, or if this client had no way to contact the member. */
   readonly error: string | null;
 }
 

@@ -100,7 +100,10 @@ export class Credentials {
   }
 }
 
-/** A login serves all calls that wait for it, so a store gives it this long even if the call that starts it has less. */
+/**
+ * The minimum timeout of a login. All waiting calls share the login, so it gets this long even if the call that starts
+ * it has less time left.
+ */
 export const MIN_LOGIN_MS = 5_000;
 
 /**

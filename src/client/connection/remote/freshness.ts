@@ -20,7 +20,7 @@ interface Sample {
 
 export class Freshness {
   #seen = 0;
-  /** Ascending by `sentAt`. */
+  /** Sorted by `sentAt`, oldest first. */
   #samples: Sample[] = [];
 
   /** The highest revision that was read or written through this store, or 0 if there is none. */

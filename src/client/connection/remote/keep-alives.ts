@@ -113,7 +113,7 @@ class KeepAliveStream {
     this.#outbound = connected.channel.open(
       leaseKeepAlive,
       {
-        // The proxy reports a missing lease as -1, a member as 0.
+        // The proxy reports a missing lease with a TTL of -1, and a member with 0.
         reply: ({ ID, TTL, header }) => this.#onResponse(ID, Math.max(0, Number(TTL)), Number(header?.revision ?? 0)),
         ended: (error) =>
           this.#end(error ?? CallFailure.answered(GrpcStatus.unavailable, "the member ended the stream")),

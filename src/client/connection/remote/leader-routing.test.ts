@@ -42,7 +42,7 @@ test("clients spread over the members until they prefer the leader, and then fol
   assert.equal(first.size, 3);
 });
 
-test("an unreachable leader is looked for once per term, and calls continue", async () => {
+test("the store searches for an unreachable leader only once per term, and calls continue", async () => {
   const cluster = new Cluster();
   const { memberId } = await cluster.write();
   const leader = await cluster.elect();

@@ -45,7 +45,8 @@ export class Leases {
     const { response, sentAt } = await this.#calls
       .call(methods.leaseGrant, request, WRITE, ctx)
       .catch((error: unknown) => {
-        // A lease whose ID no client knows gets no keys and expires, so it does not matter whether it was granted.
+        // If the server chose the ID, no client can attach keys to the lease and it just expires. It therefore does not
+        // matter whether it was granted.
         throw (id === 0n ? noSpaceOf(error) : null) ?? error;
       });
     return { id: response.ID, ttlSeconds: Number(response.TTL), sentAt };

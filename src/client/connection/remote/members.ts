@@ -33,7 +33,7 @@ export class Members {
   readonly #addresses: Addresses;
   readonly #waiters = new Set<() => void>();
   #staggerTimer: Scheduled | null = null;
-  /** Becomes the member in use if the connection attempt in progress succeeds. */
+  /** The member to switch to if its pending connection attempt succeeds, or null. */
   #preferred: Member | null = null;
   #moves = 0;
   #closed = false;

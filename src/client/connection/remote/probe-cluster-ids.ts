@@ -65,8 +65,8 @@ async function identifyByStatus(channel: Channel, { timeoutMs, signal }: SurveyO
 }
 
 /**
- * With authentication enabled, Status may require a token. The response that rejects a watch has a header even without
- * a token.
+ * Identifies the cluster from the header of a rejected watch request, which needs no auth token. With authentication
+ * enabled, Status may require one.
  */
 async function identifyByWatchProbe(channel: Channel, options: SurveyOptions): Promise<Identity> {
   try {
@@ -114,7 +114,7 @@ export async function survey(
       addresses += resolved.length - 1;
       await Promise.allSettled(resolved.map(visit));
     } else if (dialler.address !== known?.endpoint) {
-      // A signal for each attempt: many listeners on a shared one trigger Node's leak warning.
+      // Each attempt gets its own signal, because many listeners on a shared one trigger Node's leak warning.
       const signal = AbortSignal.any([options.signal]);
       const channel = await dialler.dial(options.timeoutMs, signal);
       const report = await identify(dialler, channel, { ...options, signal }).finally(() => channel.close());

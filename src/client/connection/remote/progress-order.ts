@@ -14,7 +14,7 @@ export async function reportsProgressInOrder(channel: Channel, token: string, ti
   return hasOrderedProgress(version);
 }
 
-/** @param version such as `3.5.21`, or with a suffix, `3.6.0-rc.1` */
+/** @param version a version such as `3.5.21` or `3.6.0-rc.1` */
 function hasOrderedProgress(version: string): boolean {
   const match = /^(\d+)\.(\d+)\.(\d+)/.exec(version);
   if (match === null) return false;

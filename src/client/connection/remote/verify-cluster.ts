@@ -80,7 +80,7 @@ export class ClusterVerifier {
   #needsCheck({ address, resolve }: Dialler): boolean {
     const { diallers, identity } = this.#options;
     if (address === undefined && resolve === undefined) return false;
-    // The first connection to the only address has nothing to be compared with.
+    // The first connection to the only address needs no check, because there is no other cluster ID to compare with.
     return identity.id !== 0n || diallers.length > 1 || diallers[0]?.resolve !== undefined;
   }
 

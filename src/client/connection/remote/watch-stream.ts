@@ -75,7 +75,7 @@ export interface WatchStreamPorts {
 }
 
 export interface Cancellation {
-  /** 0 unless the watch was canceled by a compaction. */
+  /** The compaction revision if the watch was canceled by a compaction, otherwise 0. */
   readonly compactRevision: number;
   readonly reason: string;
 }

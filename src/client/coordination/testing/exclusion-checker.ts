@@ -95,7 +95,8 @@ export class FencedResource {
   }
 
   /**
-   * Records a write by a client that has just checked that it holds the lock. @throws Violation if its token is stale
+   * Records a write by a client that has just checked that it holds the lock.
+   * @throws Violation if its token is stale
    */
   write(hold: Hold): void {
     if (hold.fence < this.#highest) {

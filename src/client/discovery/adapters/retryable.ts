@@ -1,6 +1,6 @@
 /** Decides whether an HTTP request is safe to retry. */
 
-/** RFC 9110, section 9.2.2. */
+/** The idempotent HTTP methods (RFC 9110, section 9.2.2). */
 const IDEMPOTENT = new Set(["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"]);
 const IDEMPOTENCY_KEY = "idempotency-key";
 

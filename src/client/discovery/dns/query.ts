@@ -5,7 +5,10 @@ import dnsPacket, { type Packet, type Question, type Resource } from "dns-packet
 export const HEADER_BYTES = 12;
 const TYPE_AND_CLASS_BYTES = 4;
 const MAX_LABEL_BYTES = 63;
-/** A query has a question and at most SOA, OPT and TSIG records. Thousands of compressed names are slow to decode. */
+/**
+ * The maximum number of entries in a query. A valid query has one question and at most SOA, OPT and TSIG records. The
+ * limit rejects packets with thousands of compressed names, which are slow to decode.
+ */
 const MAX_ENTRIES = 8;
 const COUNT_OFFSETS = [4, 6, 8, 10];
 
@@ -25,7 +28,7 @@ export function readQuery(bytes: Buffer): Query {
   const [opt = null, secondOpt] = additionals.filter(({ type }) => type === "OPT");
   const malformed = { question: null, questionBytes: new Uint8Array(), opt };
   if (question === undefined || questions.length > 1) return malformed;
-  // RFC 6891, section 6.1.
+  // A query may have only one OPT record, and its name must be the root (RFC 6891, section 6.1).
   if (secondOpt !== undefined || (opt !== null && opt.name !== ".")) return malformed;
   const labels: string[] = [];
   let offset = HEADER_BYTES;

@@ -60,7 +60,7 @@ export function serverFailure(query: Buffer): Buffer {
   return dnsPacket.encode({ id: query.readUInt16BE(0), type: "response", flags: RCODES.SERVFAIL });
 }
 
-/** Null if the zone can answer the query. */
+/** Returns the response code with which to refuse the query, or null if the zone can answer it. */
 function refusalOf({ question, opt }: Query): keyof typeof RCODES | null {
   if ((opt?.ednsVersion ?? 0) !== 0) return "BADVERS";
   if (question === null) return "FORMERR";
@@ -68,7 +68,10 @@ function refusalOf({ question, opt }: Query): keyof typeof RCODES | null {
   return question.type === "AXFR" || question.type === "IXFR" ? "REFUSED" : null;
 }
 
-/** Carries the upper bits of the response code (RFC 6891) and the query's DO bit (RFC 3225). */
+/**
+ * Builds the response's OPT record, which carries the upper bits of the response code (RFC 6891) and the query's DO bit
+ * (RFC 3225).
+ */
 function responseOpt({ flags = 0 }: Resource, rcode: number): Resource {
   return {
     name: ".",

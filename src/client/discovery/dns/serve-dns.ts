@@ -36,7 +36,7 @@ export interface DnsServer extends AsyncDisposable {
 const IDLE_MS = 10_000;
 /** The maximum number of open TCP connections. */
 const MAX_CONNECTIONS = 256;
-/** Names have at most 253 characters, and SRV targets put 38 in front of the domain. */
+/** A DNS name has at most 253 characters, and an SRV target adds 38 to the domain. */
 const MAX_DOMAIN_LENGTH = 215;
 /** A port that the system chose for TCP may already be in use for UDP, so binding is retried. */
 const BIND_ATTEMPTS = 10;
@@ -44,7 +44,7 @@ const MAX_TTL_SECONDS = 2 ** 31 - 1;
 
 const OPTIONS: Spec<DnsOptions> = {
   host: is.text,
-  // Node's `listen` also takes digits, as in `port: process.env.PORT`.
+  // Accept a string of digits, such as `process.env.PORT`, as Node's `listen` does.
   port: (value, call, name) =>
     (typeof value === "string" ? is.matching(/^\d{1,5}$/, "a port number") : is.integer(0, 65_535))(value, call, name),
   domain: is.matching(/^\w[\w-]*(\.\w[\w-]*)*\.?$/, 'a DNS name, such as "quorate" or "svc.example.com"'),
@@ -128,7 +128,7 @@ async function bind(host: string, port: number): Promise<{ readonly tcp: Server;
       tcp.close();
       for (const socket of udp) socket.close();
       if ((error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
-      // Another server may have the UDP port on an IPv6 address only.
+      // Another server may have bound the UDP port on IPv6 only, so retry with IPv4 alone.
       if (port !== 0 && host === "0.0.0.0" && !ipv4Only) ipv4Only = true;
       else if (port !== 0 || attempt === BIND_ATTEMPTS) throw error;
     }
@@ -140,7 +140,7 @@ function rejectConnection(socket: Socket): void {
   socket.destroy();
 }
 
-/** A response that cannot be sent is dropped: DNS clients retry. */
+/** Serves queries over UDP. A response that cannot be sent is dropped, because DNS clients retry. */
 function serveDatagrams(socket: UdpSocket, respond: (bytes: Buffer) => Buffer | null): void {
   socket.on("error", () => undefined);
   socket.on("message", (bytes, from) => {

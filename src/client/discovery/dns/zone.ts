@@ -18,7 +18,7 @@ import type { Question, Resource } from "dns-packet";
 import { type Instance, isUsableAddress } from "../registry/instance.ts";
 
 export interface ZoneOptions {
-  /** In lower case, without a trailing dot. */
+  /** The domain to serve, in lower case and without a trailing dot. */
   readonly domain: string;
   /** The TTL of all records. */
   readonly ttlSeconds: number;

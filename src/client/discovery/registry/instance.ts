@@ -19,7 +19,7 @@ export interface InstanceDescription {
   readonly id?: string;
   /** An IP address or host name. */
   readonly address: string;
-  /** From 1 to 65535. */
+  /** The port number, from 1 to 65535. */
   readonly port: number;
   /** The instance's relative share of requests. Above 0, at most 1,000. Default 1. */
   readonly weight?: number;

@@ -35,7 +35,9 @@ export const FILTER: Spec<InstanceFilter> = {
   states: stateFilter,
 };
 
-/** For callers, which only use instances that are up. */
+/**
+ * Validates the filter of a `Caller`. It has no `states` option, because a `Caller` uses only instances that are up.
+ */
 export const callerFilter: Rule = nested<Omit<InstanceFilter, "states">>({ tags: CHANGE.tags, zone: CHANGE.zone });
 
 export const registry: Rule = is.objectWith("q.services", "caller", "watch");

@@ -1,4 +1,4 @@
-/** The public handle of a registered instance, on any backend. A `Publisher` does the writing. */
+/** The public handle of a registered instance, on any backend. A `Publisher` writes the instance to the backend. */
 import { checkOptions, MISPLACED, nested, pick, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";

@@ -95,7 +95,7 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
   protected fail(error: unknown): void {
     if (this.closing) return;
     this.#buffer.fail(error);
-    // The receivers get `error`, which is more useful than a failure to stop after it.
+    // Ignore errors from `close`. The receivers get `error`, which is more useful.
     this.close().catch(() => undefined);
   }
 

@@ -40,13 +40,16 @@ export function decodeBody<Out>(
   }
 }
 
-/** Values other than strings become JSON text. */
+/** Converts header values to strings. Values other than strings become JSON text. */
 export function encodeHeaders(headers: Readonly<Record<string, unknown>> | undefined): Record<string, string> {
   if (headers === undefined) return {};
   return decodeHeaders(Object.entries(headers).filter(([, value]) => value !== undefined));
 }
 
-/** Bytes are read as UTF-8, and other values become JSON text. The last value of a repeated name is used. */
+/**
+ * Converts received headers to strings. Bytes are read as UTF-8, and other values become JSON text. The last value of a
+ * repeated name is used.
+ */
 export function decodeHeaders(
   entries: Iterable<readonly [string | Uint8Array, unknown]>,
   isInternal?: (name: string) => boolean,

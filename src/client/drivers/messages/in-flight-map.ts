@@ -35,7 +35,7 @@ export class InFlightMap<Key, Value> {
     return true;
   }
 
-  /** A snapshot, in insertion order. */
+  /** Returns a copy of the keys, in insertion order. */
   keys(): Key[] {
     return [...this.#map.keys()];
   }

@@ -45,7 +45,7 @@ class Consumer extends BrokerConsumer<Message> {
   }
 }
 
-test("close returns prefetched messages, and releases after the last received one is settled", async () => {
+test("close returns prefetched messages, and frees the consumer's resources after the last received message is settled", async () => {
   const consumer = new Consumer();
   const [a] = [consumer.add("a"), consumer.add("b"), consumer.add("c")];
   await consumer.receive({ max: 2 });
@@ -57,7 +57,7 @@ test("close returns prefetched messages, and releases after the last received on
   assert.deepEqual(await consumer.receive(), []);
 });
 
-test("a receiver that is aborted as a message arrives leaves it to the next one", async () => {
+test("a message that arrives as its receiver is aborted goes to the next receiver", async () => {
   const consumer = new Consumer();
   const abort = new AbortController();
   const [first, second] = [consumer.receive({ signal: abort.signal }), consumer.receive()];
@@ -79,7 +79,7 @@ test("lost messages are aborted and never received, and a failure reaches waitin
   await Promise.all(waiting.map((one) => assert.rejects(one, { code: "PERMISSION_DENIED" })));
 });
 
-test("a refused settlement leaves the message held", async () => {
+test("a message stays held if its settlement fails", async () => {
   const message = new Message("a", 1);
   await assert.rejects(message.ack([{} as never]), /cannot commit operations/);
   message.error = permissionDenied("no access");
@@ -89,7 +89,7 @@ test("a refused settlement leaves the message held", async () => {
   assert.deepEqual([message.log, message.held], [["retry a"], false]);
 });
 
-test("bodies are copied, limited in bytes, and undecodable ones give a reason", () => {
+test("bodies are copied and limited in size, and decoding an invalid body returns the reason", () => {
   const value = Uint8Array.of(255);
   const body = encodeBody(bytes, value, "send", 1);
   value.fill(0);

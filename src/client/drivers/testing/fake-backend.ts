@@ -33,7 +33,7 @@ interface Entry extends ElectedLeader {
 }
 
 export interface FakeOptions extends Pick<LockDriver, "localQueue">, Pick<LeaseTerms, "marginMs"> {
-  /** One lease for all holds, as in ZooKeeper. */
+  /** If true, all holds share one lease, as in ZooKeeper. */
   readonly sharedSession?: boolean;
 }
 
@@ -70,7 +70,7 @@ export class FakeBackend implements Backend {
   readonly clock: Clock;
   /** Chooses the fault, if any, to inject into each request. */
   fault: () => "loseRequest" | "loseResponse" | QuorateError | undefined = () => undefined;
-  /** Called for each request, and again for its response. */
+  /** Returns the one-way latency. Called for each request, and again for its response. */
   delayMs: () => number = () => 1;
   requests = 0;
   closes = 0;

@@ -111,7 +111,7 @@ test("the root may be a symbolic link, but links inside it are not followed", as
   assert.equal(readFileSync(join(base, "a"), "utf8"), "outside");
 });
 
-test("a root that is a file is reported", async () => {
+test("a write is rejected if the root is a file", async () => {
   writeFileSync(join(base, "file"), "");
   await assert.rejects(directory(join(base, "file")).write("f/a", source("x")), /use the path of a directory/);
 });

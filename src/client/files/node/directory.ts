@@ -19,7 +19,7 @@ export interface DirectoryOptions {
   readonly mount?: "glusterfs";
 }
 
-// Strict, because ignoring a misnamed option would turn the mount check off.
+// Unknown options are rejected, because ignoring a misspelled one would turn the mount check off.
 const DIRECTORY: Spec<DirectoryOptions> = { mount: is.oneOf("glusterfs"), [STRICT]: true };
 
 const READ_BYTES = 1024 * 1024;
@@ -32,7 +32,7 @@ const FLUSH_BYTES = 16 * 1024 * 1024;
  *
  * Operations fail with `DISK_FULL`, `PERMISSION_DENIED`, `UNAVAILABLE` (the volume is offline) or `STORAGE_FAILED`.
  *
- * @param path a path, resolved against the current directory at once, or a `file:` URL
+ * @param path a path, resolved immediately against the current directory, or a `file:` URL
  * @example
  * ```ts
  * const files = q.files("reports", { storage: directory("/mnt/shared/reports", { mount: "glusterfs" }) });
@@ -212,7 +212,7 @@ class DirectoryStorage implements FileStorage {
     return retryStale(operation).catch(this.#fail);
   }
 
-  /** A path counts as missing only while the volume is still mounted. */
+  /** A `catch` handler that returns null for a missing path, after checking that the volume is still mounted. */
   readonly #missing = async (error: unknown): Promise<null> => {
     await this.#checkMount();
     return nullIfMissing(error);
@@ -228,7 +228,10 @@ async function writeAll(file: FileHandle, chunk: Uint8Array): Promise<void> {
   for (let offset = 0; offset < chunk.length; ) offset += (await file.write(chunk, offset)).bytesWritten;
 }
 
-/** Node's recursive `mkdir` reports ENOENT in place of some causes, such as a read-only file system. */
+/**
+ * Creates a directory and its ancestors. Node's recursive `mkdir` is not used, because it reports some errors, such as
+ * a read-only file system, as ENOENT.
+ */
 async function createDirectory(path: string): Promise<void> {
   const parent = dirname(path);
   if (parent !== path && (await stat(parent).catch(nullIfMissing)) === null) await createDirectory(parent);

@@ -1,4 +1,4 @@
-/** Turns file system errors into Quorate's, and retries stale file handles. */
+/** Converts file system errors to `QuorateError`s, and retries after stale file handles. */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ErrorCode } from "../../../error-codes.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -50,7 +50,10 @@ export function foreignEntry(path: string, expected: string): QuorateError {
   return new QuorateError("STORAGE_FAILED", GrpcStatus.internal, message);
 }
 
-/** Network file systems report ESTALE when another machine has replaced or deleted a file. A new lookup resolves it. */
+/**
+ * Retries `operation` after ESTALE, which network file systems report when another machine has replaced or deleted a
+ * file. A new lookup resolves it.
+ */
 export async function retryStale<T>(operation: () => Promise<T>): Promise<T> {
   for (const delayMs of STALE_DELAYS_MS) {
     try {

@@ -59,7 +59,10 @@ export class Outliers<Slot> {
     return (this.#records.get(slot)?.ejectedUntil ?? Number.NEGATIVE_INFINITY) > now;
   }
 
-  /** Records the outcome of a call. @param total the number of instances in the pool */
+  /**
+   * Records the outcome of a call.
+   * @param total the number of instances in the pool
+   */
   recordOutcome(slot: Slot, ok: boolean, now: number, total: number): void {
     const record = this.#records.get(slot) ?? { failures: 0, ejections: 0, ejectedUntil: Number.NEGATIVE_INFINITY };
     this.#records.set(slot, record);

@@ -48,7 +48,10 @@ export class AbortLog {
     }
   }
 
-  /** Lets the record expire soon, because every participant has rolled back. Never rejects: it then expires later. */
+  /**
+   * Shortens the record's retention after every participant has rolled back. Never rejects; after a failure the record
+   * expires later.
+   */
   async complete(name: TransactionName): Promise<void> {
     await this.#completed.putWithRetention(outcomeKey(name), this.#encode("coordinator")).catch(() => undefined);
   }

@@ -1,4 +1,6 @@
-/** What a commit protocol provides for one attempt of a transaction, and the implementation for two-phase commit. */
+/**
+ * The interface through which a commit protocol runs one attempt of a transaction, and its two-phase implementation.
+ */
 
 import type { Store } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
@@ -33,7 +35,7 @@ export interface CommitRequest {
 /** A running commit. Its promises never reject. */
 export interface Commit {
   readonly decided: Promise<CommitResult>;
-  /** Resolves when every participant has applied the outcome, or the rest is left to recovery. */
+  /** Resolves when every participant has applied the outcome, or the remaining participants are left to recovery. */
   readonly ended: Promise<void>;
   readonly votes: Readonly<Record<string, RecordedVote>>;
   /** Limits the caller's wait for `ended` after a commit decision. */
@@ -52,7 +54,8 @@ export function twoPhaseAttempt({ clock, random }: Store, slots: Slots, recovery
           clock,
           random,
           determineOutcome: (epoch) => recovery.determineOutcome(parts(epoch)),
-          // Failed work was never prepared, and no other process can commit while the session is alive.
+          // The abort is certain if the work failed, because nothing was prepared. It is also certain while the session
+          // is alive, because no other process can commit then.
           abandon: async (epoch) =>
             refused || slot.pool.session.check() ? "aborted" : await recovery.abandon(parts(epoch)),
         },

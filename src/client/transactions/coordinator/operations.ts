@@ -88,7 +88,10 @@ export interface TransactionView {
 export interface ResolveOptions extends CallOptions {
   /** A reason to record with the decision. */
   readonly note?: string;
-  /** Participants that the operator has checked or repaired by hand: a commit needs neither their vote nor their response. */
+  /**
+   * Participants that the operator has checked or repaired manually. A commit needs neither their vote nor their
+   * response.
+   */
   readonly without?: readonly string[];
 }
 
@@ -98,7 +101,7 @@ interface Resolution {
   readonly note: string;
   readonly without: readonly string[];
   readonly lease: LeaseId;
-  /** No outcome was recorded when this attempt began. */
+  /** True if no outcome was recorded when this attempt began. */
   readonly isNew: boolean;
 }
 
@@ -151,8 +154,8 @@ export class Operations {
   }
 
   /**
-   * Returns one transaction, including a finished one while its records are retained. @throws QuorateError
-   * `TRANSACTION_NOT_FOUND`
+   * Returns one transaction, including a finished one while its records are retained.
+   * @throws QuorateError `TRANSACTION_NOT_FOUND`
    */
   async show(name: TransactionName, call?: CallOptions): Promise<TransactionView> {
     const parts = await this.#parseOwnName(name, call);
@@ -239,7 +242,8 @@ export class Operations {
         }
       } catch (error) {
         if (hasCode(error, "CONTRADICTION")) throw error;
-        // The write is conditional, so it can be retried. A later failure does not show that it was not applied.
+        // The write is conditional, so it can be retried. If a retry fails, report the earlier unknown outcome, because
+        // that write may have been applied.
         if (!hasCode(error, "OUTCOME_UNKNOWN")) throw unknownOutcomeError ?? error;
         unknownOutcomeError = error;
       }
@@ -372,7 +376,8 @@ function checkCommittable(
   { about, committed }: SlotRecord,
   without: readonly string[],
 ): void {
-  // A slot moves on only after an abort or a complete commit, so any branch that remains belongs to an abort.
+  // A slot starts its next transaction only after an abort or a completed commit, so any remaining branch belongs to an
+  // aborted transaction.
   if (Math.max(committed, about?.epoch ?? 0) > epoch) throw contradiction(name, "ended by its coordinator");
   if (about?.epoch !== epoch) return;
   const missing = Object.entries(about.votes)

@@ -72,7 +72,7 @@ export class OutcomeLog {
   }
 
   /**
-   * Drops the cached lease if `error` shows that it has gone early, for example after a restore from backup. The next
+   * Drops the cached lease if `error` shows that it has ended early, for example after a restore from backup. The next
    * write gets a new lease.
    */
   dropLeaseIfMissing(error: unknown): void {

@@ -104,9 +104,9 @@ export class Recovery {
   }
 
   /**
-   * Determines the outcome for a slot's owner that does not know whether its decision was stored. Unless the commit is
-   * recorded, abandons the slot so that a delayed decision cannot be stored later. Returns null if the slot's record is
-   * gone.
+   * Determines a transaction's outcome when the slot's owner does not know whether its decision was stored. Unless the
+   * commit is recorded, abandons the slot so that a delayed decision cannot be stored later. Returns null if the slot's
+   * record is gone.
    */
   async determineOutcome(parts: NameParts): Promise<Outcome | null> {
     return await this.#retry(async () => {
@@ -308,7 +308,7 @@ export class Recovery {
   /** Clears the slot's owner. Returns null if the owner is alive or the slot has changed since it was read. */
   async #takeOver(slot: string, { record, revision }: StoredSlot, call?: CallOptions): Promise<StoredSlot | null> {
     if (record.owner === null) return { record, revision };
-    // `about` stays: manual resolution needs the votes of an undecided transaction.
+    // Keep `about`, because manual resolution needs the votes of an undecided transaction.
     return await this.#put(slot, revision, record.owner, { ...record, owner: null }, call);
   }
 

@@ -79,7 +79,10 @@ export class SlotLog {
     this.#flushLater();
   }
 
-  /** Retries while the slot is in use, for example until a full store has space again. */
+  /**
+   * Schedules a write of the record. A failed write is retried while the slot is in use, for example until a full store
+   * has space again.
+   */
   #flushLater(): void {
     if (this.#isStopped || this.#failure !== null || !this.#batcher.session.check()) return;
     this.#dirty = true;
@@ -111,8 +114,9 @@ export class SlotLog {
   }
 
   /**
-   * Every write carries the whole record, so any of them may carry a new decision. Once such a write has failed, all later
-   * ones fail with the same error: none may store a decision that was reported as refused, or hide an unknown outcome.
+   * Writes the whole record, so any write may carry a new decision. After such a write has failed, all later writes
+   * fail with the same error. Otherwise they could store a decision that was reported as refused, or hide an unknown
+   * outcome.
    */
   async #write(): Promise<void> {
     if (this.#failure !== null) throw this.#failure.error;

@@ -77,9 +77,9 @@ const MAX_RESEND_MS = 30_000;
 /** Timeout of one call to a participant after the decision, in ms. */
 const CALL_TIMEOUT_MS = 10_000;
 const ABORT_ATTEMPTS = 3;
-/** How long the caller waits for an abort to be recorded, ms. */
+/** How long the caller waits for an abort to be recorded, in ms. */
 const RECORD_WAIT_MS = 1_000;
-/** Epochs reserved with one write. */
+/** The number of epochs that one write reserves. */
 const EPOCH_BLOCK = 1_000;
 /** A transaction that is still running after this time is written to its slot, where operators can see it. */
 const PUBLISH_AFTER_MS = 2_000;
@@ -269,7 +269,7 @@ export class TwoPhaseRun {
         this.#slot.log.updateLazily((record) => ({ ...record, about: this.#describe() }));
       }
     } catch (error) {
-      // The decision stands, and recovery applies it.
+      // The decision remains valid, and recovery applies it.
       if (error instanceof SlotTaken && !this.#isStopped) {
         this.#slot.broken = true;
         this.#finish();
@@ -437,7 +437,10 @@ export class TwoPhaseRun {
     }
   }
 
-  /** Retries until the store is closed. The transaction stays in flight meanwhile, so this process's sweep skips it. */
+  /**
+   * Retries `attempt` until it succeeds or the store is closed. The transaction stays in flight meanwhile, so recovery
+   * in this process skips it.
+   */
   async #retryUntilClosed<T>(attempt: () => Promise<T>, onFailure?: (error: unknown) => void): Promise<T> {
     const backoff = new Backoff(this.#context.random);
     for (;;) {

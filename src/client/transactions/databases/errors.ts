@@ -104,8 +104,8 @@ export function translateError(ctx: OperationContext, session: { readonly isLost
 const TRANSACTION = /^[a-z0-9-]{1,60}$/;
 
 /**
- * Names are put into SQL text without escaping, so only safe characters are allowed. @throws QuorateError
- * INVALID_ARGUMENT
+ * Validates a transaction name. Names are put into SQL text without escaping, so only safe characters are allowed.
+ * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function checkTransactionName(name: TransactionName): void {
   if (!TRANSACTION.test(name)) {

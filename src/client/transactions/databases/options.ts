@@ -12,7 +12,7 @@ import { stem } from "../../../shared/arguments/near-miss.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 
-/** Both drivers also take numbers as strings, which is how they come from the environment. */
+/** Validates a whole number. Both drivers also accept numeric strings, such as values from environment variables. */
 export const wholeNumber: Rule = rule("a whole number", (value) => /^\d*$/.test(String(value)));
 
 /** The options of a driver's pool. */
@@ -20,13 +20,13 @@ export interface PoolOptionNames<Options> {
   readonly spec: Spec<Options>;
   /** Further options that the driver accepts and validates itself, separated by white space. */
   readonly passThrough: string;
-  /** Names that other drivers use, and what this driver calls them. */
+  /** Maps option names of other drivers to the equivalent option of this driver. */
   readonly synonyms: Readonly<Record<string, keyof Options & string>>;
 }
 
 /**
- * Validates pool options, because a driver ignores a misspelled option and then connects to its default server. @throws
- * QuorateError `INVALID_ARGUMENT`
+ * Validates pool options, because a driver ignores a misspelled option and then connects to its default server.
+ * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function checkPoolOptions<Options extends object>(
   call: string,

@@ -41,7 +41,7 @@ export interface RecordSession {
 export interface RecordDialect {
   readonly table: string;
   readonly createTable: string;
-  /** An expression for the text that does not depend on the session's escaping rules. */
+  /** Returns an SQL expression for `text` that does not depend on the session's escaping rules. */
   literal(text: string): string;
   /** Builds an INSERT that skips existing keys. @param into the part of the statement from `INTO` onwards */
   insertIfAbsent(into: string): string;
@@ -137,8 +137,8 @@ export class SqlRecords implements TransactionRecords {
   }
 
   /**
-   * Recovery also calls this on databases that never use three-phase commit, so it must work without the table,
-   * privileges or an extra connection.
+   * Lists all records. Recovery also calls this on databases that never use three-phase commit, so it must work without
+   * the table, privileges or an extra connection.
    */
   async list(call: CallOptions): Promise<ReadonlyMap<TransactionName, string>> {
     const query = `SELECT name, record FROM ${this.#dialect.table} WHERE participant = ${this.#participant}`;
@@ -160,7 +160,7 @@ export class SqlRecords implements TransactionRecords {
     only?: TransactionName,
   ): Promise<readonly boolean[]> {
     const dialect = this.#dialect;
-    // Every process locks rows in the same order.
+    // Sort the batch so that every process locks rows in the same order, which prevents deadlocks.
     const sorted = batch.toSorted((a, b) => (a.transaction < b.transaction ? -1 : 1));
     const statements = sorted.map(({ transaction, expected, next }) =>
       expected === null

@@ -34,7 +34,7 @@ export function statementsOf(sql: string, { dialect, backslashEscapes }: Syntax)
   const isPostgres = dialect === "postgres";
   let tokens: Token[] = [];
   const statements = [tokens];
-  /** PostgreSQL continues an E'…' literal in a literal on the next line. */
+  /** True after an E'…' literal, which PostgreSQL continues if another literal follows on the next line. */
   let inEscapeString = false;
   for (let at = 0; at < sql.length; ) {
     const blank = matchAt(BLANK[dialect], sql, at);
@@ -69,7 +69,7 @@ export function statementsOf(sql: string, { dialect, backslashEscapes }: Syntax)
   return statements.filter((statement) => statement.length > 0);
 }
 
-/** The first words of a statement, each followed by a space. */
+/** Returns the first words of a statement, each followed by a space. */
 export function headOf(statement: Statement): string {
   return statement
     .slice(0, 4)

@@ -222,7 +222,10 @@ export class Branches<Handle> {
     entry.timer = unrefTimeout(() => void this.rollback(transaction, {}).catch(() => undefined), ms);
   }
 
-  /** The participant tracks a prepared branch itself. The entry remains only to respond to duplicate requests. */
+  /**
+   * Marks the entry as prepared. The participant tracks a prepared branch itself, so the entry remains only to respond
+   * to duplicate requests.
+   */
   #markPrepared(transaction: TransactionName, entry: Entry<Handle>): void {
     entry.state = "prepared";
     this.#retainResult(transaction, entry);

@@ -284,8 +284,8 @@ class HttpParticipant implements Participant<HttpHandle> {
   }
 
   /**
-   * Sends the request once. Returns the response, or a failure with retry advice. @throws QuorateError the service's
-   * own error, or an invalid response
+   * Sends the request once. Returns the response, or a failure with retry advice.
+   * @throws QuorateError the service's own error, or an error for an invalid response
    */
   async #attempt(
     request: ServiceRequest,

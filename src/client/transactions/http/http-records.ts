@@ -1,4 +1,4 @@
-/** The client of a service's three-phase commit records. `record-routes.ts` is the service's side. */
+/** The client for a service's three-phase commit records. `record-routes.ts` is the service's side. */
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { describe } from "../../../shared/arguments/describe.ts";

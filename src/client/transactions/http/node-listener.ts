@@ -52,7 +52,10 @@ export function nodeListener(
   };
 }
 
-/** The DOM types, with which the dashboard is checked, lack `ReadableStream.from`. */
+/**
+ * Converts an async iterable to a stream. `ReadableStream.from` is missing from the DOM types that the dashboard is
+ * type-checked with.
+ */
 function streamOf(chunks: AsyncIterable<unknown>): ReadableStream {
   return (ReadableStream as unknown as { from: typeof streamOf }).from(chunks);
 }

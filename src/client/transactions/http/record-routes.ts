@@ -9,7 +9,10 @@ import { isTransactionName, RECORDS_PATH, type RecordOperation } from "./wire.ts
 const transactionName: Rule = rule("1 to 60 characters of a-z, 0-9 and -", isTransactionName);
 const recordText: Rule = is.matching(/^[ -~]*$/, "printable ASCII text");
 
-/** Validates the request body and returns the response body. @param pageBytes the approximate size of a `list` response */
+/**
+ * Validates the request body and returns the response body.
+ * @param pageBytes the approximate size of a `list` response
+ */
 export async function serveRecords(
   records: TransactionRecords,
   operation: RecordOperation,

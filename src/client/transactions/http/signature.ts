@@ -52,7 +52,7 @@ export interface SignedResponse {
 const MIN_SECRET_LENGTH = 16;
 const encoder = new TextEncoder();
 
-/** A signature, and the id of the secret that it was made with. */
+/** A signature, and the ID of the secret that it was made with. */
 export interface Signature {
   readonly keyId: string;
   readonly hex: string;

@@ -108,8 +108,8 @@ export function errorFromResponse(source: string, status: number, body: unknown)
 }
 
 /**
- * Reads a request or response body of at most `maxBytes`. @throws QuorateError `REQUEST_TOO_LARGE`,
- * `RESPONSE_TOO_LARGE`
+ * Reads a request or response body of at most `maxBytes`.
+ * @throws QuorateError `REQUEST_TOO_LARGE`, `RESPONSE_TOO_LARGE`
  */
 export async function readBodyBytes(
   { body, headers }: Pick<Request, "body" | "headers">,

@@ -174,7 +174,7 @@ export class Run {
     if (input.type !== "done" || input.output === undefined) return next;
     const bytes = encodeRecord(next.record).length;
     if (bytes <= MAX_RECORD_BYTES) return next;
-    // The step has done its work, so it succeeds with as much of its output as the record can hold.
+    // The step has already taken effect, so it succeeds with as much of its output as the record can hold.
     const free = byteStringOfText(JSON.stringify(input.output)).length - (bytes - MAX_RECORD_BYTES);
     const output = storedOutput(input.output, this.#options.path, input.step, Math.max(free, SMALL_OUTPUT_BYTES));
     return transition(plan, record, { ...input, output }, context);

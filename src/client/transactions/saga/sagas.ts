@@ -150,7 +150,8 @@ export class SagaType<Input, Outputs> {
 }
 
 /**
- * Returns the input after a JSON round trip, as other processes will read it. @throws QuorateError `INVALID_ARGUMENT`
+ * Returns the input after a JSON round trip, as other processes will read it.
+ * @throws QuorateError `INVALID_ARGUMENT`
  */
 function asJson(input: unknown): unknown {
   const text = stringifyExact(input ?? null, "saga.start", "input");

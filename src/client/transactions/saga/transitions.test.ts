@@ -43,7 +43,7 @@ function* successors(
     const busy = left.attempts.length + left.pauses.length;
     const next: TransitionResult = transition(plan, before, input, { at: 0, busy, leaving });
     return {
-      // The event list only grows; the shape of the state is what counts.
+      // Omit the events, which only accumulate and would make equivalent states differ.
       record: { ...next.record, events: [] },
       attempts: [...left.attempts, ...next.begin],
       pauses: next.retryAfterBackoff === null ? left.pauses : [...left.pauses, next.retryAfterBackoff],

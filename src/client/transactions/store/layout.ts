@@ -48,7 +48,7 @@ export function writeLock(key: ByteString): ByteString {
   return `${WRITES}${key}`;
 }
 
-/** The write locks of a range of keys. */
+/** Returns the key range that holds the write locks on a range of keys. */
 export function writeLocks({ key, rangeEnd }: KeyRange): KeyRange {
   if (rangeEnd === "") return { key: writeLock(key), rangeEnd: "" };
   const end = rangeEnd === NO_END ? prefixRange(WRITES).rangeEnd : writeLock(rangeEnd);

@@ -1,6 +1,7 @@
 /**
- * Three-phase commit records in a store. Like a branch's key, a record's key omits the participant name, so a process
- * that sees a branch also sees its record, whatever it calls the store.
+ * Stores three-phase commit records in a key-value store. Like a branch's key, a record's key omits the participant
+ * name. A process that sees a branch therefore also sees its record, regardless of the name under which it registered
+ * the store.
  */
 
 import type { RequestOp } from "../../../shared/wire/kv.ts";

@@ -48,7 +48,7 @@ const OPTIONS: Spec<SqlBarrierOptions<unknown>> = {
   now: is.callback,
 };
 
-/** A row's result until the work has finished. It is not JSON. */
+/** The placeholder in a row's result column until the work has finished. It is not valid JSON. */
 const PENDING = "pending";
 
 /**
@@ -121,7 +121,8 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
         }
         const result = await work(tx);
         const text = stringifyResult(result, `sqlBarrier ${table}: the result`);
-        // Runs for every result: it shows whether the work caught an error that had ended the transaction.
+        // This update runs for every result, because it reveals whether the work caught an error that had ended the
+        // transaction.
         if (
           (await change(tx, statements.update, [text === undefined ? null : asciiJson(text), branch, operation])) !== 1
         ) {
@@ -142,7 +143,10 @@ interface Row {
   readonly result: string | null;
 }
 
-/** Accepts the row formats that drivers can be configured with: objects, arrays, objects nested by table, and raw bytes. */
+/**
+ * Decodes a row in any format that a driver can be configured with: objects, arrays, objects nested by table, or raw
+ * bytes.
+ */
 function decodeRow(row: object): Row {
   const columns: unknown[] = "cause" in row && "result" in row ? [row.cause, row.result] : Object.values(row);
   if (columns.length === 1 && typeof columns[0] === "object" && columns[0] !== null) return decodeRow(columns[0]);
@@ -153,12 +157,15 @@ function decodeRow(row: object): Row {
   throw invalidArgument(`sqlBarrier: query() returned the row ${describe(row)}: return the driver's rows unchanged`);
 }
 
-/** MariaDB's column turns other characters into "?" and ignores trailing spaces, which would merge different keys. */
+/**
+ * Returns an ASCII form of the branch. MariaDB's column turns other characters into "?" and ignores trailing spaces,
+ * which would merge different keys.
+ */
 async function asciiBranch(branch: string): Promise<string> {
   return /\P{ASCII}| $/u.test(branch) ? `#${await sha256(new TextEncoder().encode(branch))}` : branch;
 }
 
-/** The same JSON value in characters that every connection character set can carry. */
+/** Escapes JSON text to ASCII, which every connection character set supports. */
 function asciiJson(json: string): string {
   return json.replace(/[\u0080-\uffff]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }

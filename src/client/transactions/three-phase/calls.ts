@@ -12,7 +12,7 @@ export interface Ports {
 
 export const CALL_TIMEOUT_MS = 5_000;
 
-/** Rejects with `TIMEOUT` even if the participant ignores its time limit. */
+/** Runs a call, and rejects with `TIMEOUT` even if the participant ignores its time limit. */
 export async function callWithTimeout<T>(
   clock: Clock,
   participant: string,

@@ -101,7 +101,7 @@ export class CoordinatorRun implements Commit {
         return await vote;
       }
       case "create": {
-        // Not cancelled by an abort: the deletion waits for it, so that no record is left behind.
+        // An abort does not cancel this write. The deletion waits for it, so that no record is left behind.
         const record = this.#records.apply(adapter.participant, request, { timeoutMs: this.#ballot.voteTimeoutMs });
         this.#creating.set(adapter.name, record);
         return await record;

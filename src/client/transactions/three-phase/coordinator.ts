@@ -62,7 +62,7 @@ export class ThreePhaseCoordinator {
     return run;
   }
 
-  /** Lets a caller that got `OUTCOME_UNKNOWN` look the outcome up after the records are deleted. */
+  /** Logs a late outcome, so that a caller that got `OUTCOME_UNKNOWN` can look it up after the records are deleted. */
   async #auditLateOutcome(name: TransactionName, run: CoordinatorRun): Promise<void> {
     if ((await run.decided).outcome !== "unknown") return;
     await run.driver.decided;

@@ -12,7 +12,7 @@ export interface DriverOptions {
   send(request: Request): Promise<Reply>;
   /** Whether to retry until stopped. Otherwise the run ends when all its pending requests have failed. */
   readonly persistent: boolean;
-  /** Checks each new state before it takes effect. False stops the run in its previous state. */
+  /** Checks each new state before it takes effect. Returning false stops the run in its previous state. */
   permits(next: Run): boolean;
 }
 
@@ -70,7 +70,7 @@ export class Driver {
     this.#advance(abandon(this.#run));
   }
 
-  /** Drops the run. That is always safe: recovery finishes what remains. */
+  /** Stops the run. This is always safe, because recovery finishes the remaining work. */
   stop(): void {
     this.#stopped = true;
     for (const timer of this.#timers) timer.cancel();

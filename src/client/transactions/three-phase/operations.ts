@@ -1,4 +1,4 @@
-/** Lists, shows and resolves three-phase transactions from their participants alone. */
+/** Lists, shows and resolves three-phase transactions, using only the state of their participants. */
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import {
@@ -38,7 +38,7 @@ export class ThreePhaseOperations {
     this.#audited = audited;
   }
 
-  /** The transactions that have a prepared branch at a reachable participant. */
+  /** Lists the transactions that have a prepared branch at a reachable participant. */
   async list(): Promise<readonly TransactionView[]> {
     const { names } = this.#directory;
     const lists = await Promise.allSettled(names.map((at) => this.#directory.inDoubt(at)));
@@ -156,8 +156,9 @@ function viewOf(
 }
 
 /**
- * The outcome that these records prove: a recorded decision, or a majority that pre-committed in the same round. Late
- * requests can recreate deleted records, so a majority counts only if a branch was still prepared after they were read.
+ * Returns the outcome that these records prove, or null. The proof is a recorded decision, or a majority that
+ * pre-committed in the same round. Late requests can recreate deleted records, so a majority counts only if a branch
+ * was still prepared after the records were read.
  */
 function outcomeOf(records: readonly ThreePhaseRecord[], stillPrepared: boolean): Outcome | null {
   const preCommitted = records.filter(({ state }) => state === "preCommitted");

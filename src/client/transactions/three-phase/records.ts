@@ -41,7 +41,7 @@ export class RecordAccess {
     return record;
   }
 
-  /** Resolves to the record after the request. */
+  /** Applies a request to the participant's record, and returns the resulting record. */
   async apply(
     participant: Participant<object>,
     request: RecordRequest,

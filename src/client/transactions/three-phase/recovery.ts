@@ -1,4 +1,4 @@
-/** Recovery of three-phase transactions in a process that has no client. */
+/** Standalone recovery of three-phase transactions, which needs no `Quorate` client. */
 
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";

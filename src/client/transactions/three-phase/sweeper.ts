@@ -118,7 +118,9 @@ export class Sweeper {
     return { slots: 0, committed: count("committed"), aborted: count("aborted"), errors, listErrors };
   }
 
-  /** Failures are ignored: the records hold no locks, and a later pass finds them again. */
+  /**
+   * Deletes expired records. Failures are ignored, because the records hold no locks and a later pass finds them again.
+   */
   async #deleteExpired(directory: Directory, inDoubt: ReadonlySet<TransactionName>): Promise<void> {
     const cutoff = this.#context.clock.wallClock() - RECORD_RETENTION_MS;
     const expired = new Map<TransactionName, string>();

@@ -14,7 +14,7 @@ export interface TerminationOptions {
   /** The participant that has the prepared branch or expired record. */
   readonly foundAt: string;
   readonly expired?: boolean;
-  /** Stop if the protocol leads to the other outcome. */
+  /** If set, the run stops when the protocol leads to a different outcome. */
   readonly only?: Outcome;
 }
 
@@ -42,7 +42,7 @@ export class Termination {
       .finally(this.#decided.resolve);
   }
 
-  /** Resolves when the outcome is known, or with `ended`. */
+  /** Resolves when the outcome is known, or the run has ended. */
   get decided(): Promise<void> {
     return this.#decided.promise;
   }

@@ -56,7 +56,10 @@ export class AdaptivePrefetch {
     };
   }
 
-  /** A slow handler must not hold prefetched messages that other workers could process. */
+  /**
+   * Starts a cohort, whose timer detects slow handlers so that they do not hold prefetched messages that other workers
+   * could process.
+   */
   #startCohort(startedAt: number): Cohort {
     const cohort = { startedAt, running: 0 };
     this.#clock.after(SLOW_MS, () => {

@@ -79,8 +79,8 @@ export class Capacity {
   }
 
   /**
-   * With `shouldWait`, a retryable error counts as a full queue, so that the sender also waits for an unreachable
-   * store.
+   * Returns true if the queue is full. With `shouldWait`, a retryable error counts as a full queue, so that the sender
+   * also waits for an unreachable store.
    */
   async #isFull(ctx: OperationContext, shouldWait: boolean): Promise<boolean> {
     try {

@@ -69,7 +69,8 @@ export class Claim implements EndSignal {
   }
 
   /**
-   * Ends the claim locally, without deleting its key. @param reason creates the error for listeners; default `FENCED`
+   * Ends the claim locally, without deleting its key.
+   * @param reason creates the error for listeners; default `FENCED`
    */
   end(reason: () => QuorateError = () => fenced(this.description)): void {
     if (this.#reason !== null) return;

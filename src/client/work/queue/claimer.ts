@@ -48,7 +48,10 @@ export type Candidate =
   | MessageCandidate
   | { readonly type: "group"; readonly partition: number; readonly groupKey: ByteString };
 
-/** With two puts for each message, a run stays within the operation limit of one batched write. */
+/**
+ * The maximum number of messages in a `Run`. With two puts per message, it stays within the operation limit of one
+ * batched write.
+ */
 const MAX_RUN = 24;
 
 /** Messages of one priority that are adjacent in their partition. */
@@ -70,7 +73,10 @@ export class Claimer {
     this.#notPaused = isAbsent(layout.paused);
   }
 
-  /** Returns the successful claims in the order of `candidates`. Throws only if there are none, so that none is leaked. */
+  /**
+   * Returns the successful claims in the order of `candidates`. Throws only if no claim succeeded, so that no claim is
+   * leaked.
+   */
   async claim(candidates: readonly Candidate[]): Promise<readonly Claimed[]> {
     const results: Results = new Map();
     try {
@@ -182,7 +188,10 @@ function splitIntoRuns(candidates: readonly Candidate[]): readonly Run[] {
   return runs;
 }
 
-/** Requires well-formed names (`<priority>/<message ID>`), because only then do claims sort as their messages do. */
+/**
+ * Returns true if the candidate can be appended to the run. Its name must be well formed (`<priority>/<message ID>`),
+ * because only then do claim keys sort in the same order as their messages.
+ */
 function extendsRun(run: Run, { position, order }: MessageCandidate): boolean {
   const first = run[0];
   if (run.length === MAX_RUN || position !== first.position + run.length) return false;
@@ -193,7 +202,7 @@ function extendsRun(run: Run, { position, order }: MessageCandidate): boolean {
   );
 }
 
-/** The messages of a failed run that still exist and are unclaimed; all of them if the response was lost. */
+/** Returns the messages of a failed run that still exist and are unclaimed, or all of them if the response was lost. */
 function stillUnclaimed(run: Run, responses: WriteResult["responses"]): readonly MessageCandidate[] {
   if (responses === null) return run;
   const free = new Set(rangeAt(responses, 0).kvs.map(({ key }) => messageIdOf(key)));

@@ -94,7 +94,7 @@ export class Delivery<T = unknown> {
   get key(): string | null {
     return this.#parts.message.stored.envelope.k ?? null;
   }
-  /** @internal For relays. */
+  /** @internal The message's priority, which relays use. */
   get priority(): number {
     return this.#parts.message.stored.envelope.p;
   }

@@ -107,7 +107,10 @@ export class Dispatcher {
     return priorAttempts === this.#options.queue.lastAttempt - 1;
   }
 
-  /** Waits until no other last attempt is starting in this client. Call the result when the attempt has ended. */
+  /**
+   * Waits until no other last attempt is starting in this client. Call the returned function when the attempt has
+   * ended.
+   */
   async #isolate(claim: Claim): Promise<() => void> {
     const { queue, signal } = this.#options;
     const { clock } = queue.sessions.store;

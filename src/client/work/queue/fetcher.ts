@@ -127,7 +127,10 @@ export class Fetcher {
     await Promise.all(prefetched.map((delivery) => delivery.unused().catch(() => undefined)));
   }
 
-  /** As `#sleep`, but also ends when a poll or delayed message is due, or other consumers' messages may be stolen. */
+  /**
+   * Sleeps until the next `wake`, until a poll or delayed message is due, or until other consumers' messages may be
+   * stolen.
+   */
   async #sleepUntilPoll(nextDue: number | null, ctx: OperationContext): Promise<void> {
     const timer = this.#clock.after(this.#polling.nextDelayMs(nextDue), () => this.wake());
     try {

@@ -8,7 +8,7 @@ import { comparison, isAbsent, prefixRange, putOp } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 
-/** How long an offer is used, and so how long after its crash a consumer can still be given a message. */
+/** How long an offer stays valid. It bounds the time during which a crashed consumer can still be handed a message. */
 export const OFFER_MS = 250;
 /** Offers cost writes and watches, so they start only after this many single messages in quick succession. */
 const MIN_STREAK = 5;
@@ -39,7 +39,10 @@ export class Streak {
     return this.#length >= MIN_STREAK && now - this.#lastAt < OFFER_MS;
   }
 
-  /** Calls `stop` after the streak has ended or the store has moved to another member. The result cancels that. */
+  /**
+   * Calls `stop` after the streak has ended or the store has switched to another member. Returns a function that
+   * cancels the call.
+   */
   onEnd(store: Store, stop: () => void): () => void {
     const route = store.preferLeader?.();
     const check = (): void => {

@@ -57,7 +57,7 @@ export class Inbox {
     this.#write(async () => {
       const { responses } = await this.#batcher.addLater({ request: { compare: [], success, failure: [] } });
       const cleared = responses?.[1];
-      // A handoff that the watch has not reported yet.
+      // The inbox holds a handoff that the watch has not reported yet.
       if (cleared?.type === "txn" && !cleared.result.succeeded) {
         for (const kv of rangeAt(cleared.result.responses, 0).kvs) this.#receive(kv);
       }
@@ -85,7 +85,10 @@ export class Inbox {
     this.#writes = this.#writes.then(run).catch(() => this.#disable());
   }
 
-  /** The consumer still finds all messages by scanning, and reports a lasting error there. */
+  /**
+   * Turns off handoffs after an error. The consumer still finds all messages by scanning, which reports the error if it
+   * persists.
+   */
   #disable(): void {
     this.#isDisabled = true;
   }

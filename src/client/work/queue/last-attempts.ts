@@ -1,5 +1,5 @@
 /**
- * Isolates poison messages. A consumer crash costs every message that it held an attempt. A process therefore starts
+ * Isolates poison messages. When a consumer crashes, each message it held loses an attempt. A process therefore starts
  * the last attempts of such messages one at a time, up to 5 s apart, so that only the message that causes the crash is
  * dead-lettered.
  */
@@ -10,7 +10,7 @@ import type { Session } from "../../session/session.ts";
 /** If the process survives an attempt for this many ms, the next attempt may start. */
 const ISOLATION_MS = 5_000;
 
-/** For each session, which stands for a process, a promise that resolves when the most recently queued slot ends. */
+/** For each session, which represents a process, a promise that resolves when the most recently queued slot ends. */
 const lastSlots = new WeakMap<Session, Promise<void>>();
 
 /**

@@ -106,11 +106,14 @@ export class Layout {
   get consumers(): ByteString {
     return `${this.prefix}u/`;
   }
-  /** Offers of waiting consumers to take a message directly, on their leases. */
+  /**
+   * The prefix of the offer keys, with which waiting consumers request a direct handoff. Each is attached to its
+   * consumer's lease.
+   */
   get offers(): ByteString {
     return `${this.prefix}f/o/`;
   }
-  /** A copy of the message that was handed to a consumer, on its lease. */
+  /** The key that holds a copy of the message that was handed to a consumer. It is attached to the consumer's lease. */
   inbox(consumer: ByteString): ByteString {
     return `${this.prefix}f/m/${consumer}`;
   }

@@ -33,7 +33,7 @@ export interface GroupAttempt {
 
 /** The consumer that receives the messages of a group. */
 export interface GroupReceiver {
-  /** Delivers one message, and calls `onSettled` when the attempt ends. */
+  /** Delivers one message, and calls the `ended` callback when the attempt ends. */
   deliver(attempt: GroupAttempt, ended: (ended: Settlement) => void): Promise<void>;
   /** Whether the consumer has stopped accepting messages. */
   isClosing(): boolean;
@@ -97,7 +97,8 @@ export async function runGroup(
     const messageId = messageIdOf(kv.key);
     const stored = decodeLenient(kv.key, kv.value, partition);
     const message = { key: kv.key, createRevision: kv.createRevision, messageId, stored };
-    // Only the first message can have been in a consumer that crashed. Its attempt is not counted until that is checked.
+    // Only the first message can have been held by a consumer that crashed. Check it for prior attempts before counting
+    // a new one.
     for (let isUnchecked = count === 0; claim.held && !receiver.isClosing(); isUnchecked = false) {
       const noPriorAttempts = isUnchecked ? [isAbsent(layout.attempts(messageId))] : [];
       const result = await claim.write({

@@ -33,7 +33,7 @@ export async function watchWakeUps(
         }
       }
       onChange();
-      // A new watch would not report that the pause key was deleted in between.
+      // Do not move the watch while the queue is paused: the new watch could miss the deletion of the pause key.
       hasMoved = store.preferLeader?.() !== route && !pause.isPaused;
       if (hasMoved) break;
     }

@@ -8,9 +8,12 @@ import type { Clock } from "../../../environment.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
 import type { Delivery } from "./delivery.ts";
 
-/** A garbage collection makes quick handlers look slow. They get this long to use their surplus before it is released. */
+/**
+ * Delay before surplus messages are released, because a garbage collection pause can make fast handlers look slow
+ * briefly.
+ */
 const TRIM_DELAY_MS = 10;
-/** Each parked group keeps a page of messages in memory. */
+/** Limits memory use, because each parked group keeps a page of messages in memory. */
 const MAX_PARKED_GROUPS = 256;
 
 export interface PrefetchWindowOptions {
@@ -59,7 +62,10 @@ export class PrefetchWindow {
     if (visibilityMs !== Number.POSITIVE_INFINITY) this.#lastDemandAt = clock.now();
   }
 
-  /** Returns how many messages to claim now. To batch claims, it is 0 until a quarter is free or the buffer is empty. */
+  /**
+   * Returns how many messages to claim now. To batch claims, returns 0 until a quarter of the slots are free or the
+   * buffer is empty.
+   */
   claimable(): number {
     const free = this.#capacity - this.#inFlight;
     if (this.isStalled || free <= 0) return 0;

@@ -89,7 +89,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   async #run(): Promise<void> {
     const { promise: finished, resolve, reject } = Promise.withResolvers<void>();
     finished.catch(() => undefined);
-    // This loop, and the settlements in flight.
+    // Counts this loop plus the settlements in flight.
     let pending = 1;
     const onDone = (): void => {
       if (--pending === 0) resolve();

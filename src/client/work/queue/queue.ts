@@ -75,7 +75,9 @@ export interface QueueOwner {
   readonly kind: string;
   /** The attempt after which the owner gives up on a message. */
   readonly lastAttempt: number;
-  /** Where the owner keeps messages that it has not enqueued yet. They count towards `maxLength`. */
+  /**
+   * The key prefixes under which the owner keeps messages that it has not enqueued yet. They count towards `maxLength`.
+   */
   readonly backlogPrefixes: readonly ByteString[];
 }
 

@@ -57,7 +57,10 @@ export class Scanner {
   readonly #batcher: TxnBatcher;
   readonly #claimer: Claimer;
   readonly #stealing: WorkStealing;
-  /** The number of claims in each partition when it was last read. A read has to get past their messages. */
+  /**
+   * The number of claims in each partition when it was last read. A scan lists that many extra keys, to get past the
+   * claimed messages.
+   */
   readonly #claimCounts = new Map<number, number>();
   #claimedSinceScan = 0;
   #isStealing = false;

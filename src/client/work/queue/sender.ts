@@ -111,7 +111,7 @@ const DEDUPE_MARGIN_MS = 900_000;
 /** Limits the payloads and headers of a batch from `sendInOrder`. */
 const BATCH_BYTES = 700_000;
 
-/** What a client's handles of one queue share, whatever their options. */
+/** The send state that all of a client's handles of one queue share, regardless of their options. */
 interface Writer {
   readonly orderedIds: OrderedIds;
   batcher: TxnBatcher | null;
@@ -390,7 +390,10 @@ function noExtraOps(): ExtraOps {
   return { success: [] };
 }
 
-/** The client's default timeout does not count: it must not turn `QUEUE_FULL` into a wait. */
+/**
+ * Whether a send to a full queue waits instead of failing with `QUEUE_FULL`. It waits only if the caller passed a
+ * timeout or signal; the client's default timeout does not count.
+ */
 function waitsForCapacity({ timeoutMs, signal }: CallOptions): boolean {
   return timeoutMs !== undefined || signal !== undefined;
 }

@@ -27,7 +27,10 @@ export class WorkStealing {
     this.#random = random;
   }
 
-  /** Returns the partitions that have more urgent messages than the rest, and enough of the rest for `want` claims. */
+  /**
+   * Returns the partitions whose first message is more urgent than the least urgent one, plus enough of the others,
+   * chosen at random, for `want` claims.
+   */
   choose(backlogs: readonly Backlog[], want: number): readonly number[] {
     const lowest = Math.max(...backlogs.map(({ priority }) => priority));
     const chosen = backlogs.filter(({ priority }) => priority < lowest);

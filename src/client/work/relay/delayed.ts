@@ -52,7 +52,10 @@ export async function* delayedPages(
   }
 }
 
-/** Either another relay has just removed the message, or a consumer will dead-letter it when it is due. */
+/**
+ * Ignores a `MALFORMED` error: either another relay has just removed the message, or a consumer will dead-letter it
+ * when it is due.
+ */
 function skipMalformed(error: unknown): null {
   if (hasCode(error, "MALFORMED")) return null;
   throw error;

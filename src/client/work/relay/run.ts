@@ -109,7 +109,10 @@ export class RelayRun implements Relay {
     if (this.#failure !== null) throw this.#failure.error;
   }
 
-  /** Errors after the stop are ignored: their messages are still in the source. */
+  /**
+   * Stops the relay with an error. Errors after it has stopped are ignored, because their messages are still in the
+   * source.
+   */
   readonly #fail = (error: unknown): void => {
     if (this.#runCtx.isDone) return;
     this.#failure = { error };

@@ -1,4 +1,4 @@
-/** What a relay needs from the queue or consumer group that it empties. */
+/** The interface through which a relay reads its source queue or consumer group. */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import type { ReceiveOptions } from "../queue/consumer.ts";
@@ -30,7 +30,7 @@ export interface RelaySource {
   readonly store: Store;
   /** Identifies the queue or topic within the store. */
   readonly prefix: ByteString;
-  /** The consumer has no attempt limit, so that crashes of the relay dead-letter nothing. */
+  /** Creates a consumer without an attempt limit, so that relay crashes do not dead-letter messages. */
   consumer(prefetch: number): {
     receive(options: ReceiveOptions): Promise<readonly SourceMessage[]>;
     close(): Promise<void>;

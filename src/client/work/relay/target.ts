@@ -19,7 +19,8 @@ export function createSender(target: RelayTarget, clock: Clock): Send {
     const headers = {
       ...(key !== null && !keyOrder && { "relay-key": key }),
       ...(hasPriority && !priorities && { "relay-priority": String(priority) }),
-      // Never as `id`: a backlog can hold distinct messages with one ID, and the target would drop all but the first.
+      // Pass the ID as a header, not as `id`: a backlog can hold distinct messages with one ID, and the target would
+      // drop all but the first.
       ...(id !== null && { "relay-id": id }),
       ...original,
     };

@@ -15,8 +15,8 @@ export type When =
   | { readonly everyMs: number; readonly cron?: undefined };
 
 /**
- * Returns the first run after `afterMs`, in Unix milliseconds, or null if there is none. @throws QuorateError
- * `INVALID_ARGUMENT`
+ * Returns the first run after `afterMs`, in Unix milliseconds, or null if there is none.
+ * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function nextTime(when: When, afterMs: number): number | null {
   if (when.cron === undefined) {

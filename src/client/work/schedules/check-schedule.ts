@@ -17,7 +17,7 @@ const SCHEDULE: Spec<Record<string, unknown>> = {
   task: required(is.nameOf("task")),
   input: nullable(jsonValue),
   missed: is.oneOf("skip", "once", "all"),
-  // A schedule from `list()` may be put again.
+  // Accept `name` and `next`, so that a schedule returned by `list()` can be passed to `put` again.
   name: is.anything,
   next: is.anything,
 };
@@ -25,7 +25,7 @@ const SCHEDULE: Spec<Record<string, unknown>> = {
 const OPTIONS = ["cron", "timeZone", "everyMs", "task", "input", "missed"];
 
 /**
- * Returns the options together with the caller's own fields, such as a description, which `list()` gives back.
+ * Returns the options together with the caller's own fields, such as a description, which `list()` returns.
  * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function checkSchedule<T extends object>(given: T): T {

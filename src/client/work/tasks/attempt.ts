@@ -38,7 +38,10 @@ export interface TaskContext<State = unknown> {
   readonly state: State | null;
   /** Returns the outcomes of the tasks listed in `after`, in the same order. */
   dependencies(this: void): Promise<readonly TaskOutcome[]>;
-  /** Saves state as JSON for the next attempt. Over 1.3 MB it is skipped with a warning. @throws QuorateError `FENCED` */
+  /**
+   * Saves state as JSON for the next attempt. State over 1.3 MB is skipped with a warning.
+   * @throws QuorateError `FENCED`
+   */
   checkpoint(this: void, state: State): Promise<void>;
   /** Reports progress, as JSON, to `TaskHandle.progress`. @throws QuorateError `FENCED` */
   progress(this: void, value: unknown): Promise<void>;

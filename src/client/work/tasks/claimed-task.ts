@@ -14,7 +14,7 @@ import type { TaskTypeContext } from "./type-context.ts";
 /** Additional writes that are committed with a task's final record. */
 export interface FinishOptions {
   readonly effects?: readonly RequestOp[];
-  /** The task has neither a checkpoint nor progress to delete. */
+  /** True if the task has no checkpoint or progress to delete. */
   readonly isClean?: boolean;
   readonly result?: ByteString | null;
 }
@@ -66,7 +66,7 @@ export class ClaimedTask {
     this.#history = {};
   }
 
-  /** Schedules the next attempt. The record gives `cancel()` the message's new location. */
+  /** Schedules the next attempt, and stores the message's new location in the record so that `cancel()` can find it. */
   async retryIn(delayMs: number, reason: string): Promise<void> {
     const { id, key } = this.delivery.value;
     const { errors } = this.#history;

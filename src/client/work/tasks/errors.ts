@@ -1,4 +1,4 @@
-/** Errors of tasks. `docs/errors.md` describes the codes. */
+/** Task errors. `docs/errors.md` describes the codes. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { hasCode } from "../../context/operation-context.ts";
 
@@ -10,7 +10,10 @@ export function isPermanentError(error: unknown): boolean {
   return hasCode(error, "CLOSED", "PERMISSION_DENIED", "MALFORMED");
 }
 
-/** Shared by all copies of the package: `quorate worker` and its handlers can load different ones. */
+/**
+ * Marks a `NonRetryableError`. It is a global symbol because `quorate worker` and its handlers can load different
+ * copies of the package.
+ */
 const NON_RETRYABLE = Symbol.for("quorate.nonRetryable");
 
 /** Throw this from a task handler to fail the task without using its remaining attempts. */

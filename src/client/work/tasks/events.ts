@@ -47,7 +47,7 @@ export class WorkerEvents {
     this.#listeners[name].delete(listener);
   }
 
-  /** A listener's error becomes a warning, because the task's outcome is already stored. */
+  /** Calls the listeners. A listener's error is reported as a warning, because the task's outcome is already stored. */
   emit<Name extends EventName>(name: Name, event: TaskWorkerEvents[Name]): void {
     for (const listener of Array.from(this.#listeners[name])) {
       (async () => await listener(event))().catch((error: unknown) => {

@@ -13,7 +13,7 @@ import { pageOfTasks } from "./page.ts";
 import { decodeRecord, type History, type Job } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
-/** Selects the tasks of `retryFailed` and `removeFailed`. */
+/** Options that select the tasks for `retryFailed` and `removeFailed`. */
 export interface FailedTasksOptions extends CallOptions {
   /** Only tasks whose ID starts with this; default: all. */
   readonly prefix?: string;
@@ -56,7 +56,10 @@ export async function removeTask(typeContext: TaskTypeContext, id: string, ctx: 
   return (await ctx.raceWrite("removing a task", () => typeContext.store.txn(request, ctx.callOptions()))).succeeded;
 }
 
-/** Makes one pass in ID order, so a task that fails again is not retried twice. */
+/**
+ * Retries the selected failed tasks and returns their number. Makes one pass in ID order, so a task that fails again is
+ * not retried twice.
+ */
 export async function retryFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
   const { prefix = "", limit = Number.POSITIVE_INFINITY, ...call } = checkOptions("tasks.retryFailed", options, FAILED);
   using ctx = new OperationContext(typeContext.store.clock, call);
@@ -92,7 +95,10 @@ export async function retryFailed(typeContext: TaskTypeContext, options?: Failed
   return retried;
 }
 
-/** Scans the records, because the index lacks failures that older workers recorded. */
+/**
+ * Deletes the selected failed tasks and returns their number. Scans the records, because the index lacks failures that
+ * older workers recorded.
+ */
 export async function removeFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
   options = checkOptions("tasks.removeFailed", options, FAILED);
   using ctx = new OperationContext(typeContext.store.clock, options);
@@ -141,7 +147,8 @@ async function resubmit(
   if (retained === null) return false;
   const { priority, key, attempts, trace, after = [], blocked = false } = history;
   const job: Job = { id, input: retained.input, key, attempts, trace, joins: after.length > 0 ? true : undefined };
-  // Dependencies that were satisfied once may have expired since, or be in a retry of their own.
+  // Require success only if a dependency caused the failure. Dependencies that were already satisfied may have expired
+  // or been retried since.
   const join = blocked ? "all" : "settled";
   // Without a timeout, `ctx.callOptions()` would only add a signal, and a sender with a signal waits while the queue is full.
   const limits = call.timeoutMs === undefined ? call : ctx.callOptions();

@@ -77,7 +77,7 @@ export class TaskHandle<Out> implements TaskReference {
     if (options.timeoutMs === 0 && (await this.#read(ctx.callOptions())).record.state === "open") ctx.beforeBlocking();
     const record = await completionWatcherFor(this.type).waitFor(this.id, ctx);
     if (record.state === "failed") {
-      // The failure is certain even if its cause cannot be read.
+      // Report the failure even if its cause cannot be read.
       const history = await this.#history(record, ctx).catch(() => null);
       const last = history?.errors?.find(({ attempt }) => attempt === record.attempts);
       throw taskFailed(this.id, record.reason, last?.error);

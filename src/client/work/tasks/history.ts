@@ -18,7 +18,10 @@ import { decodeBlocked, type TaskReference } from "./dependencies.ts";
 import { encodeJson, type History, type Job, MAX_INLINE_BYTES, type OpenRecord, type TaskKeys } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
-/** Only failed tasks retain larger inputs and dependency lists, which a retry needs. */
+/**
+ * Maximum size of an input that is retained in a history. Only failed tasks retain larger inputs and dependency lists,
+ * because a retry needs them.
+ */
 const MAX_INPUT_BYTES = 4_096;
 const MAX_DEPENDENCY_BYTES = 131_072;
 const CHUNK_BYTES = 262_144;

@@ -171,7 +171,10 @@ async function taskOfClaim(
   return message === undefined ? null : await taskOfMessage(typeContext, message, ctx);
 }
 
-/** The ID is the first member of a job's JSON, so the first chunk of a large job is enough. */
+/**
+ * Finds the task of a message. The task ID is the first field of a job's JSON, so only the first chunk of a large job
+ * is read.
+ */
 async function taskOfMessage(
   { store, layout }: TaskTypeContext,
   { key, value }: KeyValue,

@@ -105,8 +105,8 @@ export type Signal =
  */
 export const MAX_INLINE_BYTES = 1_024;
 /**
- * Maximum size of a checkpoint, a progress report, or a result together with its effects. A request is limited to 1.5
- * MiB.
+ * Maximum size of a checkpoint, a progress report, or a result together with its effects. It leaves a margin below the
+ * request size limit of 1.5 MiB.
  */
 const MAX_VALUE_BYTES = 1_300_000;
 

@@ -28,7 +28,7 @@ const MAX_TEXT_LENGTH = 2_048;
 const MAX_ERROR_BYTES = 8_192;
 const MAX_HISTORY_BYTES = 49_152;
 
-/** Never throws, whatever the handler threw. */
+/** Copies a thrown value into a `TaskError`. Never throws, regardless of what the handler threw. */
 export function toTaskError(thrown: unknown): TaskError {
   for (let length = MAX_TEXT_LENGTH; ; length >>= 1) {
     const error = copy(thrown, length, []);
@@ -52,7 +52,7 @@ function copy(thrown: unknown, length: number, seen: unknown[]): TaskError {
     const { name, message, stack, code, cause, errors } = Object(thrown) as Record<string, unknown>;
     const text = typeof message === "string" ? message : reasonOf(thrown);
     const [copiedCause] = inner(cause);
-    // A stack begins with the message, which must not displace the frames.
+    // A stack trace begins with the message. Shorten the message there, so that truncation does not remove the frames.
     const heading = (): string => text.slice(0, length >> 2);
     return {
       name: typeof name === "string" ? truncate(name) : "Error",

@@ -193,7 +193,8 @@ export class TaskWorker implements AsyncDisposable {
     if (!isRefusal(error) && !hasCode(error, "MALFORMED")) {
       return await this.#requeue(task, attempt).catch(() => undefined);
     }
-    // Record the failure with its history, then without it, and only then stop the worker.
+    // Try to record the failure with its history. If the store rejects that, try without the history. If it rejects
+    // that too, stop the worker.
     if (refusals === 0) task.recordFailure(error);
     else if (refusals === 1) task.dropHistory();
     else throw error;
@@ -310,7 +311,7 @@ export class TaskWorker implements AsyncDisposable {
     const reason = reasonOf(error);
     await task.retryIn(retryDelayMs(retry, attempt, store.random), reason);
     this.#events.emit("failed", { type, id, attempt, reason, error, willRetry: true });
-    // A cancellation requested just before the retry was addressed to this worker, so apply it here.
+    // A cancellation requested just before the retry was left for this worker to handle, so apply it here.
     const { count } = await store.range(rangeRequest(keys.cancellation(id), { countOnly: true }));
     if (count > 0) await new TaskHandle(typeContext, id, true).cancel();
   }

@@ -68,7 +68,7 @@ export class PartitionConsumer {
     this.claim = parts.claim;
     parts.claim.onEnd((reason) => {
       for (const { reject } of this.#pendingAcks.splice(0)) reject(reason);
-      // Deferred, so that the consumer has registered this run before it is notified.
+      // Deferred, so that the consumer has registered this object before it is notified.
       parts.store.clock.afterEvent(() => parts.onEnd(this));
     });
     this.#runInBackground(this.#load());
@@ -292,7 +292,7 @@ export class PartitionConsumer {
   #commit(): void {
     if (this.#isCommitting) return;
     this.#isCommitting = true;
-    // Deferred, so that messages settled during the same event share a transaction.
+    // Deferred, so that messages that are settled together share a transaction.
     this.#parts.store.clock.afterEvent(() => {
       this.#runInBackground(
         this.#commitAll().finally(() => {

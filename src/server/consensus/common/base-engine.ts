@@ -29,7 +29,8 @@ import { StatusTracker } from "./status-tracker.ts";
 import { onTransfer } from "./transfer.ts";
 
 /**
- * Number of recently applied entries that stay out of the arena, because slower peers may not have been sent them yet.
+ * Number of recently applied entries that are not moved to the arena, because they may not have been sent to slower
+ * peers yet.
  */
 const UNPACKED_ENTRIES = 8;
 
@@ -61,7 +62,7 @@ export interface Protocol<S, L, B> {
   checkBasic(s: S): void;
   checkChange(before: B, s: S): void;
 
-  /** `effects()` calls one of these two, so that a batch of steps shares its messages. */
+  /** `effects()` calls either this or `sendAsLeader`, so that a batch of steps shares its messages. */
   sendAcknowledgement(s: S): void;
   sendAsLeader(s: S, lead: L): void;
   /** Returns the value of `Effects.wakeAt`. */

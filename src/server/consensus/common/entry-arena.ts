@@ -12,7 +12,10 @@ interface Block {
   readonly bytes: Uint8Array;
   used: number;
   lastIndex: number;
-  /** A view was handed out and may still be queued on a socket, so the block is never reused. */
+  /**
+   * True once a view of the block has been returned. The view may still be queued on a socket, so the block is never
+   * reused.
+   */
   isShared: boolean;
 }
 
@@ -33,7 +36,9 @@ export class PackedEntry {
     this.#start = start;
   }
 
-  /** Must be called before the entry is released. The result stays valid afterwards. */
+  /**
+   * Returns the entry with its data. Must be called before the entry is released. The result stays valid afterwards.
+   */
   unpack(): Entry {
     this.#block.isShared = true;
     const data = this.#block.bytes.subarray(this.#start, this.#start + this.size);
@@ -43,7 +48,7 @@ export class PackedEntry {
 
 export class EntryArena {
   readonly #blockBytes: number;
-  /** In log order. */
+  /** The blocks in use, in log order. */
   readonly #blocks: Block[] = [];
   readonly #free: Uint8Array[] = [];
 

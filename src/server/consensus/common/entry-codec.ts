@@ -25,7 +25,7 @@ export function finishWithEntries(writer: ByteWriter, entries: readonly Entry[])
 }
 
 /**
- * Reads the entries that follow `prevIndex`. Their epochs must not decrease, and must lie from `prevEpoch` to `epoch`.
+ * Reads the entries that follow `prevIndex`. Their epochs must not decrease, and must be between `prevEpoch` and `epoch`.
  * @throws DecodeError if the list is malformed.
  */
 export function readEntries(reader: ByteReader, prevIndex: number, prevEpoch: number, epoch: number): Entry[] {

@@ -15,7 +15,7 @@ const tokensPerIncarnation = 2 ** 20;
 
 interface PendingRequest {
   readonly ids: readonly number[];
-  /** In ms, on the engine's clock. */
+  /** When the request expires, in ms on the engine's clock. */
   readonly deadline: number;
 }
 

@@ -36,7 +36,7 @@ export class BasePreviousState {
   }
 }
 
-/** Like `assert`, but formats the state only on failure. */
+/** Asserts an invariant, and formats the state only on failure. */
 export function assertInvariant(condition: boolean, description: string, s: EngineState): void {
   if (!condition) throw new InvariantViolation(`${description}: ${describe(s)}`);
 }

@@ -56,7 +56,7 @@ export function sendPaced<S extends EngineState, L extends BaseLeadership<P>, P 
   lead.noticeAt = noticeAt;
 }
 
-/** Records that a client of `peer` waits until `index` is applied there. */
+/** Records that a client of `peer` is waiting for `index` to be applied on that peer. */
 export function onAwaited(s: EngineState, peer: MemberId, index: number): void {
   const p = s.leading?.progress.get(peer);
   if (p === undefined) return;
@@ -76,7 +76,7 @@ function isDue(s: EngineState, p: BaseProgress): boolean {
   return p.sentCommit < p.awaitedIndex || p.next <= p.awaitedIndex || (p.hasWatchers && s.now < p.eagerUntil);
 }
 
-/** The peers that need not get the new entries yet, because faster ones form a quorum. */
+/** Returns the peers whose new entries can be deferred, because faster peers form a quorum. */
 function deferrable(
   s: EngineState,
   lead: BaseLeadership,
@@ -97,7 +97,10 @@ function deferrable(
   return deferred;
 }
 
-/** A peer that lacks committed entries, other than by deferral, is catching up and must not be slowed down. */
+/**
+ * Whether messages to this peer may be deferred. A peer that lacks committed entries for any reason other than deferral
+ * is catching up, and must not be slowed down.
+ */
 function canDefer(s: EngineState, p: BaseProgress): boolean {
   return !p.hasWatchers && (p.dueAt !== null || p.next > s.commit) && isHealthy(p) && !isDue(s, p);
 }

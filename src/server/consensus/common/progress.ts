@@ -39,14 +39,14 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   match = 0;
   /** The next index to send. */
   next: number;
-  /** In state snapshot: the lowest index that the snapshot in flight can have. */
+  /** In the snapshot state, the lowest index that the snapshot in flight can have. */
   snapshotIndex = 0;
   /** The commit index last sent. */
   sentCommit = 0;
   /** The highest index that a proposal or a read of this peer waits for. */
   awaitedIndex = 0;
   hasWatchers = true;
-  /** When deferred entries or a deferred commit index must be sent; null: nothing is deferred. */
+  /** When deferred entries or a deferred commit index must be sent, or null if nothing is deferred. */
   dueAt: number | null = null;
   readonly roundTrip: RoundTrip = new RoundTrip();
   /**
@@ -54,11 +54,11 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
    * read.
    */
   eagerUntil: number = Number.NEGATIVE_INFINITY;
-  /** Time of the peer's last response, ms. Starts as the time when this record was created. */
+  /** Time of the peer's last response, in ms. Initially the time at which this record was created. */
   lastResponseAt: number;
   /** The peer's incarnation, or 0 if not known yet. */
   incarnation = 0;
-  /** Echoed in responses, so that stale ones can be recognized. */
+  /** The replication session number. Responses echo it, so that stale ones can be recognized. */
   session = 1;
   /** Highest index acknowledged by an earlier incarnation, which an intact disk would still hold. */
   matchBefore = 0;
@@ -73,14 +73,14 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   /** The time since which the peer has kept up with the log, or Infinity if it lags. */
   keepsUpSince: number = Number.POSITIVE_INFINITY;
   /**
-   * Set for a removed member: the index of its removal entry, which it is still sent, and the deadline for delivering
-   * it.
+   * Set for a removed member: the index of its removal entry, which the leader still replicates to it, and the deadline
+   * for doing so.
    */
   departing: { readonly index: number; readonly until: number } | null = null;
 
   readonly #maxMessages: number;
   readonly #maxBytes: number;
-  /** Oldest first. */
+  /** The unacknowledged messages, oldest first. */
   #inflight: M[] = [];
   #inflightBytes = 0;
 

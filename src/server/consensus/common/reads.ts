@@ -2,7 +2,7 @@
  * Linearizable reads (Raft thesis §6.4): finds an index that covers every write acknowledged before the read arrived.
  *
  * That read index is the leader's commit index. It is valid once
- * - the leader has committed an entry of its own epoch, and so knows all that its predecessors committed, and
+ * - the leader has committed an entry of its own epoch, and so knows everything its predecessors committed, and
  * - it was still the leader after the read arrived: a commit quorum responds to a heartbeat round *started* after the
  *   read, or the leader holds a lease. (ZooKeeper's `sync` omits this step, so a deposed leader can respond to it.)
  * All reads of one batch of steps share a round. A follower forwards reads to its leader, with a deadline. Its
@@ -77,7 +77,7 @@ export function readsNeedRound(s: EngineState, lead: BaseLeadership): boolean {
   return false;
 }
 
-/** After a heartbeat response: completes the reads whose round is now confirmed. */
+/** Completes the reads whose round is confirmed. Called after a heartbeat response. */
 export function confirmReads(s: EngineState, lead: BaseLeadership): void {
   if (lead.reads.waiting === 0) return;
   for (const { index, origins } of lead.reads.takeConfirmed(confirmedRound(s, lead))) {
@@ -103,7 +103,7 @@ export function refuseLeaderReads(s: EngineState, lead: BaseLeadership, reason: 
   for (const origin of lead.reads.takeAll()) refuse(s, origin, `this member is no longer the leader: ${reason}`);
 }
 
-/** On a follower: requests one read index from the leader for all new reads. */
+/** Requests one read index from the leader for all of this follower's new reads. */
 export function forwardReads(s: EngineState): void {
   if (!s.forwardedReads.hasUnsent) return;
   const token = s.forwardedReads.startRequest(s.now + s.options.electionTimeoutMs);
@@ -136,8 +136,8 @@ export function onReadRequest(s: EngineState, from: MemberId, token: number, req
 }
 
 /**
- * Returns false for an unexpected response. Its epoch is irrelevant: it suffices that the sender led at some time after
- * the request.
+ * Handles the leader's response to a read request, and returns false if it is unexpected. The response's epoch is
+ * irrelevant: it is enough that the sender was the leader at some time after the request.
  */
 export function onReadResponse(s: EngineState, from: MemberId, token: number, index: number, ok: boolean): boolean {
   if (from !== s.leader) return false;

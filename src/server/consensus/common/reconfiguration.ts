@@ -1,5 +1,5 @@
 /**
- * Validates membership changes, and keeps the leader's peer list in step with them.
+ * Validates membership changes, and keeps the leader's peer list consistent with them.
  *
  * A leader accepts one change at a time, and none before it has committed an entry of its own epoch. Otherwise two
  * leaders could each change a different member and end up with disjoint majorities (the single-server bug, raft-dev

@@ -1,8 +1,8 @@
 /** Estimates the time from sending an entry to a peer until both members have it on disk. Times one entry at a time. */
 export class RoundTrip {
-  /** A moving average; Infinity before the first sample. */
+  /** Moving average of the samples, or Infinity before the first sample. */
   averageMs: number = Number.POSITIVE_INFINITY;
-  /** The entry that is being timed; 0: none. */
+  /** Index of the entry that is being timed, or 0 if there is none. */
   #index = 0;
   #sentAt = 0;
 

@@ -17,7 +17,7 @@ import { Writes } from "./writes.ts";
 export interface Transfer {
   readonly to: MemberId;
   readonly deadline: number;
-  /** The target has been told to start its election. */
+  /** True once the target has been asked to start its election. */
   takeOverSent: boolean;
 }
 
@@ -33,10 +33,13 @@ export interface BaseLeadership<P extends BaseProgress = BaseProgress> {
   /** Commit index at the last periodic heartbeat. A peer that reaches it by the next one is keeping up. */
   commitAtHeartbeat: number;
   transfer: Transfer | null;
-  /** A peer was told to take over and may do so at any time, so lease reads are off for the rest of the epoch. */
+  /**
+   * True once a peer has been asked to take over. It may do so at any time, so lease reads are disabled for the rest of
+   * the epoch.
+   */
   leaseForfeited: boolean;
   readonly reads: LeaderReads;
-  /** When the next deferred entries or commit index are due; null: nothing is deferred. */
+  /** When the next deferred entries or commit index are due, or null if nothing is deferred. */
   noticeAt: number | null;
 }
 
@@ -66,10 +69,10 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
 
   now: number;
   lastTick: number;
-  /** The last tick came late, so its timeout checks were skipped. */
+  /** True if the last tick was late, so its timeout checks were skipped. */
   paused = false;
   role: Role = "follower";
-  /** The established leader; 0n: unknown. */
+  /** The established leader, or 0n if unknown. */
   leader: MemberId = 0n;
   /** Raft's term, Paxos's promised round, Zab's accepted epoch. */
   epoch: number;
@@ -162,12 +165,12 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     return this.commit;
   }
 
-  /** The target of the leadership transfer in progress; 0n: none. */
+  /** The target of the leadership transfer in progress, or 0n if there is none. */
   get transferee(): MemberId {
     return this.lead?.transfer?.to ?? 0n;
   }
 
-  /** The size of a flexible commit quorum; undefined: a majority. */
+  /** The size of a flexible commit quorum, or undefined if commits need a majority. */
   get phase2Quorum(): number | undefined {
     return undefined;
   }
@@ -201,7 +204,10 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     return this.#savedPromiseMs;
   }
 
-  /** The lease promise that this member may give now: 0 unless it would honor it after a crash. */
+  /**
+   * The duration in ms of the lease promise that this member may make now. It is 0 unless the member would honor the
+   * promise after a crash.
+   */
   get givenPromiseMs(): number {
     const { leaseReads, electionTimeoutMs } = this.options;
     if (!leaseReads || this.#savedPromiseMs < electionTimeoutMs) return 0;

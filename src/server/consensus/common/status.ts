@@ -5,7 +5,7 @@ import type { PeerProgress, Role, Status } from "../engine.ts";
 import type { Membership } from "../membership.ts";
 import type { EngineState } from "./state.ts";
 
-/** `peers` is computed on demand, because the owner reads the other fields far more often. */
+/** The engine's status. `peers` is computed on demand, because the replica reads the other fields far more often. */
 export class EngineStatus implements Status {
   readonly id: MemberId;
   readonly role: Role;

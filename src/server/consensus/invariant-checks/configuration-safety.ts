@@ -119,8 +119,8 @@ export function quorumsIntersect(a: Membership, b: Membership): boolean {
 }
 
 /**
- * Two sets have disjoint majorities exactly if they share enough members to complete both majorities without reusing
- * one.
+ * Whether every majority of `a` intersects every majority of `b`. Disjoint majorities exist exactly if the sets share
+ * enough members to complete both majorities without using a member twice.
  */
 function majoritiesIntersect(a: readonly MemberId[], b: readonly MemberId[]): boolean {
   const common = a.filter((id) => b.includes(id)).length;

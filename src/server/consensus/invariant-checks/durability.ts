@@ -52,8 +52,8 @@ export class Durability implements Property {
   }
 
   /**
-   * A storage that reports no loss may recover an older snapshot with a longer log, but must reach the last durable
-   * entry.
+   * Checks that recovery reaches the last durable entry if the storage reports no loss. It may recover an older
+   * snapshot with a longer log.
    */
   #checkNothingMissing(member: ObservedMember, start: EngineStart): void {
     const log = member.durable.copy();

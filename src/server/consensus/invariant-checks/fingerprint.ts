@@ -1,9 +1,6 @@
 import type { Entry } from "../engine.ts";
 
-/**
- * Hashes an entry's kind and data with 32-bit FNV-1a. Different entries collide with a probability of about 1 in 4
- * billion.
- */
+/** Hashes an entry's kind and data with 32-bit FNV-1a. Different entries collide with a probability of about 2^-32. */
 export function fingerprint(entry: Entry): number {
   const { data, kind } = entry;
   let hash = 0x811c9dc5 ^ kind;

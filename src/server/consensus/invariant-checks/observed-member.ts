@@ -42,7 +42,7 @@ const logStart: Position = { index: 0, epoch: 0 };
 export class ObservedMember {
   readonly id: MemberId;
   readonly #inspector: EngineInspector;
-  /** Counts the member's starts. 0 if it has never started. */
+  /** The number of times that the member has started, or 0 if it never has. */
   incarnation = 0;
   #engine: Engine | null = null;
   #options: EngineOptions | null = null;

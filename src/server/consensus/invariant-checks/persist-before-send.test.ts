@@ -45,7 +45,7 @@ describe("persist before send", () => {
     );
   });
 
-  it("allows a claim about entries that a write in flight during a crash later truncated", () => {
+  it("allows a message about entries that were later truncated by a write in flight during a crash", () => {
     const state = hardState({ epoch: 2, vote: 2n });
     const voteRequest = { type: "vote", lastIndex: 3, lastEpoch: 1, transfer: false } as const;
     // The member crashes either while entry 3 is being truncated, or before it became durable.

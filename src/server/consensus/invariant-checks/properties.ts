@@ -157,7 +157,9 @@ export class Properties implements EngineObserver, ObservedGroup {
     throw error;
   }
 
-  /** Caches the last member, because a map lookup by bigint costs more than all the other work here. */
+  /**
+   * Looks up a member. Caches the last result, because a map lookup by bigint costs more than all the other work here.
+   */
   #member(id: MemberId): ObservedMember | undefined {
     const latest = this.#latest;
     if (latest !== null && latest.id === id) return latest;

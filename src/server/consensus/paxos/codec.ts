@@ -15,7 +15,10 @@ import {
 } from "./messages.ts";
 
 const version = 1;
-/** Elections cannot reach this round in practice, and the limit leaves headroom to increment it safely. */
+/**
+ * The highest round that the decoder accepts. Elections never reach it in practice, and it leaves headroom to increment
+ * a round safely.
+ */
 const maxRound = 2 ** 52;
 const slotHeaderSize = 21;
 /** Maximum number of parts in one promise. */

@@ -55,8 +55,8 @@ export function tickElection(s: PaxosState): void {
 }
 
 /**
- * Whether a candidate should keep waiting for promises. After a refusal, another proposer may be preparing the same
- * round.
+ * Whether a candidate has had no refusals, and should therefore keep waiting for promises. A refusal suggests that
+ * another proposer is preparing the same round.
  */
 function isUncontested(s: PaxosState): boolean {
   return s.candidacy !== null && s.candidacy.refused.size === 0;

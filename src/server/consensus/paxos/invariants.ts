@@ -1,6 +1,6 @@
 /**
  * The invariants that Paxos adds to those of ../common/invariants.ts.
- * The log itself asserts I1, that epochs never decrease along a leader's values.
+ * The log itself asserts invariant I1 (monotonic-epochs.ts): epochs never decrease along a leader's values.
  */
 
 import type { MemberId } from "../../../environment.ts";

@@ -124,10 +124,10 @@ export interface PromiseMessage {
    * combined.
    */
   readonly reply: number;
-  /** From 0 to `parts` - 1. */
+  /** The number of this part, from 0 to `parts` - 1. */
   readonly part: number;
   readonly parts: number;
-  /** Index of the first of `slots`. */
+  /** The slot number of the first element of `slots`. */
   readonly from: number;
   readonly slots: readonly ReportedSlot[];
 }

@@ -50,7 +50,8 @@ import { resign } from "./transfer.ts";
 
 const protocol: Protocol<PaxosState, Leadership, PreviousState> = {
   onMessage,
-  // After a restart, a new leader must send all slots above the saved `decided` again, or a snapshot if they are trimmed.
+  // Persist `decided`. Otherwise, after a restart, a new leader would have to resend all slots above the saved value,
+  // or send a snapshot if it has trimmed them.
   onTrimmed: (s) => s.saveState(),
   onDurable,
   onSnapshotReceived,

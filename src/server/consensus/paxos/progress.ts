@@ -15,7 +15,7 @@ import { BaseProgress } from "../common/progress.ts";
 
 export type ProgressState = "probe" | "replicate" | "snapshot";
 
-/** Records which slots were in flight when a heartbeat was sent. If the response lacks them, they were lost. */
+/** Records which slots were in flight when a heartbeat was sent. Any that the response does not report were lost. */
 export interface LossCheck {
   readonly beat: number;
   /** The value of `Progress.next` when the heartbeat was sent. */

@@ -39,8 +39,8 @@ export class PaxosState extends EngineState<Leadership> {
   /** The proposer to which the current round is promised, or 0n if there is none. */
   proposer: MemberId;
   /**
-   * The decided index announced by this round's leader. It applies locally only as far as this member holds that
-   * leader's values.
+   * The decided index announced by this round's leader. This member decides only those slots up to it for which it
+   * holds that leader's values.
    */
   leaderDecided = 0;
   candidacy: Candidacy | null = null;

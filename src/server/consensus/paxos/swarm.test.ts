@@ -11,7 +11,7 @@ describe("paxos swarm", () => {
     assert.deepEqual(runSwarm(paxosKind, drawPlan(7)), runSwarm(paxosKind, drawPlan(7)));
   });
 
-  it(`paxos survives seeds ${first} to ${first + count - 1}`, () => {
+  it(`paxos passes seeds ${first} to ${first + count - 1}`, () => {
     assert.ok(Number.isInteger(first) && Number.isInteger(count) && count > 0, "QUORATE_SEEDS is start:count");
     let committed = 0;
     let reads = 0;

@@ -29,8 +29,7 @@ describe("a new leader's values", () => {
   });
 
   it("never decrease in epoch: of two conflicting values, the one from the lower round is dropped", () => {
-    // Slot 5 was proposed in round 6 and slot 6 in round 4, so the leader of round 6 cannot have had this value in slot
-    // 6.
+    // Slot 5 was proposed in round 6 and slot 6 in round 4, so the leader of round 6 cannot have had slot 6's value.
     assert.deepEqual(names(choose(5, 1, [[accepted(command(6, 5), 6)], [null, accepted(command(4, 6), 4)]])), ["6/5"]);
     // Slot 6 was accepted again in round 7, whose leader had nothing of epoch 6 in slot 5.
     assert.deepEqual(names(choose(5, 1, [[accepted(command(6, 5), 6), accepted(command(4, 6), 7)]])), ["=1/5", "4/6"]);

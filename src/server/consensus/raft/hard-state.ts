@@ -16,8 +16,8 @@ export interface HardState {
   /** See `EngineStart.untrusted`. Stays set, even across restarts, until a leader clears it. */
   readonly untrusted: boolean;
   /**
-   * Duration in ms of this member's lease promises (not to help elect another leader, for lease reads), or 0 if it
-   * makes none.
+   * Duration in ms of this member's lease promises, or 0 if it makes none. During a promise, it does not help elect
+   * another leader, which makes lease reads safe.
    */
   readonly promiseMs: number;
 }

@@ -41,7 +41,10 @@ export function onHeartbeatResponse(
   return true;
 }
 
-/** Reads start rounds far more often than messages are lost, so the check is rate-limited. */
+/**
+ * Sends an empty append to detect lost entries. The check is rate-limited, because reads start heartbeat rounds far
+ * more often than messages are lost.
+ */
 function checkForLoss(s: RaftState, p: Progress): void {
   const isAwaitingAck = p.windowFull || (p.match < s.log.lastIndex && p.next > s.log.lastIndex);
   if (!isAwaitingAck || s.now < p.nextLossCheck) return;

@@ -224,7 +224,7 @@ function encodeAppend(envelope: Envelope, message: AppendMessage): Uint8Array[] 
 }
 
 /**
- * Decodes a message. Entry data are views of `bytes`.
+ * Decodes a message. Entry data is returned as views of `bytes`.
  * @throws DecodeError for input that a correct engine would not have sent.
  */
 export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope; readonly message: Message } {

@@ -2,7 +2,7 @@
  * Raft as an `Engine` (../engine.ts): plugs its elections and replication into the step loop of
  * ../common/base-engine.ts. Reads, status, leadership transfer and membership checks are shared, in ../common/.
  *
- * `epoch` is what the Raft paper calls the "term". This code says `epoch` because the Raft, Paxos and Zab engines share
+ * `epoch` is what the Raft paper calls the "term". This code uses `epoch` because the Raft, Paxos and Zab engines share
  * code.
  *
  *     election.ts         pre-vote and vote

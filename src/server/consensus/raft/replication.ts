@@ -84,8 +84,8 @@ function onRejected(s: RaftState, p: Progress, m: AppendResponse): void {
 }
 
 /**
- * Commits the highest index that is durable on a quorum, if that entry is from the current epoch (paper §5.4.2, figure
- * 8).
+ * Commits the highest index that is durable on a quorum, if that entry is from the current epoch (Raft paper §5.4.2 and
+ * figure 8).
  */
 export function maybeCommit(s: RaftState, lead: Leadership): void {
   const index = quorumReached(s.memberships.active, (id) => {

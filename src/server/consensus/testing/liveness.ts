@@ -14,7 +14,7 @@ import { isJoint, type Membership } from "../membership.ts";
 import type { Cluster } from "./cluster.ts";
 import type { ScenarioContext } from "./scenario-context.ts";
 
-/** Each attempt takes 500 ms of virtual time. */
+/** The maximum number of attempts to make progress. Each takes 500 ms of virtual time. */
 const MAX_ATTEMPTS = 60;
 
 export class LivenessCheck {
@@ -66,8 +66,8 @@ export class LivenessCheck {
     const leader = this.#context.actingLeader();
     if (leader !== 0n && random.chance(0.4)) cluster.transfer(leader, this.#context.randomMember());
     for (const id of outside) this.#injectFault(id);
-    // Some faults take a while to have an effect. Wait a random time first, because progress must continue beyond a
-    // single write.
+    // Some faults take effect only after a delay. Run for a random time first, so that a write that commits before then
+    // does not count as progress.
     for (let rounds = random.below(16); rounds > 0; rounds--) this.#proposeToAllLeaders();
     const calls: number[] = [];
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {

@@ -29,7 +29,7 @@ export class SimDisk {
     this.inFlight.push(write);
   }
 
-  /** Completes all writes up to this number. */
+  /** Completes all writes up to and including write `number`. */
   complete(number: number): void {
     while (this.inFlight.length > 0 && (this.inFlight[0] as Write).number <= number) {
       this.#perform(this.inFlight.shift() as Write);

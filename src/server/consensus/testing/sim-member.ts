@@ -27,7 +27,7 @@ export class SimMember {
   /** While the process is paused, its inputs are queued in `waiting`. */
   paused = false;
   waiting: Input[] = [];
-  /** Applied state. */
+  /** The index of the last applied entry. */
   applied = 0;
   appliedEpoch = 0;
   hash = 0;

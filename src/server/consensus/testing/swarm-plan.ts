@@ -72,7 +72,10 @@ export function drawPlan(seed: number): SwarmPlan {
   };
 }
 
-/** Uses a separate random stream, so that the quorum size does not affect the rest of the plan. */
+/**
+ * Picks the phase 2 quorum size, or null for a majority. Uses a separate random stream, so that the choice does not
+ * affect the rest of the plan.
+ */
 function drawPhase2(seed: number, members: number, damage: boolean): number | null {
   const random = new SeededRandom(seed ^ 0x71756f72);
   if (!random.chance(0.3)) return null;

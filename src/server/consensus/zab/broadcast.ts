@@ -38,7 +38,7 @@ export function onAck(s: ZabState, from: MemberId, envelope: Envelope, m: Ack): 
     restartSession(s, lead, p, m.position);
     return true;
   }
-  // A follower cannot acknowledge entries that it has not been sent.
+  // A follower cannot acknowledge entries that the leader has not sent to it.
   if (m.position.index >= p.next) return false;
   const advanced = p.acknowledged(m.position.index);
   if (p.lostData && p.match >= p.matchBefore) {

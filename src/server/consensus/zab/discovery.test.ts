@@ -83,7 +83,7 @@ describe("a member that receives LEADERINFO", () => {
     assert.deepEqual([harness.engine.status.epoch, harness.engine.status.leader], [5, 0n]);
   });
 
-  it("after a restart, acknowledges its accepted epoch to the original proposer and refuses a rival", () => {
+  it("after a restart, acknowledges its accepted epoch to the original proposer and refuses any other candidate", () => {
     const state = { acceptedEpoch: 5, acceptedFrom: 2n, currentEpoch: 1 };
     const harness = new ZabHarness({ state });
     const rival = harness.invite(3n, 5).sent;

@@ -135,9 +135,9 @@ function detectLostData(s: ZabState, p: Progress, { history }: AckEpoch): void {
 }
 
 /**
- * Handles an election notification on a prospective leader, or on a leader that is in contact with a quorum. Neither
- * gives up because of it. A looking sender is invited to join, and a sender that follows another leader counts as a
- * refusal.
+ * Handles an election notification on a prospective leader, or on a leader that is in contact with a quorum. The
+ * notification does not make this member step down. A sender in the LOOKING state is invited to join, and a sender that
+ * follows another leader counts as a refusal.
  */
 export function onNotificationAsLeader(
   s: ZabState,
@@ -176,7 +176,7 @@ export function onFollowerInfo(
     return true;
   }
   if (envelope.epoch > s.epoch) {
-    // The sender has accepted a later epoch. Either that epoch has a leader, or the sender is alone in it and needs a
+    // The sender has accepted a later epoch. Either that epoch has a leader, or only the sender accepted it and needs a
     // higher epoch to rejoin (etcd's stuck candidate problem).
     if (!isMember(s.memberships.active, from)) return false;
     const reason = `${formatId(from)} has accepted epoch ${envelope.epoch}`;
@@ -227,7 +227,8 @@ export function onLeaderInfo(
 /** Returns true if this member may join `epoch` under the sender. */
 function canJoin(s: ZabState, from: MemberId, epoch: number, leads: boolean, transfer: boolean): boolean {
   if (epoch < s.epoch) return false;
-  // An epoch has only one established leader, so join it even after accepting the epoch from a rival.
+  // An epoch has only one established leader, so join that leader even if this member accepted the epoch from another
+  // candidate.
   if (leads) return epoch > s.epoch || (s.lead === null && s.leader === 0n) || s.role === "candidate";
   if (epoch === s.epoch) return s.acceptedFrom === from && s.joinedLeader === 0n && s.lead === null;
   // The current leader requested a transfer, which overrides leader stickiness and lease promises.

@@ -46,7 +46,7 @@ function canVote(s: ZabState): boolean {
 export function isBoundToLeader(s: ZabState, candidate: MemberId): boolean {
   if (s.now < s.promiseUntil && candidate !== s.promisee) return true;
   if (s.lead !== null) return s.role === "leader" && isQuorumActive(s, s.lead);
-  // A request from this member's own leader means that the leader has given up.
+  // If the candidate is this member's own leader, it has stepped down, so leader stickiness does not apply.
   if (s.role !== "follower" || s.joinedLeader === 0n || s.joinedLeader === candidate) return false;
   return !s.leaderLinkLost && s.now < s.lastLeaderContact + s.options.electionTimeoutMs;
 }
@@ -144,8 +144,8 @@ function sendVote(s: ZabState, to: MemberId): void {
 }
 
 /**
- * Stops voting for itself for a while, with exponential backoff, after this member failed to gain or keep a quorum.
- * With the best history it would otherwise win again, although its links may work in only one direction.
+ * Keeps this member from voting for itself, with exponential backoff, after it failed to gain or keep a quorum. If it
+ * has the most recent history, it would otherwise win again, even though its links may work in only one direction.
  */
 export function backOff(s: ZabState): void {
   const { electionTimeoutMs } = s.options;
@@ -179,8 +179,8 @@ export function onNotification(s: ZabState, from: MemberId, envelope: Envelope, 
   if (from === s.joinedLeader && envelope.epoch < s.epoch) return false;
   if (s.untrusted || s.now < s.promiseUntil) return false;
   if (!canVote(s)) {
-    // This member is not a voter in its own membership, but that may be stale, so it echoes a vote that it would
-    // support.
+    // This member is not a voter according to its own membership, which may be stale. It therefore echoes the vote if
+    // it would support that candidate.
     if (!isUpToDate(s, m.vote)) return false;
     s.send(from, { type: "notification", round: m.round, vote: m.vote, hasLeader: false });
     return true;
@@ -215,8 +215,8 @@ function processVote(s: ZabState, from: MemberId, envelope: Envelope, m: Notific
 }
 
 /**
- * Returns true if this member may switch to the vote. A candidate whose link is down is skipped, because it would fail
- * later.
+ * Returns true if this member may switch to the vote. A candidate whose link is down is skipped, because its attempt to
+ * lead would fail.
  */
 function canAdoptVote(s: ZabState, vote: Vote): boolean {
   return vote.leader !== 0n && vote.leader !== s.id && !s.disconnected.has(vote.leader) && isUpToDate(s, vote);

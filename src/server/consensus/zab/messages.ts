@@ -119,7 +119,7 @@ export interface Ping {
   readonly commitIndex: number;
   readonly commitEpoch: number;
   /**
-   * If acknowledgements are overdue, the number of messages of the session that the receiver should have by now.
+   * If acknowledgements are overdue, the number of messages in this session that the receiver should have received.
    * Otherwise 0.
    */
   readonly expectedCount: number;
@@ -151,7 +151,7 @@ export type Message =
   | { readonly type: "readResponse"; readonly token: number; readonly index: number; readonly ok: boolean };
 
 const version = 1;
-/** Unreachable through normal elections, and low enough to be incremented safely. */
+/** The highest valid epoch. Normal elections never reach it, and it is low enough to be incremented safely. */
 const maxEpoch = 2 ** 52;
 export const headerSize = 20;
 
@@ -169,7 +169,7 @@ export const typeNumbers: { readonly [T in Message["type"]]: number } = {
   readResponse: 11,
 };
 
-/** The flags each type may have. */
+/** The flags that each message type may have. */
 const knownFlags: { readonly [number: number]: number } = {
   [typeNumbers.ack]: 3,
   [typeNumbers.ping]: 3,

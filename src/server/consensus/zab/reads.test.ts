@@ -21,7 +21,7 @@ const pong = (
 const leaseOptions = { leaseReads: true, electionTimeoutMs: 1000, clockDriftMs: 100 };
 
 describe("read index", () => {
-  it("needs a heartbeat round that started after the read, and shares it among concurrent reads", () => {
+  it("is confirmed only by a heartbeat round that started after the read, and concurrent reads share that round", () => {
     const harness = new ZabHarness();
     harness.settle();
     const old = harness.tick(100);
@@ -75,7 +75,7 @@ describe("read index", () => {
     );
   });
 
-  it("is refused to peers beyond the limit on pending reads", () => {
+  it("is refused for a peer's request once the limit on pending reads is reached", () => {
     const harness = new ZabHarness();
     harness.lead();
     for (let token = 0; token < maxPeerReads; token++) harness.receive(2n, { type: "readRequest", token });

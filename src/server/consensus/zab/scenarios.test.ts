@@ -300,7 +300,7 @@ describe("epochs", () => {
     assertConverges(cluster);
   });
 
-  it("a prospective leader refuses a rival for the same epoch, and follows the rival once that is established", () => {
+  it("a prospective leader refuses another candidate for the same epoch, and follows it once it is the established leader", () => {
     const harness = new ZabHarness();
     harness.prepare([2n]);
     const { epoch } = harness.engine.status;

@@ -21,11 +21,11 @@ interface Pair {
 const pairs: fc.Arbitrary<Pair> = fc
   .record({
     common: fc.array(fc.nat(2), { minLength: 1, maxLength: 6 }),
-    // The log that has extra entries in the last common epoch. If both had them, they would be part of the common
-    // prefix.
+    // Selects the log that has extra entries in the last common epoch. If both logs had them, they would be part of the
+    // common prefix.
     extendedLog: fc.constantFrom("leader", "follower", "neither"),
     more: fc.nat(3),
-    // Each later epoch appears in only one of the logs: which one, and with how many entries.
+    // Each later epoch appears in only one of the logs. Generate which log has it and how many entries it has.
     later: fc.array(fc.record({ onLeader: fc.boolean(), entries: fc.integer({ min: 1, max: 4 }) }), { maxLength: 6 }),
   })
   .map(({ common: steps, extendedLog, more, later }) => {
@@ -66,7 +66,7 @@ class Pairing {
     this.follower.take();
   }
 
-  /** Has a third member accept the leader's epoch, and then synchronises the follower. */
+  /** Makes a third member accept the leader's epoch, and then synchronises the follower. */
   run(): void {
     const history = { epoch: 0, last: { epoch: 1, index: 1 } };
     const effects = this.#lead(history);
@@ -109,7 +109,7 @@ class Pairing {
 }
 
 describe("the common point of two histories", () => {
-  it("is the last shared entry if certain, and otherwise not before it", () => {
+  it("is the last shared entry if `certain` is set, and otherwise is at or after that entry", () => {
     fc.assert(
       fc.property(pairs, ({ common, leader, follower }) => {
         const start = { epoch: 0, index: 0 };

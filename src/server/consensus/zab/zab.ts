@@ -124,7 +124,7 @@ function tickLeader(s: ZabState, lead: Leadership): void {
 }
 
 /**
- * Gives up the epoch. A member that can still campaign starts an election immediately, which also notifies its
+ * Abandons the epoch. If this member can still campaign, it starts an election immediately, which also notifies its
  * followers.
  */
 function giveUp(s: ZabState, reason: string): void {

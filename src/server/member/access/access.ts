@@ -27,7 +27,10 @@ import { type AuthOptions, tokenSettings } from "./settings.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
 import { type Claims, isRevoked, NO_TOKENS, type Tokens, tokenOf } from "./tokens.ts";
 
-/** "currentLogin" also refuses a JWT that predates the last change to users or roles. */
+/**
+ * The authentication that a method requires. "currentLogin" also refuses a JWT that predates the last change to users
+ * or roles.
+ */
 type Requirement = "nothing" | "login" | "currentLogin";
 
 /** What a method requires before its service checks key permissions. A method that is not listed requires the root role. */
@@ -50,7 +53,10 @@ const REQUIRED: ReadonlyMap<string, Requirement> = new Map([
   ...requiring("currentLogin", "v3lockpb.Lock", ["Lock", "Unlock"]),
   ...requiring("currentLogin", "v3electionpb.Election", ["Campaign", "Proclaim", "Leader", "Observe", "Resign"]),
 ]);
-/** Unary methods that linearize and then check their caller themselves, or that must work without a quorum. */
+/**
+ * Unary methods that skip the catch-up, because they linearize and check the caller themselves, or must work without a
+ * quorum.
+ */
 const NO_CATCH_UP: ReadonlySet<string> = new Set([
   "/etcdserverpb.KV/Range",
   "/etcdserverpb.Cluster/MemberList",
@@ -115,7 +121,10 @@ export class Access {
     return path !== TXN || !isReadOnly(decodeTxnRequest(request));
   }
 
-  /** A token takes precedence over a certificate. @throws QuorateError if the token is invalid */
+  /**
+   * Identifies the caller. A token takes precedence over a certificate.
+   * @throws QuorateError if the token is invalid
+   */
   callerOf(call: Call): Caller {
     const replica = this.#replica;
     if (!replica.auth.isEnabled) return this.#anonymous;
@@ -127,7 +136,8 @@ export class Access {
     }
     // The owner of the data directory has every permission, unless it logs in as a user.
     if (call.isLocal === true) return new Caller(replica, CLUSTER);
-    // As in etcd, a certificate identifies no user through a gateway: a browser or proxy presents it on behalf of others.
+    // As in etcd, ignore the certificate of a gateway call, because a browser or proxy may present it on behalf of
+    // other users.
     return new Caller(replica, call.metadata("grpcgateway-accept") === null ? this.#commonNameOf(call) : null);
   }
 

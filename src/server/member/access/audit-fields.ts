@@ -27,7 +27,10 @@ interface Subject {
 }
 
 const MAX_KEY_BYTES = 1_024;
-/** Bounds what a client without permissions can write to the log with one transaction. */
+/**
+ * The maximum number of keys logged for a rejected transaction. Limits how much an unauthorized client can write to the
+ * log.
+ */
 const MAX_REJECTED_KEYS = 128;
 const TXN_SUCCEEDED_TAG = 0x10;
 
@@ -124,7 +127,10 @@ export function subjectFields(subject: Subject): AuditFields {
   return fields;
 }
 
-/** Operations of nested transactions carry the outermost branch. */
+/**
+ * Yields the audit fields of each comparison and operation. Those of a nested transaction are labelled with the
+ * outermost branch.
+ */
 function* txnKeys(txn: TxnRequest, outerBranch?: string): Generator<AuditFields> {
   for (const { key, rangeEnd } of txn.compare) {
     yield { operation: "Compare", branch: outerBranch, ...subjectFields({ key, rangeEnd }) };

@@ -30,7 +30,7 @@ export class AuditFile {
   /** The lines being written, and how many of their bytes are in the file. */
   #batch: Buffer;
   #written = 0;
-  /** Set from the start of a write to the end of the pause after it. */
+  /** The current write, including the pause that follows it. Null while idle. */
   #writing: Promise<void> | null = null;
   #pause: Scheduled | null = null;
   #isFailing = false;
@@ -59,7 +59,7 @@ export class AuditFile {
     this.#writing ??= this.#writeAndPause();
   }
 
-  /** Writes and syncs what is buffered. Gives up after five seconds. */
+  /** Writes and syncs the buffered lines. Gives up after five seconds. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#pause?.cancel();
@@ -123,7 +123,7 @@ export class AuditFile {
       this.#lineBytes = 0;
       this.#dropped = 0;
     }
-    // A line that was cut off in the old file is repeated whole in the new one.
+    // After a rotation, write a partly written line again in full to the new file.
     if (await this.#followRotation()) this.#written = this.#batch.subarray(0, this.#written).lastIndexOf(NEWLINE) + 1;
     try {
       while (this.#written < this.#batch.length) {
@@ -150,7 +150,10 @@ export class AuditFile {
   }
 }
 
-/** Checks the path without creating it. Its directory may be the data directory, which the member creates. */
+/**
+ * Returns the problems that make the path unwritable, without creating the file. Its directory need not exist if it is
+ * the data directory, which the member creates.
+ */
 export function auditPathProblems(path: string, dataDir: string | undefined): string[] {
   try {
     const found = fs.statSync(path, { throwIfNoEntry: false });
@@ -168,7 +171,7 @@ function unwritable(path: string, error: unknown): string {
   return `--audit-log ${JSON.stringify(path)} is not writable (${(error as Error).message}); name a file in a writable directory`;
 }
 
-/** Whether a crash or a full disk cut off the last line. */
+/** Returns true if the file's last line is incomplete, as after a crash or on a full disk. */
 function endsMidLine(path: string): boolean {
   let fd: number | undefined;
   try {

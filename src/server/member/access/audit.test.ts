@@ -27,7 +27,7 @@ async function advanceUntil(clock: SteppedClock, isDone: () => boolean): Promise
   }
 }
 
-test("every call is recorded with its user, keys and verdict, and nothing else", async (t) => {
+test("every call is recorded with only its user, keys and authorization result", async (t) => {
   const auditLog = join(temporaryDirectory(t), "audit.log");
   const value = btoa("private");
   const long = "x".repeat(2_000);
@@ -97,7 +97,7 @@ test("every call is recorded with its user, keys and verdict, and nothing else",
   assert.equal(fs.statSync(auditLog).mode & 0o777, 0o600);
 });
 
-test("the log follows a rename and a truncation", { timeout: 120_000 }, async (t) => {
+test("logging continues at the same path after the file is renamed or truncated", { timeout: 120_000 }, async (t) => {
   const path = join(temporaryDirectory(t), "audit.log");
   const clock = new SteppedClock();
   const file = new AuditFile(path, clock, nullLogger);
@@ -124,7 +124,9 @@ test("a line that a crash cut off does not corrupt the next record", async (t) =
   assert.match(fs.readFileSync(path, "utf8"), /^\{"ti\n\{"time":.*"n":1\}\n$/);
 });
 
-test("while writes fail, 16 MiB of records wait and the rest are counted", { timeout: 120_000 }, async (t) => {
+test("while writes fail, 16 MiB of records are buffered, and further records are dropped and counted", {
+  timeout: 120_000,
+}, async (t) => {
   const directory = temporaryDirectory(t);
   const path = join(directory, "audit.log");
   const clock = new SteppedClock();

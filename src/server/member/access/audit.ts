@@ -26,7 +26,10 @@ export class Audit {
     this.#access = access;
   }
 
-  /** Identifies the user now, because the call may invalidate its own token. */
+  /**
+   * Starts auditing a call, and returns a function that records its outcome. The user is identified first, because the
+   * call may invalidate its own token.
+   */
   begin(call: Call, request: Uint8Array): RecordOutcome {
     const user = this.#access.userOf(call);
     const bytes = new Uint8Array(request);

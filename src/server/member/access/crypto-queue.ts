@@ -14,12 +14,15 @@ export type Requester = Pick<Call, "peer" | "onCancel">;
 export interface CryptoTask<T> {
   /** Concurrent tasks with the same ID share one execution. */
   readonly id: string;
-  /** Null for all unknown users, so that a client cannot get a larger share of the queue by inventing names. */
+  /**
+   * The user that the work is for. Null for all unknown users, so that a client cannot get a larger share of the queue
+   * by inventing names.
+   */
   readonly user: string | null;
   readonly run: () => Promise<T>;
 }
 
-/** Waiters are called synchronously, in the order of submission. They must not throw. */
+/** Receives a job's result. Waiters are called synchronously, in the order of submission, and must not throw. */
 export interface Waiter<T> {
   readonly resolve: (result: T) => void;
   readonly reject: (error: unknown) => void;
@@ -46,7 +49,10 @@ export class CryptoQueue<T> {
     this.#capacity = capacity;
   }
 
-  /** Rejects with TOO_MANY_REQUESTS if the job is evicted, and at once if the call is cancelled. */
+  /**
+   * Queues a task. The waiter is rejected with TOO_MANY_REQUESTS if the job is evicted, and is rejected immediately if
+   * the call is cancelled.
+   */
   submit(call: Requester, task: CryptoTask<T>, waiter: Waiter<T>): void {
     const job = this.#jobs.get(task.id) ?? this.#enqueue(call, task);
     job.waiters.add(waiter);

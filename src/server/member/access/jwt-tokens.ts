@@ -31,7 +31,7 @@ interface Verified extends Claims {
   login?: Login;
 }
 
-/** Other issuers may have a `login` claim of their own. */
+/** Marks the `login` claims that Quorate issues, because other issuers may use a claim of the same name. */
 const PROOF_PREFIX = "quorate:";
 const CACHED_TOKENS = 5_000;
 const MAX_QUEUED = 1_000;
@@ -41,7 +41,9 @@ export class JwtTokens implements Tokens {
   readonly #settings: JwtSettings;
   readonly #queue = new CryptoQueue<Verified | null>(MAX_QUEUED);
   readonly #verified = new RecentCache<Verified>(CACHED_TOKENS);
-  /** A stream can outlive its token's cache entry. */
+  /**
+   * The verified claims of each call. They are kept separately because a stream can outlive its token's cache entry.
+   */
   readonly #byCall = new WeakMap<Call, Verified>();
 
   constructor(clock: Pick<Clock, "wallClock">, settings: JwtSettings) {
@@ -58,7 +60,7 @@ export class JwtTokens implements Tokens {
     }
     const run = async (): Promise<Verified> => {
       const { SignJWT } = await import("jose/jwt/sign");
-      // Rounded up, or a token with a short TTL could expire before its first use.
+      // Round up, because a token with a short TTL could otherwise expire before its first use.
       const exp = Math.ceil((this.#clock.wallClock() + ttlMs) / 1_000);
       const unsigned = new SignJWT({ exp, login: proof, revision, username: user }).setProtectedHeader({
         alg: algorithm,
@@ -81,7 +83,10 @@ export class JwtTokens implements Tokens {
     return claims !== undefined;
   }
 
-  /** Verifies the call's token and binds its claims. Resolves for an invalid token too: some methods need none. */
+  /**
+   * Verifies the call's token and binds its claims to the call. Resolves even if the token is invalid, because some
+   * methods need no token.
+   */
   verify(call: Call, waiter: Waiter<void>): void {
     const token = tokenOf(call);
     const resolve = (claims: Verified | null): void => {
@@ -119,7 +124,10 @@ export class JwtTokens implements Tokens {
   }
 }
 
-/** A simple token's signed text has no space, so the proof cannot serve as its signature. */
+/**
+ * Computes the `login` claim. The signed text contains a space, which a simple token's never does, so the claim cannot
+ * be reused as a simple token's signature.
+ */
 function proofOf(auth: AuthRegistry, user: string): string {
   return PROOF_PREFIX + signatureOf(auth, user, `jwt ${user}`);
 }

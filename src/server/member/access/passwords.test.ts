@@ -17,7 +17,7 @@ test("a password matches only its own hashes", async () => {
   for (const hashed of [one, "", null]) assert.equal(await passwords.isValid("ann", "", hashed, call), false);
 });
 
-test("trailing NUL bytes make a different password, and a released hash still matches", async () => {
+test("trailing NUL bytes make a different password, and hashes from earlier releases still match", async () => {
   const passwords = new Passwords();
   const call = from("a:1");
   const salt = Buffer.alloc(16, 7);

@@ -10,10 +10,15 @@ const HMAC_BLOCK_BYTES = 64;
 const MAX_QUEUED = 100;
 const CACHED_LOGINS = 5_000;
 
-/** Correct passwords are cached. Otherwise many clients whose tokens expire together would all time out in the queue. */
+/**
+ * Hashes and verifies passwords. Correct passwords are cached, because many clients whose tokens expire together would
+ * otherwise all time out in the queue.
+ */
 export class Passwords {
   readonly #queue = new CryptoQueue<Buffer>(MAX_QUEUED);
-  /** Keyed digests of correct passwords, alone and with each host that presented them. */
+  /**
+   * Keyed digests of correct passwords. Each is stored on its own, and also paired with every host that presented it.
+   */
   readonly #correct = new RecentCache<true>(CACHED_LOGINS);
   readonly #key = randomBytes(32);
 
@@ -28,7 +33,10 @@ export class Passwords {
     return `${id}.${hash.toString("base64url")}`;
   }
 
-  /** @param hashed null for an unknown user, whose password is hashed too so that the check takes as long */
+  /**
+   * @param hashed the stored hash, or null for an unknown user. The password is hashed in that case too, so that timing
+   * does not reveal whether the user exists.
+   */
   async isValid(user: string, password: string, hashed: string | null, call: Requester): Promise<boolean> {
     const id = createHmac("sha256", this.#key)
       .update(JSON.stringify([user, hashed, password]))
@@ -56,8 +64,9 @@ export class Passwords {
 }
 
 /**
- * scrypt uses the password as an HMAC key, which is padded with NUL bytes to a whole block: "a" and "a\0" would have the
- * same hash. 0xff never occurs in UTF-8. The hashes of all other passwords are unchanged.
+ * Encodes a password for scrypt. scrypt uses it as an HMAC key, which is padded with NUL bytes to a whole block, so "a"
+ * and "a\0" would have the same hash. A password that ends in NUL and fits in one block therefore gets the suffix 0xff,
+ * which never occurs in UTF-8. All other passwords are unchanged.
  */
 function encodePassword(password: string): Buffer {
   const bytes = Buffer.from(password);

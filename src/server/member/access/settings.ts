@@ -16,7 +16,7 @@ export type TokenSettings = "none" | "simple" | JwtSettings;
 
 const DEFAULT_JWT_TTL = "5m";
 const JWT_OPTIONS = ["sign-method", "pub-key", "priv-key", "ttl"];
-/** RFC 7518, section 3.3. */
+/** The minimum RSA key size (RFC 7518, section 3.3). */
 const MIN_RSA_BITS = 2_048;
 /** The key type or curve of each signing method, as Node names it. */
 const KEY_TYPES: ReadonlyMap<string, string> = new Map([

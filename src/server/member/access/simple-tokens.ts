@@ -11,7 +11,7 @@ import type { AuthRegistry } from "../../state-machine/auth/auth.ts";
 import { RecentCache } from "./recent-cache.ts";
 import { type Claims, isRevoked, loginOf, signatureOf, type Tokens } from "./tokens.ts";
 
-/** Long enough that clock skew between members does not matter. */
+/** The default token lifetime. It is long enough that clock skew between members does not matter. */
 const DEFAULT_LIFETIME_MS = 24 * 3_600_000;
 const CACHED_TOKENS = 10_000;
 

@@ -36,7 +36,7 @@ export function signatureOf(auth: AuthRegistry, user: string, text: string): str
 
 export interface Tokens {
   issue(auth: AuthRegistry, user: string, call: Call): Promise<string>;
-  /** Null if the call's token is invalid or has expired. */
+  /** Returns the token's claims, or null if the token is invalid or has expired. */
   claimsOf(auth: AuthRegistry, token: string, call: Call): Claims | null;
 }
 

@@ -51,7 +51,7 @@ const KIND_NAMES: Readonly<Record<Method["kind"], string>> = {
 };
 
 const HANDLING_BOUNDS: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
-/** Clients choose the value of `client_api_version`, so its series must be bounded. */
+/** Limits the number of `client_api_version` series, because clients choose the label's value. */
 const MAX_CLIENT_VERSIONS = 32;
 
 /** @param extensive whether to keep a latency histogram for every method */
@@ -62,7 +62,8 @@ export function addCallMetrics(metrics: Metrics, clock: Clock, extensive: boolea
   perMethod("grpc_server_started_total", "Number of gRPC calls started.", "started");
   perMethod("grpc_server_msg_received_total", "Number of gRPC messages received.", "received");
   perMethod("grpc_server_msg_sent_total", "Number of gRPC messages sent.", "sent");
-  // Zeros are included: the dashboard subtracts these series, and rate() misses the first increase of a new one.
+  // Export series whose count is 0 too, because the dashboard subtracts these series, and rate() misses the first
+  // increase of a new series.
   metrics.collected("counter", "grpc_server_handled_total", "Number of gRPC calls completed, with any status.", () =>
     methods.flatMap(({ labels, handled }) =>
       CODE_NAMES.map((name, status) => [{ grpc_code: name, ...labels }, handled[status] ?? 0] as const),
@@ -115,11 +116,14 @@ interface MethodCounts {
   started: number;
   received: number;
   sent: number;
-  /** Indexed by status. */
+  /** The number of completed calls, indexed by gRPC status code. */
   readonly handled: number[];
 }
 
-/** Returns a function that finds the always-on histogram of a method, if it has one. */
+/**
+ * Registers the latency histograms that do not require extensive metrics. Returns a function that looks up a method's
+ * histogram, or null if the method has none.
+ */
 function addDurations(
   metrics: Metrics,
 ): (service: string, method: string, kind: Method["kind"]) => ((succeeded: boolean) => Histogram) | null {

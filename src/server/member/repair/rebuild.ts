@@ -101,7 +101,7 @@ function guessCommands({ kind, data }: Candidate): MissingEntries["commands"] {
       return { type: command.type, key: "request" in command && "key" in command.request ? command.request.key : null };
     });
   } catch {
-    // The damage is in the framing. The entry is still reported by its index.
+    // The commands cannot be decoded. The entry is still reported by its index.
     return [];
   }
 }

@@ -39,7 +39,7 @@ export async function openRepairable(
 export function trackRepairability(replica: Replica, storage: Storage): void {
   const record = (): void => {
     const { untrusted, membership } = replica.status().engine;
-    // An untrusted member knows only the membership before the damage.
+    // An untrusted member knows only the membership from before the damage.
     if (!untrusted) storage.recordRepairable(hasQuorumWithout(membership, replica.memberId));
   };
   replica.onStatusChange(record);
@@ -54,7 +54,10 @@ async function isRepairable({ disk }: Environment, directory: string): Promise<b
   return membership !== null && hasQuorumWithout(membership, identity.memberId);
 }
 
-/** A leader trusts a member again only after a quorum that excludes the member has confirmed its leadership. */
+/**
+ * Returns true if the other members can form a quorum. A leader trusts a damaged member again only after a quorum that
+ * excludes that member has confirmed its leadership.
+ */
 function hasQuorumWithout(membership: Membership, self: MemberId): boolean {
   return hasQuorum(membership, (id) => id !== self);
 }

@@ -17,8 +17,8 @@ export interface RepairedMember {
 }
 
 /**
- * The member keeps the ID of the first salvaged directory. It cannot rejoin the old members, because its votes may be
- * lost.
+ * Writes the repaired data directory. The member keeps the ID of the first salvaged directory. It cannot rejoin the old
+ * members, because its votes may be lost.
  *
  * If writes may be missing, clients must not trust their cached state. As after a snapshot restore, the cluster then
  * gets a new ID, and the revision that `safeRevision` returns.

@@ -51,7 +51,9 @@ export function backupMethods(
   ];
 }
 
-/** Omits the secret that signs login tokens: a restored cluster gets a new one. */
+/**
+ * Builds the export response. It omits the secret that signs login tokens, because a restored cluster gets a new one.
+ */
 export function exportedState({ auth, members }: Keyspace): wire.ExportResponse {
   return create(wire.ExportResponseSchema, {
     bootstrapId: members.bootstrapId,

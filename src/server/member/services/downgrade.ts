@@ -24,7 +24,7 @@ export function methodsNotYet(): Method[] {
   ];
 }
 
-/** etcd accepts only the previous minor version. */
+/** Throws unless `version` is the previous minor version, which is the only downgrade target that etcd accepts. */
 function checkTarget(version: string): void {
   const [, major, minor] = /^(\d+)\.(\d+)(?:\.\d+(?:[-+].+)?)?$/.exec(version) ?? [];
   if (`${major}.${Number(minor) + 1}.0` === ETCD_CLUSTER_VERSION) return;

@@ -121,7 +121,10 @@ function parseLeaderKey(leader: LeaderKey | undefined): {
   return { name: leader.name, key: byteString(leader.key), revision: Number(leader.rev) };
 }
 
-/** etcd passes on the errors of its concurrency library without a gRPC status, so clients see UNKNOWN. */
+/**
+ * Creates an error with the status UNKNOWN. etcd returns the errors of its concurrency library without a gRPC status,
+ * so its clients see UNKNOWN too.
+ */
 function electionError(text: string): QuorateError {
   return new QuorateError("UNKNOWN", GrpcStatus.unknown, text);
 }

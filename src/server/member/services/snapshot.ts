@@ -60,7 +60,10 @@ async function send(
   call.end();
 }
 
-/** Uses the status UNAVAILABLE, so that clients try their next endpoint. */
+/**
+ * Creates the error for a member that has lost data. Its status is UNAVAILABLE, so that clients try their next
+ * endpoint.
+ */
 function lostData(): QuorateError {
   const message =
     "this member has lost data that no leader has restored yet: use another member, or stop all members and run quorate repair DIR... --output NEW_DIR";

@@ -28,8 +28,8 @@ class Member extends FakeReplica {
   readonly #log: Uint8Array[];
   readonly #others: Member[];
   /**
-   * If a test sets this, the next proposal fails with a timeout and replaces it with a function that commits the
-   * proposal late.
+   * If a test sets this field, the next proposal fails with a timeout, and the field is replaced with a function that
+   * commits that proposal late.
    */
   commitLate: (() => void) | null = null;
   #appliedCount = 0;

@@ -31,7 +31,7 @@ function fanOut() {
   return { clock, replica, call, send, put, responses, revisions };
 }
 
-test("the first event of a popular key is sent at once, and the next ones share a response", () => {
+test("the first event of a popular key is sent immediately, and the following events share one response", () => {
   const { clock, put, responses, revisions } = fanOut();
   put("hot", 4);
   put("lone", 2);

@@ -4,8 +4,8 @@ import type { WatchEvent, WatchResponse } from "../../../shared/wire/kv.ts";
 import { encodeWatchEnvelope, encodeWatchResponse } from "../../../shared/wire/watch-codec.ts";
 
 /**
- * A small cache suffices, because watchers of one key are served consecutively and differ only in their filters and
- * `prev_kv`.
+ * The number of cached event lists. A few suffice, because the watchers of one key are served consecutively and differ
+ * only in their filters and `prev_kv`.
  */
 const CACHED_LISTS = 4;
 const MAX_CACHED_BYTES = 2 << 20;
@@ -13,7 +13,7 @@ const MAX_CACHED_BYTES = 2 << 20;
 interface Encoded {
   readonly response: WatchResponse;
   readonly message: Uint8Array;
-  /** The end of `message`, which holds the events. Set at the first reuse. */
+  /** The part of `message` that holds the encoded events. Null until the message is first reused. */
   tail: Uint8Array | null;
 }
 
@@ -37,7 +37,10 @@ export class WatchEncoder {
   }
 }
 
-/** Compares by identity, because the hub passes the same event objects to all watchers of a change. */
+/**
+ * Compares two event lists by object identity, because the hub passes the same event objects to all watchers of a
+ * change.
+ */
 function areSame(a: readonly WatchEvent[], b: readonly WatchEvent[]): boolean {
   return a.length === b.length && a.every((event, at) => event === b[at]);
 }

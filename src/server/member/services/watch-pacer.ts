@@ -1,7 +1,7 @@
 /**
  * Decides when watchers of a popular key get their next response. One instance serves all streams of a member.
  *
- * A response costs a client several times as much as another event in it. So a watcher that has just had a response waits
+ * For a client, a separate response costs several times as much as one more event in a response. A watcher that was just sent a response therefore waits
  * for an interval proportional to the event's fan-out, and the events of that interval share one response. A watcher that
  * has been idle, or that shares its events with few others, is never delayed.
  *
@@ -10,7 +10,7 @@
 import type { Clock, Scheduled } from "../../../environment.ts";
 
 const INTERVAL_MS_PER_WATCHER = 0.05;
-/** Shorter intervals are not worth a timer. */
+/** The minimum pacing interval. A shorter delay would not justify the cost of a timer. */
 const MIN_INTERVAL_MS = 1.5;
 const MAX_INTERVAL_MS = 200;
 /**

@@ -6,7 +6,10 @@ import { nodeDisk } from "../../../shared/node/disk.ts";
 import { isMissing, wrongDirectory } from "../../persistence/errors.ts";
 import type { EmbeddedMemberOptions } from "../thread/options.ts";
 
-/** Every release ignores names that start with `lock-` when it checks that a new data directory is empty. */
+/**
+ * Returns the path of the private folder. Its name starts with `lock-`, because every release ignores such names when
+ * it checks that a new data directory is empty.
+ */
 export function folderOf(dataDir: string): string {
   return join(dataDir, "lock-shared");
 }

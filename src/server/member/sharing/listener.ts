@@ -10,7 +10,8 @@ import type { CallTable } from "../server.ts";
 const DRAIN_MS = 500;
 
 /**
- * The caller holds the directory's lock, so a socket that is already at `path` is stale.
+ * Serves gRPC on the Unix socket at `path`. The caller holds the directory's lock, so an existing socket at that path
+ * is stale.
  * @returns a function that finishes the requests in flight, and rejects later ones so that they are safe to retry
  */
 export async function serveSocket(

@@ -31,8 +31,8 @@ export class SharedDialler implements Dialler {
   }
 
   /**
-   * Makes one attempt; the store retries. `timeoutMs` does not apply to starting the member, which takes longer with
-   * more data.
+   * Makes one attempt to connect. The store is responsible for retries. `timeoutMs` does not apply to starting the
+   * member, which takes longer with more data.
    */
   async dial(timeoutMs: number, signal?: AbortSignal): Promise<Channel> {
     try {
@@ -73,7 +73,7 @@ export class SharedDialler implements Dialler {
 }
 
 /**
- * Returns true for errors that may clear on a retry: another program, such as an offline backup, opened the directory
+ * Returns true for errors that may clear on a retry: another process, such as an offline backup, opened the directory
  * while it had no host, or file descriptors or disk space ran out.
  */
 function isTransient(error: unknown): boolean {

@@ -30,7 +30,9 @@ const STOP_TIMEOUT_MS = 15_000;
 const HEAP_REMEDY =
   "start Node with a larger --max-old-space-size, then delete data or lower quotaBackendBytes and historyBudgetBytes";
 
-/** Used if the application has no logger, so that a full disk or a stopped member does not go unnoticed. */
+/**
+ * The logger that is used if the application has none, so that a full disk or a stopped member does not go unnoticed.
+ */
 const WARNING_LOGGER: Logger = {
   ...nullLogger,
   error: (_fields, message) => warnOnce(message, "QUORATE_MEMBER_ERROR"),
@@ -76,7 +78,7 @@ export class MemberThread {
   }
 
   private constructor(script: URL | string, { logger, ...options }: MemberOptions, socketPath: string | null) {
-    // Not imported, because every program that imports the library loads this file.
+    // Load the module lazily, because every application that imports the library loads this file.
     const { MessageChannel } = process.getBuiltinModule("node:worker_threads");
     const { port1, port2 } = new MessageChannel();
     const config: ThreadConfig = {
@@ -97,7 +99,8 @@ export class MemberThread {
     );
     this.#worker.on("exit", (code) => this.#onExit(code));
     this.#worker.unref();
-    // A thread that dies closes the port before it reports why. Pending calls then no longer keep the process alive.
+    // A thread that dies closes the port before it reports the reason. Ref the worker, because pending calls cannot
+    // keep the process alive once the port is closed.
     port1.once("close", () => this.#worker.ref());
   }
 

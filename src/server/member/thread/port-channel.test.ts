@@ -159,7 +159,7 @@ describe("a call", () => {
     assert.deepEqual([unsent.code, unsent.mayHaveArrived], ["INVALID_ARGUMENT", false]);
   });
 
-  test("in flight when the member fails may have arrived; a later call has not", async () => {
+  test("that is in flight when the member fails is reported as possibly delivered, and a later call as not delivered", async () => {
     const { method: never, started } = silent();
     await using fixture = setUp(never);
     const reasons: string[] = [];

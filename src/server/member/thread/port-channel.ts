@@ -29,7 +29,7 @@ import type { FromApplication, FromMember, Metadata } from "./protocol.ts";
 export class PortChannel implements Channel {
   readonly endpoint: string;
   readonly #port: MessagePort;
-  /** Not imported, because every program that imports the library loads this file. */
+  /** Loaded lazily, because every application that imports the library loads this file. */
   readonly #receiveMessage = process.getBuiltinModule("node:worker_threads").receiveMessageOnPort;
   readonly #clock: Clock;
   readonly #batcher: MessageBatcher<FromApplication>;

@@ -70,7 +70,10 @@ export type FromThread =
       readonly message: string;
     };
 
-/** `drained` asks the thread to close its Unix socket, and then to set element 0 and notify it. */
+/**
+ * A message to the member's thread. `drained` asks the thread to close its Unix socket, and then to set element 0 of
+ * the array to 1 and call `Atomics.notify`.
+ */
 export type ToThread = typeof STOP | { readonly drained: Int32Array };
 
 /** Tells the thread to transfer leadership, finish its requests and exit. */

@@ -36,7 +36,10 @@ export class Spinner {
     this.#deadline = null;
   }
 
-  /** The event loop does not sleep while a callback is scheduled, and still handles timers and IO. */
+  /**
+   * Keeps the event loop polling. The loop does not sleep while a callback is scheduled, but still handles timers and
+   * IO.
+   */
   readonly #spin = (): void => {
     this.#isScheduled = this.#deadline !== null && this.#clock.now() < this.#deadline;
     if (this.#isScheduled) this.#clock.soon(this.#spin);

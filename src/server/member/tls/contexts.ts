@@ -77,14 +77,16 @@ async function openPeerNetwork(context: Context, settings: TlsSettings): Promise
   const [someTls, allTls] = [urls.some(isTlsUrl), urls.every(isTlsUrl)];
   if (!someTls && !settings.isAuto && settings.certFile === undefined) return networkWith(null, { reusePort });
 
-  // By default a certificate for a member's host may connect from any address: existing clusters behind NAT rely on it.
+  // By default, a peer whose certificate is valid for a member's host may connect from any address. Existing clusters
+  // behind NAT rely on this.
   const memberHosts = new Set(hostsOf(advertised));
   const skip = context.options.peerSkipClientSanVerification;
   const checksSource = (certificate: X509Certificate): boolean =>
     !(skip ?? [...memberHosts].some((host) => isValidFor(certificate, host)));
   const network = networkWith(await open(context, settings, checksSource), {
     reusePort,
-    // The member list cannot downgrade a member that has only TLS URLs. An address from a peer's hello has no scheme.
+    // A member that has only TLS URLs always uses TLS, so that the member list cannot downgrade it. An address from a
+    // peer's hello has no scheme, and uses TLS if any of this member's URLs does.
     usesTls: ({ tls }) => allTls || (tls ?? someTls),
   });
   return {

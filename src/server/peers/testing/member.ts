@@ -19,7 +19,7 @@ export interface TestMember {
   readonly transport: PeerTransport;
   readonly address: Address;
   readonly frames: RecordedFrame[];
-  /** "up 2", "lost 2: reason", in order. */
+  /** The recorded events in order, such as "up 2" and "lost 2: reason". */
   readonly events: string[];
   readonly log: string[];
 }

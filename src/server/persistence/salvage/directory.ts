@@ -95,7 +95,7 @@ export async function newestMembership(
   return found.sort((a, b) => a.epoch - b.epoch || a.index - b.index).at(-1)?.membership ?? null;
 }
 
-/** The files of a folder under their original names. Those that were set aside are older, and come first. */
+/** Lists the files of a folder with their original names. Files that were set aside are older, and come first. */
 async function filesOf(disk: Disk, directory: string, folder: string): Promise<{ name: string; path: string }[]> {
   const names = await disk.list(`${directory}/${folder}`).catch((error: unknown): string[] => {
     if (isMissing(error)) return [];
@@ -105,7 +105,7 @@ async function filesOf(disk: Disk, directory: string, folder: string): Promise<{
   return ordered.map((name) => ({ name: originalName(name), path: `${directory}/${folder}/${name}` }));
 }
 
-/** A disk on which unreadable pages read as zeros, so that they fail their checksums like any other damage. */
+/** Wraps a disk so that unreadable pages are returned as zeros, and fail their checksums like any other damage. */
 export function skippingBadSectors(disk: Disk): Disk {
   return {
     open: async (path, mode) => {
@@ -130,7 +130,10 @@ export function skippingBadSectors(disk: Disk): Disk {
   };
 }
 
-/** After an error it reads only up to the next page boundary. Callers continue after a short read. */
+/**
+ * Reads from a file. After an IO error, retries only up to the next page boundary, and returns zeros if that fails too.
+ * The caller must continue after a short read.
+ */
 async function readAroundErrors(file: DiskFile, into: Uint8Array, offset: number): Promise<number> {
   try {
     return await file.read(into, offset);

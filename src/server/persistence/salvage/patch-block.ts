@@ -6,9 +6,12 @@
 
 /** The two snapshots are aligned by searching for pieces of this size. */
 const ANCHOR_BYTES = 64;
-/** Differences with fewer equal bytes between them count as one. */
+/** Differences that are separated by fewer than this many equal bytes count as one. */
 const GAP_BYTES = 16;
-/** Each attempt passes a 32-bit checksum by chance once in 4 billion. */
+/**
+ * The number of attempts is limited, because each has a 1 in 4 billion chance of passing the 32-bit checksum by
+ * accident.
+ */
 const MAX_ATTEMPTS = 4096;
 
 /**
@@ -48,7 +51,10 @@ function alignments(block: Buffer, donor: Buffer, expectedAt: number): number[] 
   return [...matches].sort(([, a], [, b]) => b - a).map(([shift]) => shift);
 }
 
-/** Ranges of the block to try: all of it, each difference, and each byte of a short difference. */
+/**
+ * Yields the ranges of the block to try replacing: the whole block, each difference, and each byte of a short
+ * difference.
+ */
 function* differences(block: Buffer, donor: Buffer, shift: number): Generator<readonly [number, number]> {
   const start = Math.max(0, -shift);
   const end = Math.min(block.length, donor.length - shift);

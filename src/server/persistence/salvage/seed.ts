@@ -4,19 +4,19 @@ import { segmentHeaderBytes } from "../segment.ts";
 
 const CRC32_POLYNOMIAL = 0xedb88320;
 
-/** The seed under which the first intact record with data verifies, or null if there is no such record. */
+/** Returns the seed under which the first intact record with data verifies, or null if there is no such record. */
 export function recoverSegmentSeed(bytes: Buffer): number | null {
   for (let at = segmentHeaderBytes; at + recordHeaderBytes <= bytes.length; at += 8) {
     if (!looksLikeHeader(bytes, at, bytes.length)) continue;
     const recordSeed = seedOfChecksum(bytes.subarray(at + 4, at + recordHeaderBytes), bytes.readUInt32LE(at));
-    // Any header has some seed. The data checksum shows whether it is the real one.
+    // Every header verifies under some seed. The data checksum shows whether this seed is the real one.
     const seed = unmix(recordSeed, at / 8);
     if (decodeRecord(bytes, at, bytes.length, seed).type === "record") return seed;
   }
   return null;
 }
 
-/** The inverse of `checksum` in its seed. */
+/** Inverts `checksum`: returns the seed for which the checksum of `data` is `result`. */
 function seedOfChecksum(data: Uint8Array, result: number): number {
   let crc = ~result;
   for (const byte of data.toReversed()) {
@@ -26,7 +26,7 @@ function seedOfChecksum(data: Uint8Array, result: number): number {
   return ~crc >>> 0;
 }
 
-/** The inverse of `mix` in its first argument. */
+/** Inverts `mix`: returns its first argument, given its result and its second argument. */
 function unmix(result: number, value: number): number {
   let hash = Math.imul(unshift(result, 16), inverse(0xc2b2ae35));
   hash = Math.imul(unshift(hash, 13), inverse(0x85ebca6b)) - 0x3c6ef35f;

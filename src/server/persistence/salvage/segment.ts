@@ -23,7 +23,7 @@ export interface LostRange {
 export type SegmentPart = SalvagedRecord | LostRange;
 
 /**
- * The parts of a segment in order. A last batch that may have been torn by a crash ends before its first bad record,
+ * Returns a segment's parts in order. A last batch that may have been torn by a crash ends before its first bad record,
  * and is not reported as lost.
  * @param header null if it is damaged
  * @param durableBatch the highest batch number known to be durable when the segment was last written, or 0
@@ -65,7 +65,10 @@ export function salvageSegment(bytes: Buffer, header: SegmentHeader | null, dura
   return torn < 0 ? parts : parts.slice(0, torn);
 }
 
-/** The first part after the previous batch's commit record. If that is lost, the damage is not a torn write. */
+/**
+ * Returns the index of the first part after the previous batch's commit record. If that record is lost, the damage is
+ * not a torn write, and `parts.length` is returned.
+ */
 function startOfBatch(parts: readonly SegmentPart[], batch: number): number {
   const previous = parts.findLastIndex(
     (part) => part.is === "record" && part.type === RecordType.commit && part.index === batch - 1,

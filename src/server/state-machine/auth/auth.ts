@@ -17,7 +17,10 @@ export const ROOT = "root";
 export const MAX_USER_NAME_LENGTH = 1_024;
 const FULL_ACCESS: Permission = { access: Access.readWrite, key: "", rangeEnd: "\0" };
 
-/** Whether a user can have this name. Check names from tokens and certificates: in the log, "" means the cluster itself. */
+/**
+ * Returns true if this is a valid user name. Names from tokens and certificates must be checked with it, because "" in
+ * the log means the cluster itself.
+ */
 export function isUserName(name: unknown): name is string {
   return typeof name === "string" && name !== "" && name.length <= MAX_USER_NAME_LENGTH;
 }

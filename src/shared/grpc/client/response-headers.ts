@@ -18,7 +18,7 @@ export interface ResponseHead {
   readonly grpcStatus: number | null;
   /** The percent-decoded value of `grpc-message`. */
   readonly grpcMessage: string;
-  /** The server guarantees that it did not apply the failed request. */
+  /** True if the server guarantees that it did not apply the failed request. */
   readonly notApplied: boolean;
   /** The reason why the block is malformed (RFC 9113 §8.2, §8.3), or null if it is valid. */
   readonly malformed: string | null;

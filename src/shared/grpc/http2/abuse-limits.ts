@@ -15,7 +15,9 @@ export class AbuseLimits {
   readonly #settings: TokenBucket;
   readonly #pings: PingGuard;
   readonly #maxLateResets: number;
-  /** Resets that may have crossed the end of their stream on the network. */
+  /**
+   * The number of late resets that are still allowed, because a reset may cross the end of its stream on the network.
+   */
   #lateResets = 0;
 
   constructor(clock: Clock, limits: Limits) {
@@ -28,7 +30,10 @@ export class AbuseLimits {
     this.#maxLateResets = limits.maxConcurrentStreams;
   }
 
-  /** Counts a stream that ended with a reset. @throws ConnectionError if there were too many */
+  /**
+   * Counts a stream that ended with a reset.
+   * @throws ConnectionError if there were too many
+   */
   recordReset(): void {
     if (!this.#resets.spend(this.#clock.now())) throw excessiveLoadError("too many streams were reset");
   }
@@ -38,18 +43,27 @@ export class AbuseLimits {
     if (this.#lateResets < this.#maxLateResets) this.#lateResets += 1;
   }
 
-  /** A closed stream was reset. One reset per completed stream is free. @throws ConnectionError if there were too many */
+  /**
+   * Counts a reset of a closed stream. One is allowed per completed stream, and any others count as idle frames.
+   * @throws ConnectionError if there were too many
+   */
   recordLateReset(): void {
     if (this.#lateResets > 0) this.#lateResets -= 1;
     else this.recordIdleFrame();
   }
 
-  /** Counts a frame that makes no progress. @throws ConnectionError if there were too many */
+  /**
+   * Counts a frame that makes no progress.
+   * @throws ConnectionError if there were too many
+   */
   recordIdleFrame(): void {
     if (!this.#idleFrames.spend(this.#clock.now())) throw excessiveLoadError("too many frames that make no progress");
   }
 
-  /** Counts a SETTINGS frame. @throws ConnectionError if there were too many */
+  /**
+   * Counts a SETTINGS frame.
+   * @throws ConnectionError if there were too many
+   */
   recordSettings(): void {
     if (!this.#settings.spend(this.#clock.now())) throw excessiveLoadError("too many SETTINGS");
   }

@@ -11,7 +11,10 @@ import { Flag, FrameType, frame } from "./frames.ts";
 /** Identifies the probe: `bdpPing` in grpc-go's internal/transport/bdp_estimator.go. */
 const PAYLOAD = Uint8Array.of(2, 4, 16, 16, 9, 14, 7, 7);
 const ACK = frame(FrameType.ping, Flag.ack, 0, PAYLOAD);
-/** A quarter of the initial window. The client grows its window after a sample of two thirds. */
+/**
+ * Acknowledgements are delayed only below this many response bytes, a quarter of the initial window. The client grows
+ * its window once a sample reaches two thirds of it.
+ */
 const SIGNIFICANT_BYTES = 16 * 1024;
 const MAX_DELAY_MS = 100;
 
@@ -20,7 +23,7 @@ export class BdpProbe {
   readonly #send: (frame: Uint8Array) => void;
   /** Set while an acknowledgement is delayed. */
   #timer: Scheduled | null = null;
-  /** Response bytes since the last acknowledgement, including those that were unsent then. */
+  /** Response bytes queued since the last acknowledgement, plus those that were still unsent at that time. */
   #bytes = 0;
 
   constructor(clock: Clock, send: (frame: Uint8Array) => void) {
@@ -28,7 +31,7 @@ export class BdpProbe {
     this.#send = send;
   }
 
-  /** Returns true if it will acknowledge this PING later, or false if the caller must acknowledge it now. */
+  /** Returns true if the acknowledgement of this PING is delayed, or false if the caller must acknowledge it now. */
   delays(payload: Uint8Array, unsentBytes: number): boolean {
     if (this.#timer !== null || !PAYLOAD.every((byte, at) => byte === payload[at])) return false;
     if (this.#bytes >= SIGNIFICANT_BYTES) {

@@ -348,7 +348,7 @@ export class Http2Connection<Head extends RequestHead> {
     const stream = this.#streams.get(id);
     if (stream === null) return this.#abuseLimits.recordLateReset();
     this.#close(stream, false);
-    // Cancelling after a response is how Go clients end a stream, as in every KeepAliveOnce.
+    // A reset after a response is not counted, because Go clients end streams that way, as in every KeepAliveOnce.
     if (stream.sentMessages === 0) this.#abuseLimits.recordReset();
   }
 

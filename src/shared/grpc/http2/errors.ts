@@ -36,8 +36,8 @@ export function wrongLength(name: string, length: number, expected: string): Con
 }
 
 /**
- * Returns the number of padding bytes at the end of a padded DATA frame. @throws ConnectionError if the pad length is
- * missing or too large
+ * Returns the number of padding bytes at the end of a padded DATA frame.
+ * @throws ConnectionError if the pad length is missing or too large
  */
 export function readPadLength(bytes: Uint8Array, from: number, to: number): number {
   if (to === from) throw wrongLength("padded DATA", 0, "at least 1");

@@ -44,8 +44,8 @@ export class HeaderAssembler {
   }
 
   /**
-   * Handles a HEADERS frame with its payload from `start` up to `end`. @throws ConnectionError if the frame is
-   * malformed
+   * Handles a HEADERS frame with its payload from `start` up to `end`.
+   * @throws ConnectionError if the frame is malformed
    */
   headers(bytes: Uint8Array, start: number, end: number, flags: number, stream: number): void {
     mustHaveStream(stream, "HEADERS");

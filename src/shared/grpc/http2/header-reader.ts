@@ -39,8 +39,8 @@ export class HeaderReader<Head> {
   }
 
   /**
-   * Returns the interpreted header block, from the cache if possible. @throws ConnectionError if the block cannot be
-   * decoded
+   * Returns the interpreted header block, from the cache if possible.
+   * @throws ConnectionError if the block cannot be decoded
    */
   read(bytes: Uint8Array, from: number, to: number): Head {
     const cached = this.#findCached(bytes, from, to);
@@ -57,8 +57,8 @@ export class HeaderReader<Head> {
   }
 
   /**
-   * Decodes a block without caching. Returns null if the header list exceeds the limit. @throws ConnectionError if the
-   * block cannot be decoded
+   * Decodes a block without caching. Returns null if the header list exceeds the limit.
+   * @throws ConnectionError if the block cannot be decoded
    */
   fields(bytes: Uint8Array, from: number, to: number): Field[] | null {
     try {

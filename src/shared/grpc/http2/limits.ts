@@ -88,9 +88,8 @@ export const DEFAULT_LIMITS: Limits = {
   maxHeaderListBytes: 64 * 1024,
   maxContinuations: 16,
   maxQueuedControlFrames: 10_000,
-  // A client whose calls all time out repeatedly resets as many streams as it may open, and half of those resets arrive
-  // after the stream has closed. That costs no more than completed calls, because no response is built for a cancelled
-  // call.
+  // A client whose calls keep timing out resets as many streams as it may open, and half of those resets arrive after
+  // the stream has closed. That costs no more than completed calls, because no response is built for a cancelled call.
   resets: { burst: 10_000, perSecond: 10_000 },
   idleFrames: { burst: 10_000, perSecond: 10_000 },
   settings: { burst: 100, perSecond: 10 },

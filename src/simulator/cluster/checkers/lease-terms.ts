@@ -48,8 +48,8 @@ export class Attachments {
   }
 
   /**
-   * For a lease revocation, returns the attached keys that it did not delete (`left`), and the keys that it wrote, or
-   * deleted although they were not attached (`taken`).
+   * For a lease revocation, returns the attached keys that it did not delete (`notDeleted`), and the keys that it
+   * wrote, or deleted although they were not attached (`wronglyChanged`).
    */
   revocationErrors({ events, revokedLease }: CommittedChange): {
     notDeleted: ByteString[];

@@ -141,7 +141,10 @@ class Search<State, Call> {
   readonly #byRank: readonly Node<Call>[];
   readonly #optional: readonly Node<Call>[];
   readonly #stack: Frame<State, Call>[] = [];
-  /** The index of the first required operation that is not taken, in invocation order and in rank order. */
+  /**
+   * The index of the first required operation that is not taken, in invocation order. `#firstRanked` is the same in
+   * rank order.
+   */
   #firstInvoked = 0;
   #firstRanked = 0;
   #takenRequired = 0;

@@ -18,7 +18,7 @@ const SERIALIZABLE = { serializable: true };
 const A1 = version("a", "1", 2);
 const A2 = version("a", "2", 3, { createRevision: 2, version: 2 });
 
-/** `a` is put at 2 and 3, `b` at 4. */
+/** Puts `a` at revisions 2 and 3, and `b` at revision 4. */
 function withPuts(): HistoryBuilder {
   const h = new HistoryBuilder();
   h.run(1, put("a", "1"));

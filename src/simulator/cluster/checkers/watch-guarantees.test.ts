@@ -337,7 +337,7 @@ describe("watch guarantees: detects violations", () => {
 
 const messageMutations: Record<string, (messages: WatchMessage[], random: SeededRandom) => boolean> = {
   "a lost message": (messages, random) => {
-    // A lost last message might only be late.
+    // Never drop the last message, because its loss cannot be distinguished from a delay.
     const at = pickEvents(messages.slice(0, -1), random);
     return (
       at >= 0 && messages.slice(at + 1).some(({ type }) => type !== "canceled") && messages.splice(at, 1).length > 0

@@ -26,7 +26,7 @@ export interface ClientProcessOptions {
   readonly sessionTtlMs: number;
   readonly transactions?: TransactionsOptions;
   readonly logger: Logger;
-  /** Seeds the choice of the writes that `writeErrors` fails. */
+  /** The seed for choosing which writes `writeErrors` fails. */
   readonly seed?: number;
 }
 

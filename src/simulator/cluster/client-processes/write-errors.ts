@@ -1,5 +1,5 @@
 /**
- * Makes a client's writes fail as they can on etcd: with an error although the write was applied. Quorate's own members
+ * Makes a client's writes return an error although they were applied, as can happen on etcd. Quorate's own members
  * never do that with NOSPACE, so the fault is injected between the client's store and its channels.
  */
 
@@ -18,7 +18,10 @@ const NO_SPACE_SHARE = 0.8;
 export class WriteErrors {
   /** The fraction of applied writes that return an error. */
   share = 0;
-  /** The quota is exceeded: writes in flight are applied, later ones are not, and all get NOSPACE. */
+  /**
+   * True while the quota is exceeded. Writes already in flight are applied, later ones are not, and all fail with
+   * NOSPACE.
+   */
   full = false;
   /** Whether to drop the request or the response of a `txn` write. The client then gets a timeout. */
   drops: ((request: TxnRequest, part: "request" | "response") => boolean) | null = null;

@@ -2,7 +2,7 @@
  * Damages the disks of a majority, which no protocol survives unaided. Checks that recovery destroys no data and that
  * `quorate repair` reports correctly what remains.
  *
- * It works on copies of the disks as they are at the end of the faults, with their unfinished writes and diverging logs.
+ * It works on copies of the disks taken at the end of the fault phase, with their unfinished writes and diverging logs.
  * The copies run in a separate network, so the run itself continues unchanged.
  */
 import type { Logger } from "../../../environment.ts";
@@ -28,8 +28,8 @@ const SALVAGE_WITHIN_MS = 60_000;
 const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 /**
- * Runs for a fraction of the seeds. Skipped if earlier damage is still unrepaired, because the two could mask each
- * other.
+ * Damages a majority of the disks in a fraction of the runs. Does nothing if earlier damage is still unrepaired,
+ * because the two could mask each other.
  */
 export async function damageMajority(world: World): Promise<void> {
   const random = new SeededRandom(world.plan.seed ^ 0x6d616a6f);
@@ -145,7 +145,7 @@ class ClusterCopy {
     for (const { machine } of this.#members) machine.crash({ reset: true });
   }
 
-  /** Reads all directories on one machine, as an operator would. */
+  /** Copies all data directories to one machine and salvages them there, as an operator would. */
   async salvage(): Promise<Salvaged> {
     const operator = this.#machine("operator");
     for (const { machine } of this.#members) copyFiles(machine.disk, operator.disk, `${machine.name}/`);

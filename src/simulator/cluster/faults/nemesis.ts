@@ -240,8 +240,8 @@ export class Nemesis {
   }
 
   /**
-   * In a large cluster the member stays connected to one peer, which may still follow it after the others have elected
-   * a new leader.
+   * Isolates a member. In a cluster of five or more, it stays connected to one peer, which may still follow it after
+   * the others have elected a new leader.
    */
   #isolateMigrating(member: WorldMember, peer: WorldMember): () => void {
     if (this.#world.plan.cluster.members < 5) return this.#isolate(member);

@@ -19,7 +19,10 @@ export function withFastPaths(seed: number, drawn: Omit<ClusterPlan, keyof FastP
   return cluster;
 }
 
-/** A segment is reused only after several were filled, and then released by a snapshot. */
+/**
+ * Enables segment reuse, with small segments and frequent snapshots. A segment is reused only after several have been
+ * filled and then released by a snapshot.
+ */
 function withSegmentReuse(cluster: ClusterPlan, random: SeededRandom): ClusterPlan {
   // A short `busyMs` lets retained segments expire while the log is still in use.
   const segmentReuse = { batchBytes: 0, busyMs: pick(random, [1_000, 30_000, 30_000]) };

@@ -59,7 +59,10 @@ function drawAffectedHosts(random: SeededRandom, { members }: ClientFault, { vau
   return pick(random, [memberBits, databaseBits, memberBits | databaseBits]);
 }
 
-/** Random timing rarely hits the one round trip in which a decision is in doubt. The cut usually outlasts the session. */
+/**
+ * Draws a fault that disconnects a client at its commit decision, usually for longer than the session TTL. Random
+ * timing would rarely hit the one round trip in which a decision is in doubt.
+ */
 export function drawCutAtDecision(
   random: SeededRandom,
   { programs, ttlMs }: RecipePlan,

@@ -22,7 +22,10 @@ export function withWork(plan: Plan): Plan {
   return withClientProcesses(plan, handoffs ? withHandoffs(recipes) : recipes);
 }
 
-/** A sender hands a message directly to a consumer only if both see a steady flow of small messages, and the consumer waits. */
+/**
+ * Adjusts a plan so that direct handoffs occur. A sender hands a message directly to a consumer only if both see a
+ * steady flow of small messages and the consumer is waiting.
+ */
 export function withHandoffs(plan: RecipePlan): RecipePlan {
   const { recipes, thinkMs, holdMs, work } = plan;
   if (work === null) return plan;
@@ -37,7 +40,7 @@ export function withHandoffs(plan: RecipePlan): RecipePlan {
       prefetch: Math.max(work.prefetch, 3),
       sharedIds: Math.min(work.sharedIds, 0.3),
       ballast: Math.min(work.ballast, 100),
-      // A consumer is then often closed while it has an offer.
+      // With these short times, a consumer is often closed while its handoff offer is open.
       receiveMs: 25,
       consumerLifeMs: 2_000,
       steadyFlow: { chance: 0.8, pauseMs: 100 },

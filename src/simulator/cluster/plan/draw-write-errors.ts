@@ -6,7 +6,7 @@ import type { ClientFault } from "./recipe-plan.ts";
 
 const MAX_DURATION_MS = 1_500;
 
-/** Every plan with client processes gets at least one `appliedWithError`. */
+/** Adds write errors to a plan that has client processes. At least one of them is an `appliedWithError` fault. */
 export function withWriteErrors(plan: Plan): Plan {
   const { recipes, durationMs } = plan;
   if (recipes === null) return plan;

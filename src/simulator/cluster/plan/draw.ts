@@ -22,7 +22,7 @@ import type { WorkloadPlan } from "./workload-plan.ts";
 /** Settings that override the random choices. */
 export interface PlanOptions {
   readonly engine?: string;
-  /** Capped at the number of members. */
+  /** The size of the phase 2 quorum, capped at the number of members. */
   readonly phase2Quorum?: number;
   readonly members?: number;
   /** The duration of the fault phase, in ms. */

@@ -36,9 +36,11 @@ export interface ClusterPlan {
   readonly historyBudgetBytes: number;
   readonly quotaBytes: number;
   readonly watchProgressIntervalMs: number;
-  /** See `WatchPacer`. Null: each member draws it when it starts, and mostly gets the production value. */
+  /**
+   * See `WatchPacer`. If null, each member chooses it at random when it starts, and usually gets the production value.
+   */
   readonly watchPaceMsPerWatcher: number | null;
-  /** Null: the disks do not support direct IO. */
+  /** Null if the disks do not support direct IO. */
   readonly directIo: DirectIoPlan | null;
   readonly tuning: Partial<MemberTuning>;
   /** Whether the network splits and merges a connection's chunks at arbitrary offsets. */

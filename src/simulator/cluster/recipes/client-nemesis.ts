@@ -9,7 +9,9 @@ import type { RecipeWorkload } from "./workload.ts";
 
 /** The clock rate that approximates a stopped clock. */
 const STOPPED_RATE = 1e-9;
-/** A partition that waits for record writes begins after this time even without them. */
+/**
+ * A partition that is triggered by three-phase record updates starts after this time even if they have not occurred.
+ */
 const MAX_TRIGGER_WAIT_MS = 500;
 
 export class ClientNemesis {
@@ -120,7 +122,7 @@ export class ClientNemesis {
   }
 
   /**
-   * Splits the network between two steps of the protocol. `client` is cut off from `fault.members`, and the other
+   * Splits the network between two steps of three-phase commit. `client` is cut off from `fault.members`, and the other
    * clients from all remaining hosts.
    */
   #splitAtRecord(fault: ClientFault, client: ClientProcess): void {

@@ -19,7 +19,7 @@ export const useCounter: Operation = (ctx) => {
   return add(ctx, name, ctx.quorate.counter(name));
 };
 
-/** Updates the same counters as `useCounter`. */
+/** Adds concurrently to a high-rate counter. Uses the same counter names as `useCounter`. */
 export const useHighRateCounter: Operation = async (ctx) => {
   const name = ctx.name("c");
   const counter = ctx.cached(name, () => ctx.quorate.highRateCounter(name));

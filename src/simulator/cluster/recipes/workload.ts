@@ -76,7 +76,7 @@ export class RecipeWorkload implements SharedContext {
     this.recorder = new RecipeRecorder(timestamp);
     this.work = new WorkRecorder(timestamp, plan.work?.attempts ?? 0);
     this.transactions = new TransactionRecorder(timestamp);
-    // Three-phase runs spend much time with the cluster down, when clients dial every known host.
+    // In three-phase runs the cluster is down for long periods, during which clients dial every known host.
     const { cluster, faults } = world.plan;
     const mayGrow = faults.some(({ kind }) => kind === "addLearner" || kind === "addVoter" || kind === "replace");
     const known = plan.transactions?.threePhase === undefined || mayGrow ? MAX_MEMBERS : cluster.members;

@@ -1,4 +1,7 @@
-/** The availability guarantee of three-phase commit: a connected majority finishes without the coordinator or its cluster. */
+/**
+ * Checks the availability guarantee of three-phase commit: a connected majority finishes a transaction without the
+ * coordinator or its cluster.
+ */
 import { isThreePhase } from "../../../client/transactions/names.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { RecipeWorkload } from "../recipes/workload.ts";

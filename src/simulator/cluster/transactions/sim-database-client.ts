@@ -28,7 +28,10 @@ export interface DatabaseCallFaults {
   shouldDrop(): boolean;
   /** Called for each request that is sent, so that it can be delivered again later. */
   sent(request: Uint8Array): void;
-  /** May delay the update, so that those of one protocol round do not all leave at once. */
+  /**
+   * Called before an update of a three-phase record is sent. May delay it, so that the updates of one protocol round
+   * are not all sent at once.
+   */
   beforeRecordUpdate(): Promise<void>;
 }
 

@@ -35,7 +35,7 @@ export class SimDatabase {
     return this.#incarnation?.state ?? new SimDatabaseState();
   }
 
-  /** Whether it is running and has read its journal. */
+  /** Whether the database is running and has read its write-ahead log. */
   get isOpen(): boolean {
     return this.#incarnation?.isOpen ?? false;
   }

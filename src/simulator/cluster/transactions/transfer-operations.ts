@@ -109,8 +109,9 @@ async function applyMove(
 }
 
 /**
- * Two concurrent transactions, each of which writes what the other reads. Only read locks keep both from committing.
- * They often get an account of their own, because a conflict with a third transaction would hide the anomaly.
+ * Draws two concurrent transactions, each of which writes an account that the other reads. Only read locks keep both
+ * from committing. They often get a dedicated account, because a conflict with a third transaction would hide the
+ * anomaly.
  */
 function drawWriteSkew({ random, shared }: ClientContext): readonly (readonly Move[])[] {
   const accounts = [random.chance(0.3) ? "0" : `pair${shared.nextNumber("write skew")}`];

@@ -36,7 +36,7 @@ export interface WorldMemberEvents {
   logger(member: WorldMember): Logger;
 }
 
-/** The supervisor waits this long before it starts an ended process again. */
+/** The supervisor waits this long before it restarts a process that has exited. */
 const RESTART_MS = 300;
 
 export class WorldMember {
@@ -187,7 +187,10 @@ export class WorldMember {
     });
   }
 
-  /** A call failed on an exception, which the member turned into a response. No fault justifies that. */
+  /**
+   * Reports a violation for a call that failed with an unexpected exception, which the member returned as an error
+   * response. No injected fault should cause one.
+   */
   reportInternalError(description: string): void {
     this.#events.violated(this, "no internal error", `${this.name} failed ${description}`);
   }
@@ -234,8 +237,9 @@ export class WorldMember {
 }
 
 /**
- * Every expected failure starts with an error that has a code: the disk's, the network's or Quorate's own. The log wraps
- * any exception in STORAGE_FAILED, so only the first cause tells a bug from a disk fault.
+ * Returns true if the error indicates a bug. Every expected failure has a root cause with an error code, from the disk,
+ * the network or Quorate. The log wraps any exception in STORAGE_FAILED, so only the root cause distinguishes a bug
+ * from a disk fault.
  */
 function isProgrammingError(error: Error): boolean {
   if (error instanceof TypeError || error instanceof RangeError || error instanceof ReferenceError) return true;

@@ -73,7 +73,7 @@ export class AgentPublisher implements Publisher {
     await Promise.allSettled([...this.#expiries].map(([agent, until]) => this.#remove(agent, until)));
   }
 
-  /** Returns early if the instance changes or ends. */
+  /** Sleeps for `ms`, or until the instance changes or ends. */
   async #pause(ms: number): Promise<void> {
     const { clock, changes, signal } = this.local;
     if (signal.aborted) return;
@@ -110,7 +110,10 @@ export class AgentPublisher implements Publisher {
     if (this.#stored === null) await this.#pause(this.#ttlMs / HEARTBEATS_PER_TTL);
   }
 
-  /** Consul has no conditional registration. Of two processes that pass this check at once, the later writer wins. */
+  /**
+   * Throws if another process has registered this instance ID. Consul has no conditional registration, so if two
+   * processes pass this check concurrently, the later write wins.
+   */
   async #assertFree(agent: string): Promise<void> {
     const { service, id, label } = this.local;
     const { value } = await this.#api.request<HealthEntry[]>("GET", healthPath(service), { agent, background: true });
@@ -122,7 +125,7 @@ export class AgentPublisher implements Publisher {
     if (other !== undefined) throw taken(label, other.lease);
   }
 
-  /** Retries during an outage until the instance has expired anyway. */
+  /** Deregisters the instance from an agent. During an outage, retries until the instance would have expired anyway. */
   #remove(agent: string, expiry: number): Promise<void> {
     const attempt = async (): Promise<void> => {
       try {

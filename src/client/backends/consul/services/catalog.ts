@@ -31,7 +31,7 @@ export class Catalog {
     return instancesOf(service, (await this.#api.watch<HealthEntry[]>(healthPath(service), 0, call)).value);
   }
 
-  /** Consul has no request for the instances of all services, so this sends one for each. */
+  /** Returns the instances of all services. Consul has no single request for this, so it sends one per service. */
   async all(call: WatchCall): Promise<ReadonlyMap<string, readonly Instance[]>> {
     const { value = {} } = await this.#api.watch<object>("catalog/services", 0, call);
     const names = Object.keys(value).filter((name) => fitsInPath(`${name}/`));
@@ -103,7 +103,7 @@ export class Catalog {
     });
   }
 
-  /** Ends without an error when the signal aborts or the client closes. */
+  /** Yields the result of `read` repeatedly. Ends without an error when the signal aborts or the client closes. */
   async *#repeat<T>(call: WatchCall, pauseMs: number, read: () => Promise<T>): AsyncGenerator<T> {
     try {
       for (;;) {

@@ -36,7 +36,10 @@ export function checkIdsOf(serviceId: string): { readonly alive: string; readonl
   return { alive: `service:${serviceId}`, state: `service:${serviceId}:state` };
 }
 
-/** Consul takes names in the URL path. It redirects paths that are not normalized, and rejects unprintable ones. */
+/**
+ * Whether a name can be used in a URL path. Consul redirects paths that are not normalized, and rejects unprintable
+ * ones.
+ */
 export function fitsInPath(name: string): boolean {
   return !/^\/|\/\/|(?:^|\/)\.\.?(?:\/|$)|(?! )[\p{C}\p{Z}]/u.test(name);
 }

@@ -55,7 +55,9 @@ export function ownerOf({ Meta }: CatalogService): bigint {
   return /^[0-9a-f]+$/.test(owner) ? BigInt(`0x${owner}`) : 0n;
 }
 
-/** Whether one of our instances has lost its process or its agent. Consul removes it only later. */
+/**
+ * Whether the process or agent of a Quorate-registered instance is gone. Consul removes such an instance only later.
+ */
 function isExpired({ Service, Checks }: HealthEntry): boolean {
   if (ownerOf(Service) === 0n) return false;
   const statusOf = (id: string): string | undefined => Checks.find(({ CheckID }) => CheckID === id)?.Status;

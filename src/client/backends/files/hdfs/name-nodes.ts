@@ -10,7 +10,7 @@ import type { HdfsSettings } from "./settings.ts";
 const FIRST_PAUSE_MS = 50;
 const MAX_PAUSE_MS = 1_000;
 
-/** The HTTP method of each operation, and the member that its response must have. */
+/** The HTTP method of each operation, and the JSON field that its response must contain. */
 const OPERATIONS = {
   CREATE: ["PUT", "Location"],
   OPEN: ["GET", "Location"],
@@ -35,7 +35,7 @@ export class NameNodes {
     this.#http = new HttpClient(settings.tls);
   }
 
-  /** The request may be sent more than once. */
+  /** Sends a request to the active NameNode. The request may be sent more than once. */
   async call(path: string, query: Query, ctx: OperationContext): Promise<Required<WebHdfsBody>> {
     const { name, connectTimeoutMs, requestTimeoutMs } = this.#settings;
     const started = performance.now();

@@ -31,7 +31,7 @@ export function bodyOf(response: HttpResponse): WebHdfsBody {
   }
 }
 
-/** The code is `UNAVAILABLE` if a later attempt or another NameNode may succeed. */
+/** Converts an error response. The code is `UNAVAILABLE` if a later attempt or another NameNode may succeed. */
 export function errorOf(server: string, response: HttpResponse): QuorateError {
   const remote = bodyOf(response).RemoteException;
   if (remote === undefined) return protocolError(server, response);

@@ -118,7 +118,10 @@ class HdfsStorage implements FileStorage {
     }
   }
 
-  /** A NameNode keeps redirecting to a dead DataNode for about ten minutes, unless the request excludes it. */
+  /**
+   * Connects to a DataNode, excluding those that have failed. Otherwise the NameNode would keep redirecting to a dead
+   * DataNode for about ten minutes.
+   */
   async #connect(method: string, path: string, query: Query, ctx: OperationContext): Promise<Transfer> {
     const excluded: string[] = [];
     let url = await this.#locate(path, query, ctx);

@@ -63,7 +63,7 @@ export class Transfer {
     }
   }
 
-  /** The caller must destroy the stream. */
+  /** Returns the response stream. The caller must destroy it. */
   download(): Promise<IncomingMessage> {
     return this.#finish(200);
   }

@@ -56,7 +56,7 @@ export class Bucket {
         throw storageError("FAILED_PRECONDITION", `${this.name} is not an S3 bucket: check the endpoint and its port`);
       }
     } catch (error) {
-      // A policy may allow only the prefix.
+      // A denial is not an error here, because a policy may grant access only to the prefix.
       if (!hasCode(error, "PERMISSION_DENIED")) throw error;
     }
     this.#hasResponded = true;

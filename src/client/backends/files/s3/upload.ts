@@ -10,10 +10,13 @@ const MAX_PARTS = 10_000;
 const PART_BYTES = 8 * MIB;
 const MAX_GROWN_PART_BYTES = 192 * MIB;
 const BUFFERED_BYTES = 3 * PART_BYTES;
-/** S3 may take minutes to assemble the parts. */
+/** Multiplies the timeout for completing an upload, because S3 may take minutes to assemble the parts. */
 const COMPLETION_TIMEOUT_FACTOR = 10;
 
-/** If the total size is unknown, parts double after every 1,000, so that 1 TiB fits in S3's 10,000 parts. */
+/**
+ * Returns the size of a part. If the total size is unknown, the part size doubles every 1,000 parts, so that 1 TiB fits
+ * in S3's limit of 10,000 parts.
+ */
 export function partBytes(index: number, totalBytes: number | undefined): number {
   if (totalBytes !== undefined) return Math.max(PART_BYTES, Math.ceil(totalBytes / MAX_PARTS));
   return Math.min(PART_BYTES * 2 ** Math.floor(index / 1_000), MAX_GROWN_PART_BYTES);
@@ -61,7 +64,7 @@ class MultipartUpload {
   readonly #size: number | undefined;
   readonly #ctx: OperationContext;
   readonly #parts: Part[] = [];
-  /** Oldest first. Each resolves with its buffer, which is then free. */
+  /** The part uploads in flight, oldest first. Each resolves with its buffer, which can then be reused. */
   readonly #inFlight: Promise<Buffer>[] = [];
   #buffer: Buffer | undefined;
   #filled = 0;

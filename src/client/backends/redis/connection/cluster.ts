@@ -39,7 +39,7 @@ export async function discoverCluster(pool: LinkPool, seeds: readonly string[]):
   };
 }
 
-/** A node that is announced without a host is on the host that announced it. */
+/** Returns a node's address. If the node is announced without a host, it has the same host as the announcing node. */
 export function announcedAddress(host: string | null | undefined, port: number, announcer: string): string {
   return `${host || splitAddress(announcer).host}:${port}`;
 }

@@ -8,7 +8,7 @@ import { unavailable } from "../../../drivers/errors.ts";
  */
 const WRAPPER =
   /^(?:ERR Error running script \(.*?\): (?:@user_script: ?\d+: )+-?(?=[A-Z]{3})|(?:Too many Cluster redirections|All sentinels are unreachable).*?: (?:\w*Error: )?)/;
-/** The start of an error reply. The libraries' own messages are not in upper case. */
+/** Matches the start of a Redis error reply. The client libraries' own error messages are not in upper case. */
 const REPLY = /^[A-Z]{3,} /;
 const TRANSIENT =
   /^(?:LOADING|BUSY|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|READONLY|MOVED|ASK|NOSCRIPT) |^ERR max number of clients/;
@@ -20,7 +20,7 @@ const INTERRUPTED = /^ERR .*(?:non local key|during rehashing)/;
 const AUTHENTICATION = /^(?:NOAUTH|WRONGPASS) |^ERR (?:AUTH|invalid password|Client sent AUTH)/;
 const PERMISSION = /^NOPERM |^ERR .*(?:ACL failure|The user executing the script)/;
 const TLS_CODE = /CERT|^ERR_(?:SSL|OSSL|TLS)|^UNABLE_TO_/;
-/** Replies that show that the URL is for another topology, with the remedy. */
+/** Patterns of error replies that mean the URL names the wrong topology, each with its remedy. */
 const WRONG_TOPOLOGY: readonly (readonly [RegExp, string])[] = [
   [/^ERR unknown command .SENTINEL/, "it is not a sentinel, so give the sentinels' addresses or use redis://"],
   [/^ERR unknown command .(?:SELECT|CLUSTER)/, "if it is a sentinel, use redis+sentinel://host:port/mymaster"],

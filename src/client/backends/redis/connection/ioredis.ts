@@ -1,4 +1,7 @@
-/** Transports on the application's ioredis 5 or 6. The types are structural, because the package is optional. */
+/**
+ * Transports built on the application's ioredis (version 5 or 6). The types are structural, because the package is
+ * optional.
+ */
 import type { Transport } from "./link.ts";
 
 /** A `Redis` or `Cluster` of ioredis. */

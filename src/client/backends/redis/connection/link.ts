@@ -37,7 +37,7 @@ export class Link {
   readonly #transport: Transport;
   readonly #pending = new Set<(error: QuorateError) => void>();
   readonly #watchdog: NodeJS.Timeout;
-  /** Commands that wait for the handshake; null after it. */
+  /** Commands that are waiting for the handshake, or null once it has completed. */
   #unsent: (() => void)[] | null = [];
   #failure: QuorateError | null = null;
   #silentTicks = 0;

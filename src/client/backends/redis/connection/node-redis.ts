@@ -1,4 +1,4 @@
-/** Transports on node-redis 4 to 6. The types are structural, because the package is optional. */
+/** Transports built on node-redis (versions 4 to 6). The types are structural, because the package is optional. */
 import { setMaxListeners } from "node:events";
 import type { Transport, TransportEvents } from "./link.ts";
 
@@ -15,7 +15,7 @@ export interface NodeRedisClient {
   subscribe(channel: string, listener: (message: string) => void): Promise<unknown>;
   unsubscribe(channel: string): Promise<unknown>;
   unref?(): void;
-  /** Since version 5. */
+  /** Available since node-redis 5. */
   destroy?(): unknown;
   disconnect?(): Promise<unknown>;
 }
@@ -77,7 +77,7 @@ async function selectedDatabase(client: NodeRedisClient): Promise<object> {
 }
 
 function transport(kind: Kind, create: (socket: object) => NodeRedisClient): Transport {
-  // `destroy` alone leaves a socket open that is still connecting.
+  // `destroy` alone does not close a socket that is still connecting.
   const sockets = new AbortController();
   setMaxListeners(0, sockets.signal);
   const client = create({ reconnectStrategy: false, signal: sockets.signal });

@@ -14,7 +14,7 @@ export async function readInfo(link: Link): Promise<ServerInfo> {
   if (typeof text === "string") {
     return new Map(Array.from(text.matchAll(/^(\w+):(.*)$/gm), ([, name = "", value = ""]) => [name, value]));
   }
-  // No ACL can deny HELLO, which has the mode and the role.
+  // An ACL cannot deny HELLO, and its reply includes the mode and the role.
   const hello = Object.values((await readIfAllowed(link, "HELLO")) ?? []);
   return new Map([
     ["redis_mode", ["cluster", "sentinel"].find((mode) => hello.includes(mode)) ?? "standalone"],
@@ -22,12 +22,12 @@ export async function readInfo(link: Link): Promise<ServerInfo> {
   ]);
 }
 
-/** `standalone`, `cluster` or `sentinel`. Valkey has its own name for the field. */
+/** Returns the server's mode: `standalone`, `cluster` or `sentinel`. Valkey uses a different name for the field. */
 export function modeOf(info: ServerInfo): string | undefined {
   return info.get("redis_mode") ?? info.get("server_mode");
 }
 
-/** The settings with which the server can lose a held lock, each with its remedy. */
+/** Returns the settings that could make the server lose a held lock, each with its remedy. */
 export async function unsafeSettings(link: Link, info: ServerInfo): Promise<string[]> {
   const found: string[] = [];
   if (info.get("aof_enabled") === "0") {

@@ -12,7 +12,7 @@ interface Entry extends Subscription {
   readonly subscriber: Subscriber;
 }
 
-/** All subscriptions of a connection, on one link that is opened on first use. A Cluster publishes on every node. */
+/** All subscriptions of a connection, on one link that is opened on first use. One link is enough for a Cluster, which delivers each message to every node. */
 export class Subscriptions {
   readonly #topology: Topology;
   readonly #entries = new Map<string, Entry>();

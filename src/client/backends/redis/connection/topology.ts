@@ -5,17 +5,17 @@
 import { closed, isTransient } from "./errors.ts";
 import type { Link } from "./link.ts";
 
-/** How long one server may be silent before the next is asked as well. */
+/** How long to wait for one server before trying the next one in parallel. */
 const STAGGER_MS = 250;
 
 export interface Topology {
   /** The links to the data servers. */
   readonly pool: LinkPool;
-  /** The address of the primary for `key`, as far as it is known. Without a key, any reachable server. */
+  /** Returns the last known address of the primary for `key`. Without a key, returns any reachable server. */
   addressOf(key?: string): string;
-  /** Looks the primaries up again in the background, because a command failed. */
+  /** Refreshes the addresses of the primaries in the background. Called after a command has failed. */
   refresh(): void;
-  /** Present if redirections are followed. Records that a slot has moved. */
+  /** Records that a slot has moved. Defined only if the topology follows redirections. */
   moved?(slot: number, address: string): void;
   close(): void;
 }
@@ -52,7 +52,10 @@ export function singleAddress(pool: LinkPool, address: string): Topology {
   return { pool, addressOf: () => address, refresh: () => {}, close: () => pool.close() };
 }
 
-/** Asks the servers in order until one responds. If all fail, a permanent error is preferred to a transient one. */
+/**
+ * Tries the servers in order and returns the first response. If all fail, rejects with a permanent error if there is
+ * one.
+ */
 export function firstResponse<T>(addresses: readonly string[], request: (address: string) => Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const remaining = [...addresses];
@@ -97,7 +100,7 @@ export function inBackground(lookUp: () => Promise<void>): () => void {
   };
 }
 
-/** The addresses without duplicates, starting after `last`, so that a server with a stale view is not asked forever. */
+/** Returns the distinct addresses, starting after `last`, so that a server with a stale view is not queried forever. */
 export function rotated(addresses: readonly string[], last: string): string[] {
   const distinct = [...new Set(addresses)];
   const start = distinct.indexOf(last) + 1;

@@ -22,7 +22,7 @@ test("options override the URL's credentials", () => {
   });
 });
 
-test("a URL that cannot be honoured is rejected", () => {
+test("an invalid or unsupported URL is rejected", () => {
   for (const [url, message] of [
     ["redis://h/zero", /invalid database/],
     ["redis://h/1/2", /invalid database/],

@@ -4,7 +4,7 @@ import { QUEUE, RETENTION_MS } from "./queue.ts";
 
 /** Native Redis lock clients do not publish their releases, so the first waiter polls at this interval. */
 const NATIVE_POLL_MS = 50;
-/** A queue is busy for this long after a waiter joins. */
+/** A wait queue counts as busy for this many ms after a waiter joins. */
 const BUSY_MS = 50;
 /** The size limit of the `unsaved` field. It allows at most three waiters to be missing from the AOF. */
 const UNSAVED_BYTES = 500;

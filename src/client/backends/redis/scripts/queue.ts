@@ -11,10 +11,16 @@
  * `{token, ms until the next check}` if it waits, and nil if it declined to wait.
  */
 
-/** Followed by a client's ID. A message is `<id> <token>` for a grant, or `<id>` to make that waiter check again. */
+/**
+ * The prefix of a client's wake-up channel, followed by the client's ID. A message is `<id> <token>` for a grant, or
+ * `<id>` to make that waiter check again.
+ */
 export const WAKE_CHANNEL = "quorate:wake:";
 
-/** How long a hash outlives its last deadline. Tokens increase unless the server's clock steps back further. */
+/**
+ * How long a hash is kept after its last deadline. Fencing tokens keep increasing unless the server's clock goes back
+ * by more than this.
+ */
 export const RETENTION_MS = 60_000;
 
 /** Defines `call`, `int`, and the server's time as `micros` and `now` (ms). */

@@ -5,7 +5,10 @@
 import { type Script, script } from "../connection/connection.ts";
 import { QUEUE } from "./queue.ts";
 
-/** Followed by an election's key. An empty message announces that the leader or its value has changed. */
+/**
+ * The prefix of an election's channel, followed by the election's key. An empty message announces that the leader or
+ * its value has changed.
+ */
 export const LEADER_CHANNEL = "quorate:leader:";
 
 const PERMITS = `${QUEUE}

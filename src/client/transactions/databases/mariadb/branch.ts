@@ -219,7 +219,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     return statements;
   }
 
-  /** The server accepts SET TRANSACTION only before XA START, so the branch, which is still empty, starts again. */
+  /** Restarts the branch, which is still empty, because the server accepts SET TRANSACTION only before XA START. */
   async #restart(description: string, setTransaction: string): Promise<MariadbResult> {
     try {
       for (const action of ["END", "ROLLBACK"]) await this.#session.query(`XA ${action} ${xidText(this.#xid)}`);
@@ -227,7 +227,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
       return { rows: [], affectedRows: 0, insertId: 0 };
     } catch (error) {
       const failure = this.#session.isLost ? unavailable(description, error) : refused(description, error);
-      // No transaction is open, so a further statement would commit by itself.
+      // No transaction is open, so any further statement would be autocommitted.
       this.#session.destroy();
       throw failure;
     }
@@ -302,8 +302,8 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   /**
-   * After a deadlock the server has rolled the branch back and reports only "wrong state". In that case this returns
-   * the earlier, more useful error.
+   * Translates the error of an XA statement. After a deadlock the server has rolled the branch back and reports only
+   * "wrong state", so the earlier, more useful error is returned instead.
    */
   #translateXaError(description: string, error: unknown): unknown {
     const cause = errorNumber(error) === ErrorNumber.wrongState ? (this.#lastError ?? error) : error;

@@ -17,7 +17,7 @@ export interface Schema {
 const MAX_AGE_MS = 60_000;
 
 export class Catalog {
-  /** By database; null is the connection's default database. */
+  /** The cached schemas by database name. The key null is the connection's default database. */
   readonly #schemas = new Map<string | null, Schema>();
 
   async schema(session: MariadbSession, database: string | null): Promise<Schema> {
@@ -25,13 +25,16 @@ export class Catalog {
     return cached !== undefined && isFresh(cached) ? cached : await this.#load(session, database);
   }
 
-  /** The table's engine if it cannot roll back, else null. Only null is served from the cache. */
+  /**
+   * Returns the table's storage engine if it cannot roll back, and otherwise null. Only a null result is served from
+   * the cache.
+   */
   async unsafeEngine(session: MariadbSession, { database, table }: TableName): Promise<string | null> {
     const { unsafeEngines } = await this.schema(session, database);
     if (unsafeEngines.get(table) === null) return null;
     const [found] = await tablesOf(session, `${nameLiteral(database)} AND t.table_name = ${nameLiteral(table)}`);
     const engine = found?.["unsafe"] ?? null;
-    // A table that the cache lacks shows that the schema has changed. Temporary tables are not listed.
+    // A table that is missing from the cache means that the schema has changed. Temporary tables are not listed.
     const isNew = found !== undefined && !unsafeEngines.has(found["name"] ?? "");
     (isNew ? (await this.#load(session, database)).unsafeEngines : unsafeEngines).set(table, engine);
     return engine;
@@ -71,7 +74,9 @@ function tablesOf(session: MariadbSession, where: string): ReturnType<MariadbSes
   );
 }
 
-/** A hexadecimal literal means the same in every SQL mode. */
+/**
+ * Returns an SQL expression for a name. It uses a hexadecimal literal, which has the same meaning in every SQL mode.
+ */
 function nameLiteral(name: string | null): string {
   return name === null ? "DATABASE()" : `_utf8mb4 X'${Buffer.from(name).toString("hex")}'`;
 }

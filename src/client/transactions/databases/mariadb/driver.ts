@@ -36,7 +36,7 @@ export interface MariadbResult<Row = Record<string, unknown>> {
   readonly insertId: number | string;
 }
 
-/** The rows or the status, and the column definitions. */
+/** A query result from the driver: the rows or a status object, followed by the column definitions. */
 export type DriverResult = readonly [unknown, unknown];
 
 /**

@@ -1,4 +1,6 @@
 /**
+ * Identifies the session that owns a branch, so that another session can kill it.
+ *
  * A connection ID is not sufficient, because IDs are reused after a restart or failover, and a proxy reports its own
  * IDs. The owner therefore holds a user-level lock named after the branch, and the server looks up the lock's holder in
  * the KILL statement itself.
@@ -29,7 +31,7 @@ export function ownerLock(xid: Xid): OwnerLock {
     release: `SELECT RELEASE_LOCK(${owner}) AS released, IS_FREE_LOCK(${killer}) AS reusable`,
     isHeld: `SELECT 1 FROM DUAL WHERE IS_USED_LOCK(${owner}) IS NOT NULL`,
     isIdle: `SELECT 1 FROM information_schema.processlist WHERE id = IS_USED_LOCK(${owner}) AND command = 'Sleep'`,
-    // The second lock keeps an owner that finishes just now from returning its connection to the pool.
+    // The second lock prevents an owner that finishes concurrently from returning its connection to the pool.
     kill: `KILL CONNECTION IF(GET_LOCK(${killer}, 0), COALESCE(IS_USED_LOCK(${owner}), 0), 0)`,
     afterKill: `DO RELEASE_LOCK(${killer})`,
   };

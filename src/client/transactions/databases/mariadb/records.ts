@@ -9,7 +9,7 @@ const INSPECT = `SELECT DATABASE() AS db, CURRENT_USER() AS account, @@global.re
 
 export const MARIADB_RECORDS: RecordDialect = {
   table: TABLE,
-  // Binary columns, because text comparisons ignore case and trailing spaces.
+  // The columns are binary, because text comparisons ignore case and trailing spaces.
   createTable:
     `CREATE TABLE IF NOT EXISTS ${TABLE} (participant VARBINARY(60), name VARBINARY(60), record MEDIUMBLOB NOT NULL, ` +
     "syncs BIGINT NOT NULL DEFAULT 0, PRIMARY KEY (participant, name)) ENGINE=InnoDB",

@@ -20,9 +20,9 @@ const FOUND_ROWS = 0x2;
 const MULTI_STATEMENTS = 0x1_0000;
 
 /**
- * Creates a second pool with the settings and `connection` listeners of the first, or returns null if that is not a mysql2
- * pool. It accepts several statements per query. Its idle connections do not keep the process alive: an application may
- * end only its own pool.
+ * Creates a second pool with the settings and `connection` listeners of `pool`, or returns null if `pool` is not a
+ * mysql2 pool. The new pool accepts several statements per query. Its idle connections do not keep the process alive,
+ * because an application may close only its own pool.
  */
 export function reservedPool(pool: MariadbPool, size: number): ClosablePool | null {
   const original = (pool as { readonly pool?: DriverPool }).pool;

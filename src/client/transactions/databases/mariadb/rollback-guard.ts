@@ -35,8 +35,8 @@ export class RollbackGuard {
   }
 
   /**
-   * Call before the statements run. Returns whether `probe` has to follow them.
-   * @throws QuorateError `DATABASE_SETTINGS` if one would write to a non-transactional table
+   * Checks statements before they run. Returns true if `probe` must be called after them.
+   * @throws QuorateError `DATABASE_SETTINGS` if a statement would write to a non-transactional table
    */
   async admit(description: string, statements: readonly Statement[]): Promise<boolean> {
     let isSuspect = false;
@@ -68,17 +68,20 @@ export class RollbackGuard {
     return true;
   }
 
-  /** Never rejects. It learns nothing after a deadlock, a lost connection, or use of an engine without savepoints (Aria). */
+  /**
+   * Detects non-transactional writes by rolling back to an empty savepoint. Never rejects. Detects nothing after a
+   * deadlock, a lost connection, or use of an engine without savepoints (Aria).
+   */
   async probe(): Promise<void> {
     try {
       await this.#session.query("SAVEPOINT quorate_probe");
       this.observe(await this.#session.rollBack("ROLLBACK TO SAVEPOINT quorate_probe"));
     } catch {
-      // The state stays as it is.
+      // The probe failed, so keep the previous state.
     }
   }
 
-  /** Takes the server's report on a rollback. It covers the whole branch so far. */
+  /** Records whether the server reported a rollback as complete. The report covers the whole branch so far. */
   observe(isComplete: boolean): void {
     // The server gives the same warning for temporary tables, which no other session sees.
     this.#state = isComplete || (this.#hasTemporaryTable && !this.#hadSuspect) ? "clean" : "written";

@@ -38,8 +38,9 @@ export class MariadbSession {
   }
 
   /**
-   * Borrows a connection. @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, PERMISSION_DENIED, DATABASE_SETTINGS, or
-   * the call's timeout or cancellation
+   * Borrows a connection.
+   * @throws QuorateError `UNAVAILABLE`, `UNAUTHENTICATED`, `PERMISSION_DENIED`, `DATABASE_SETTINGS`, or the call's
+   * timeout or cancellation
    */
   static async open(pool: MariadbPool, ctx: OperationContext): Promise<MariadbSession> {
     const opening = pool.getConnection();
@@ -80,7 +81,7 @@ export class MariadbSession {
     return variablesByConnection.get(keyOf(this.#connection)) ?? new Map<string, string>();
   }
 
-  /** Rows come in the format that the pool is configured with. */
+  /** Runs a statement, and returns rows in the format that the pool is configured with. */
   async query(sql: string, values?: readonly unknown[]): Promise<MariadbResult> {
     return resultOf(await this.#send(sql, values));
   }
@@ -143,11 +144,15 @@ export class MariadbSession {
     this.#hasTimeouts = false;
   }
 
-  /** Without autocommit the server refuses to end a detached branch, and any query opens a transaction that blocks XA START. */
+  /**
+   * Enables autocommit. Without it the server refuses to end a detached branch, and any query opens a transaction that
+   * blocks XA START.
+   */
   async #enableAutocommit(): Promise<void> {
     if (this.variables.get("autocommit") !== "OFF") return;
     this.#hasEnabledAutocommit = true;
-    // Switching would commit whatever an earlier user of the connection has left open.
+    // Roll back first, because enabling autocommit would commit any transaction that an earlier user of the connection
+    // left open.
     await this.query("ROLLBACK");
     await this.query("SET autocommit = 1");
   }

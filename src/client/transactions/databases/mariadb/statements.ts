@@ -14,7 +14,10 @@ export function isRead(statement: Statement): boolean {
   return /^(?:\( )*(?:select|show) /.test(headOf(statement));
 }
 
-/** Whether its tables may be named outside its text: EXECUTE, or mysql2's `??` placeholder for identifiers. */
+/**
+ * Returns true if the statement's tables may be named outside its text, as with EXECUTE or mysql2's `??` placeholder
+ * for identifiers.
+ */
 export function isDynamic(statement: Statement): boolean {
   return (
     statement[0]?.word === "execute" ||
@@ -22,7 +25,10 @@ export function isDynamic(statement: Statement): boolean {
   );
 }
 
-/** The target of INSERT, REPLACE, LOAD DATA, or a single-table UPDATE or DELETE. Null for any other statement. */
+/**
+ * Returns the target table of INSERT, REPLACE, LOAD DATA, or a single-table UPDATE or DELETE, and null for any other
+ * statement.
+ */
 export function writtenTable(statement: Statement): TableName | null {
   const word = (index: number): string => statement[index]?.word ?? "";
   const keyword = word(0);

@@ -1,12 +1,12 @@
-/** The server variables that a branch depends on: requirements, and timeouts. */
+/** Checks the server variables that a branch depends on, and sets the timeout variables. */
 import { settingsError } from "../errors.ts";
 
-/** Values as they were when the connection was first used. A variable that the server does not have is absent. */
+/** The server variables at the connection's first use. A variable that the server does not have is absent. */
 export type Variables = ReadonlyMap<string, string>;
 
-/** `keepsLower`: a stricter setting of the application stays in force. */
+/** The server's timeout variables. With `keepsLower`, a stricter value that the application has set stays in effect. */
 const TIMEOUTS: readonly { readonly name: string; readonly perSecond: number; readonly keepsLower: boolean }[] = [
-  // Row locks; table and metadata locks.
+  // The first variable applies to row locks, and the second to table and metadata locks.
   { name: "innodb_lock_wait_timeout", perSecond: 1, keepsLower: false },
   { name: "lock_wait_timeout", perSecond: 1, keepsLower: true },
   // MariaDB only.
@@ -26,7 +26,7 @@ const NAMES = [
 
 export const SHOW_VARIABLES: string = `SHOW SESSION VARIABLES WHERE Variable_name IN ('${NAMES.join("', '")}')`;
 
-/** The statement that limits every wait to `seconds`. Null restores the original values. */
+/** Returns the statement that limits every wait to `seconds`, or restores the original values if `seconds` is null. */
 export function setTimeouts(original: Variables, seconds: number | null): string {
   const assignments = TIMEOUTS.filter(({ name }) => original.has(name)).map(({ name, perSecond, keepsLower }) => {
     const before = Number(original.get(name));

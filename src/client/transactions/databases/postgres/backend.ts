@@ -29,10 +29,13 @@ const RUNS_BRANCH = `FROM pg_stat_activity WHERE pid = $1 AND (xact_start = $2::
 /** Returns a row while the branch is neither prepared nor ended. */
 export const IS_RUNNING: string = `SELECT 1 ${RUNS_BRANCH}`;
 
-/** The check and the signal are not atomic. Use it only while no other client can get the process in between. */
+/**
+ * Terminates the backend if it still runs the branch. The check and the signal are not atomic, so use this only while
+ * no other client can be assigned the process.
+ */
 export const TERMINATE: string = `SELECT pg_terminate_backend(pid) ${RUNS_BRANCH}`;
 
-/** The values for {@link IS_RUNNING} and {@link TERMINATE}. */
+/** Returns the query parameters for {@link IS_RUNNING} and {@link TERMINATE}. */
 export function identityOf({ pid, startedAt, isDedicated }: BackendProcess): readonly unknown[] {
   return [pid, startedAt, isDedicated];
 }

@@ -106,8 +106,8 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   }
 
   /**
-   * A branch without writes must not simply commit: that would deliver its notifications although the transaction may still
-   * abort. PREPARE refuses a branch that has such effects, so a reader is prepared too.
+   * Prepares the branch, even if it wrote nothing. Committing a read-only branch directly would deliver its
+   * notifications although the transaction may still abort, whereas PREPARE rejects a branch that has such effects.
    */
   async prepare(call: CallOptions): Promise<PreparedVote> {
     const prepared = await this.#end("prepare", call, async (ctx) => {
@@ -118,8 +118,8 @@ export class PostgresBranch implements Branch<PostgresHandle> {
         return null;
       }
       const statement = `PREPARE TRANSACTION '${globalId(this.#transaction, this.#host.name)}'`;
-      // A pooler would take the server connection back now. Clients that wait for the branch's locks could then fill its
-      // pool, and the commit would never run.
+      // Without a pin, a pooler would reclaim the server connection after PREPARE. Clients that wait for the branch's
+      // locks could then fill its pool, and the commit would never run.
       const pins = this.#backend.needsPin;
       if ((await this.#runFinalStatement(pins ? [statement, ...PIN].join("; ") : statement, ctx)) === "lost") {
         const status = await this.#host.statusAfterLoss(this.#backend, this.#transaction, ctx);
@@ -130,7 +130,8 @@ export class PostgresBranch implements Branch<PostgresHandle> {
       this.#host.hold(this.#transaction, this.#session);
       return activity;
     });
-    // Committed, not rolled back: serializable isolation protects only the reads of transactions that commit.
+    // Commit instead of rolling back, because serializable isolation protects only the reads of transactions that
+    // commit.
     if (prepared === "read") await this.#host.commit(this.#transaction, call);
     return prepared === null || prepared === "read" ? "readOnly" : "yes";
   }
@@ -220,7 +221,10 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     }
   }
 
-  /** Asks the server how it reads backslashes only if the result depends on that. */
+  /**
+   * Returns true if the SQL begins or ends a transaction. Queries the server's backslash setting only if the result
+   * depends on it.
+   */
   async #isControl(sql: string, ctx: OperationContext): Promise<boolean> {
     const ifStandard = isControl(sql);
     if (!sql.includes("\\") || isControl(sql, true) === ifStandard) return ifStandard;
@@ -235,7 +239,7 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     } catch (error) {
       if (ctx.reason !== null) throw ctx.reason;
       if (this.#session.isLost) throw unavailable(ctx.what, error);
-      // The transaction has failed, so its last statement will be refused.
+      // The transaction has failed, so the server will reject its final PREPARE or COMMIT.
       this.#firstError ??= error;
       return "write";
     }
@@ -250,7 +254,8 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     const session = this.#session;
     this.#isEnding = true;
     try {
-      // In a failed transaction the SET is refused. A bare PREPARE or COMMIT would roll back without an error.
+      // In a failed transaction, the SET that `withLockTimeout` adds raises an error. A bare PREPARE or COMMIT would
+      // roll back silently.
       await ctx.race(session.query(withLockTimeout(text, Math.min(ctx.remainingMs, this.#backend.lockTimeoutMs))));
       return "done";
     } catch (error) {

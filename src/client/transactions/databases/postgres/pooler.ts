@@ -1,6 +1,6 @@
 /**
- * Connection poolers such as PgBouncer. In transaction mode a client has a server connection only while it is in a
- * transaction. docs/internals/database-sessions.md lists what follows from that.
+ * Support for connection poolers such as PgBouncer. In transaction mode, a client has a server connection only while it
+ * is in a transaction. docs/internals/database-sessions.md lists the consequences.
  */
 
 import type { QuorateError } from "../../../../errors.ts";
@@ -40,7 +40,10 @@ export function afterRollback(client: PostgresClient, statement: string): Promis
   return driver.query({ text: statement, queryMode: "extended" });
 }
 
-/** A pooler queues requests without telling the client, so a timeout is the only sign of a full pool. */
+/**
+ * Warns that a pooler's pool may be full. A pooler queues requests without notifying the client, so a timeout is the
+ * only symptom.
+ */
 export function warnOfFullPool(participant: string): void {
   warnOnce(
     `${participant}: a call that finishes transactions timed out behind a connection pooler. If clients that wait for ` +

@@ -245,7 +245,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
           return isAlive ? null : "unknown";
         });
         if (status !== null) return status;
-        // A pooler's process may prepare at any moment, and then serve another client.
+        // Terminate only a dedicated backend. A pooled one may prepare at any moment, and then serve another client.
         if (backend.isDedicated) await ctx.race(this.terminate(backend));
       } catch (error) {
         // The server may be restarting.

@@ -11,7 +11,10 @@ const INSPECT = `SELECT quote_ident(current_user) AS role, current_setting('tran
   (SELECT relpersistence::text FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
     WHERE nspname = 'public' AND relname = '${RECORD_TABLE}') AS persistence`;
 
-/** Unlike PREPARE TRANSACTION, COMMIT skips the disk sync if `synchronous_commit` is off. Other levels are kept. */
+/**
+ * Begins a transaction whose commit is durable. Unlike PREPARE TRANSACTION, COMMIT skips the disk sync if
+ * `synchronous_commit` is off, so that value is overridden. Other values are kept.
+ */
 const BEGIN = [
   "BEGIN ISOLATION LEVEL READ COMMITTED",
   "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'",

@@ -9,8 +9,8 @@ export interface DriverPool extends PostgresPool, EventEmitter {
 }
 
 /**
- * Creates a second pool with the settings and `connect` listeners of the first, or returns null if that is not a `pg.Pool`.
- * Its idle connections do not keep the process alive: an application may end only its own pool.
+ * Creates a second pool with the settings and `connect` listeners of `pool`, or returns null if `pool` is not a
+ * `pg.Pool`. Its idle connections do not keep the process alive, because an application may close only its own pool.
  */
 export function reservedPool(pool: PostgresPool, size: number): DriverPool | null {
   // Finds the driver's class, because a subclass may have a different constructor.

@@ -23,8 +23,8 @@ export class PostgresSession {
   }
 
   /**
-   * Borrows a connection. @throws QuorateError UNAVAILABLE, UNAUTHENTICATED, DATABASE_SETTINGS, or the call's timeout
-   * or cancellation
+   * Borrows a connection.
+   * @throws QuorateError `UNAVAILABLE`, `UNAUTHENTICATED`, `DATABASE_SETTINGS`, or the call's timeout or cancellation
    */
   static async open(pool: PostgresPool, ctx: OperationContext): Promise<PostgresSession> {
     const opening = pool.connect();
@@ -58,7 +58,7 @@ export class PostgresSession {
     return isDirect(this.#client, backendPid);
   }
 
-  /** Notes that the transaction of `PIN` is open. The next statement rolls it back first. */
+  /** Records that the pinning transaction (`PIN`) is open. The next statement rolls it back first. */
   markPinned(): void {
     this.#isPinned = true;
   }
@@ -68,7 +68,7 @@ export class PostgresSession {
     return (await this.results(text, values)).at(-1) as PostgresResult;
   }
 
-  /** One result for each statement in the text. */
+  /** Runs `text`, and returns one result for each of its statements. */
   async results(text: string, values?: readonly unknown[]): Promise<readonly PostgresResult[]> {
     try {
       const result = await this.#send(text, values);

@@ -30,9 +30,10 @@ const BACKEND = `SELECT pg_backend_pid()::text AS pid, to_json(statement_timesta
   EXISTS (SELECT FROM pg_foreign_table)::text AS "hasForeignTables"`;
 
 /**
- * Describes the backend, then begins with timeouts that the server enforces even if this process is frozen. The description
- * has a transaction of its own, because a query would fix the branch's snapshot and isolation level. Both are sent in one
- * message, so they run in the same process even behind a pooler, and have the same start time.
+ * Returns SQL that identifies the backend process, and then begins the branch with timeouts that the server enforces
+ * even if this process is frozen. The first query runs in its own transaction, because it would otherwise fix the
+ * branch's snapshot and isolation level. Both are sent in one message, so they run in the same process even behind a
+ * pooler, and have the same start time.
  */
 export function beginStatement(timeoutMs: number, isolation?: IsolationLevel): string {
   const ms = timeoutSetting(timeoutMs);
@@ -44,7 +45,10 @@ export function beginStatement(timeoutMs: number, isolation?: IsolationLevel): s
   ].join("; ");
 }
 
-/** `statement_timeout` does not cover the deferred constraints that PREPARE and COMMIT check, but `lock_timeout` does. */
+/**
+ * Adds a lock timeout to a statement. `statement_timeout` does not cover the deferred constraints that PREPARE and
+ * COMMIT check, but `lock_timeout` does.
+ */
 export function withLockTimeout(statement: string, timeoutMs: number): string {
   return `SET LOCAL lock_timeout = ${timeoutSetting(timeoutMs)}; ${statement}`;
 }
@@ -52,7 +56,7 @@ export function withLockTimeout(statement: string, timeoutMs: number): string {
 /** An empty transaction, which keeps a pooler from lending the server connection to another client. */
 export const PIN: readonly string[] = ["BEGIN", `SET LOCAL idle_in_transaction_session_timeout = ${HELD_MS}`];
 
-/** 0 means no limit. */
+/** Converts a duration to the value of a timeout setting, in which 0 means no limit. */
 function timeoutSetting(ms: number): number {
   return Number.isFinite(ms) ? Math.max(1, Math.ceil(ms)) : 0;
 }

@@ -39,7 +39,7 @@ export interface Observed {
 
 export const coordinatorId = "c";
 
-/** "p1", "p2", ... */
+/** Returns the participant IDs "p1", "p2" and so on. */
 export function participantIds(count: number): readonly ProcessId[] {
   return Array.from({ length: count }, (_, at) => `p${at + 1}`);
 }

@@ -1,4 +1,7 @@
-/** Every timeout and crash of two-phase commit. Tests compare the table with the exhaustive check and the documentation. */
+/**
+ * The transition table for every timeout and crash in two-phase commit. Tests compare it with the exhaustive check and
+ * the documentation.
+ */
 
 export interface Transition {
   readonly role: "coordinator" | "participant";

@@ -6,7 +6,7 @@ export interface TwoPhaseParticipantOptions {
   /** The process that receives this participant's votes and inquiries. */
   readonly coordinator: ProcessId;
   /**
-   * If the resource has not voted within this time, the participant votes no. Less than the coordinator's
+   * If the resource has not voted within this time, the participant votes no. Must be less than the coordinator's
    * `voteTimeoutMs`.
    */
   readonly resourceTimeoutMs: number;

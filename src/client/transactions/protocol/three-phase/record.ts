@@ -33,7 +33,7 @@ export interface ThreePhaseRecord extends RecordHeader {
   readonly state: RecordState;
   /** The highest round seen. Attempts of lower rounds are rejected. */
   readonly lastElected: number;
-  /** The run that this participant elected for that round, if any. */
+  /** The ID of the run that this participant elected in round `lastElected`, or null. */
   readonly electedBy: string | null;
   /** The round of the last accepted pre-commit or pre-abort, or 0. */
   readonly lastAttempt: number;
@@ -46,7 +46,7 @@ export type RecordRequest =
   | { readonly type: "attempt"; readonly header: RecordHeader; readonly round: number; readonly outcome: Outcome }
   | { readonly type: "decide"; readonly outcome: Outcome };
 
-/** Returns the record after a request: the same object if nothing has to be written. */
+/** Returns the record after a request. Returns the same object if nothing has to be written. */
 export function nextRecord(record: ThreePhaseRecord | null, request: RecordRequest): ThreePhaseRecord | null {
   if (record === null) return firstRecord(request);
   if (request.type === "create" || recordedOutcome(record) !== null) return record;
@@ -68,12 +68,12 @@ function firstRecord(request: RecordRequest): ThreePhaseRecord | null {
   return { ...request.header, state, lastElected: FIRST_ROUND, electedBy: null, lastAttempt: 0 };
 }
 
-/** The transaction's final outcome, if the record has it. */
+/** Returns the transaction's final outcome, or null if the record has none. */
 export function recordedOutcome({ state }: ThreePhaseRecord): Outcome | null {
   return state === "committed" || state === "aborted" ? state : null;
 }
 
-/** Equal records have equal text, which compare-and-set relies on. */
+/** Encodes a record. Equal records produce equal text, which compare-and-set relies on. */
 export function encodeRecord(record: ThreePhaseRecord): string {
   const { participants, createdAt, state, lastElected, electedBy, lastAttempt } = record;
   return JSON.stringify({ participants, createdAt, state, lastElected, electedBy, lastAttempt });

@@ -30,8 +30,8 @@ export type Operation =
 export type Request = Operation & { readonly to: string };
 
 /**
- * For a `RecordRequest`, the record afterwards. For `prepare`, whether the participant agreed. For `inspect`, whether
- * its branch is prepared. Otherwise true.
+ * A participant's reply. For a `RecordRequest`, it is the resulting record. For `prepare`, it is whether the
+ * participant voted yes, and for `inspect`, whether its branch is prepared. For all other operations it is true.
  */
 export type Reply = ThreePhaseRecord | null | boolean;
 
@@ -64,7 +64,7 @@ export interface Run extends RunOptions {
   readonly round: number;
   /** During an election, the highest `lastAttempt` among the replies. */
   readonly latestAttempt: number;
-  /** The outcome that this run is working towards. Never report it. */
+  /** The outcome that this run proposes. It is not final, and must never be reported. */
   readonly proposal: Outcome;
   /** The transaction's outcome, once it is certain. Recovery may never learn it if no branch is prepared any more. */
   readonly outcome: Outcome | null;
@@ -148,7 +148,10 @@ function onRecord(run: Run, record: ThreePhaseRecord): Run {
   return enter({ ...run, round: Math.max(run.round, lastElected) }, "preempted");
 }
 
-/** E3PC's rule: only the latest attempt that a majority reports can have been decided. */
+/**
+ * Adopts the outcome of the latest attempt. In E3PC, only the latest attempt that a majority reports can have been
+ * decided.
+ */
 function adoptLatestAttempt(run: Run, { state, lastAttempt }: ThreePhaseRecord): Run {
   if (lastAttempt <= run.latestAttempt) return run;
   return { ...run, latestAttempt: lastAttempt, proposal: state === "preCommitted" ? "committed" : "aborted" };
@@ -160,8 +163,9 @@ function hasQuorum({ participants, pending }: Run): boolean {
 }
 
 /**
- * Recovery may have decided from records that late requests recreated after their deletion, so it first looks for a
- * prepared branch. The coordinator skips this check, because no other process deletes records while it runs.
+ * Starts applying the outcome. Recovery first looks for a prepared branch, because it may have decided from records
+ * that late requests recreated after their deletion. The coordinator skips this check, because no other process deletes
+ * records while it runs.
  */
 function finish(run: Run, outcome: Outcome): Run {
   const decided = { ...run, proposal: outcome };
@@ -176,7 +180,10 @@ function onPreparedBranch(run: Run, to: string): Run {
   return { ...run, outcome, pending: [...run.pending, ...decisions, { type: "finish", outcome, to }] };
 }
 
-/** Records are deleted only after voting has ended and every branch has finished. */
+/**
+ * Advances the run if its current phase is complete. Records are deleted only after voting has ended and every branch
+ * has finished.
+ */
 function advance(run: Run): Run {
   if (run.pending.length > 0) return run;
   const mayDelete = run.phase === "finishing" && run.role !== "recovery";

@@ -10,8 +10,9 @@ import { currentEpochOf } from "./current-epoch.ts";
  * before the last entry. A member that adopted the epoch but lacks the entry would therefore beat one that has the
  * entry but did not adopt the epoch, and the entry would be lost.
  *
- * This is not one of the specification's ten properties, because there a follower acknowledges nothing before
- * NEWLEADER. Here a late follower persists the proposals that precede NEWLEADER in its stream.
+ * This is not one of the specification's ten properties, because in the specification a follower acknowledges nothing
+ * before NEWLEADER. In this implementation, a late follower persists the proposals that precede NEWLEADER in its
+ * stream.
  */
 export class CommittedByAdoption implements Property {
   readonly name = "committed by adoption";

@@ -9,7 +9,9 @@ import { currentEpochOf } from "./current-epoch.ts";
 interface Acceptance {
   /** The prospective leader that proposed the epoch. */
   readonly proposer: MemberId;
-  /** The member's history when it accepted the epoch. It takes no more entries from earlier epochs after that. */
+  /**
+   * The member's history when it accepted the epoch. From then on it appends no entries from leaders of earlier epochs.
+   */
   readonly history: History;
 }
 

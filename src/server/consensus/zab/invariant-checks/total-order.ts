@@ -3,7 +3,7 @@ import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
 import { Deliveries, formatZxid } from "./deliveries.ts";
 
-/** If any member delivers a before b, every member that delivers b delivers a first. */
+/** If any member delivers entry `a` before entry `b`, every member that delivers `b` delivers `a` first. */
 export class TotalOrder extends Deliveries implements Property {
   readonly name = "total order";
   readonly source = "Zab.tla TotalOrder; DSN 2011 §III";

@@ -193,7 +193,7 @@ export class ZabHarness {
   }
 
   /**
-   * Has `supporters` accept and adopt the epoch. Returns the effects of the step in which the member becomes leader.
+   * Makes `supporters` accept and adopt the epoch. Returns the effects of the step in which the member becomes leader.
    */
   lead(supporters: readonly MemberId[] = [2n]): HarnessEffects {
     const before = this.history;

@@ -10,7 +10,10 @@ export interface Bounds {
   readonly recoveries: readonly ("recovery" | "uninformed" | "cleanup" | "uninformed cleanup")[];
   readonly lastRound: number;
   readonly votes: readonly Vote[];
-  /** Starting after a successful vote, or stopping each run at its decision, allows more processes. */
+  /**
+   * The phase in which the check starts. Starting after a successful vote, or stopping each run at its decision (`to`),
+   * reduces the state space and so allows more processes.
+   */
   readonly from: "voting" | "pre-commit";
   readonly to: "decision" | "deletion";
 }

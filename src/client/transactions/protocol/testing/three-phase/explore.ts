@@ -12,7 +12,7 @@ export interface Exploration {
   readonly violation: { readonly property: string; readonly message: string } | null;
 }
 
-/** Stops at the first violation. */
+/** Explores the states within the bounds, and stops at the first violation. */
 export function explore(bounds: Bounds): Exploration {
   const world = new World(bounds);
   const checker = new Checker(world, bounds);

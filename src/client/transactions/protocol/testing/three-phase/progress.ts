@@ -13,7 +13,7 @@ type Partition = ReadonlyMap<string, Site>;
 /** A run that needs more steps than this without any contention is considered livelocked. */
 const MAX_STEPS = 200;
 
-/** Checks new recoveries, as if all other processes had crashed in this state. */
+/** Checks that a new recovery run makes progress from this state, as if all other processes had crashed. */
 export function checkRecovery(sites: readonly Site[]): Fault | null {
   for (const partition of partitionsOf(sites)) {
     for (const [foundAt, { record }] of partition) {

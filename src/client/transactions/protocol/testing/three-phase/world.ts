@@ -23,11 +23,11 @@ import { execute, type Site } from "./site.ts";
 
 export interface State {
   readonly sites: readonly number[];
-  /** For each participant, a bit for each operation that may still arrive. */
+  /** For each participant, a bitmask of the operations that may still arrive. */
   readonly sent: readonly number[];
-  /** The coordinator's run comes first. */
+  /** The interned state of each run, starting with the coordinator's. */
   readonly runs: readonly number[];
-  /** The retention period has passed: the coordinator has stopped, and cleanup may run. */
+  /** True once the retention period has passed. The coordinator has then stopped, and cleanup may run. */
   readonly expired: boolean;
 }
 
@@ -36,14 +36,17 @@ type Visit = (next: State, describe: () => string) => void;
 /** A run's state, split into a part for each participant and a common part. */
 interface RunView {
   readonly common: number;
-  /** For each participant, a bit for each pending operation. */
+  /** For each participant, a bitmask of the pending operations. */
   readonly pending: readonly number[];
   /** For each participant, its pending operations and whether it is a recipient, as one character. */
   readonly keys: readonly string[];
 }
 
 const MAX_OPERATIONS = 31;
-/** These replies carry no information and only trigger requests, so losing one is the same as losing those requests. */
+/**
+ * Operations whose replies carry no information and only trigger further requests. Losing such a reply is equivalent to
+ * losing those requests.
+ */
 const ACKNOWLEDGED: ReadonlySet<Operation["type"]> = new Set(["finish", "decide", "delete"]);
 
 export class World {
@@ -65,7 +68,9 @@ export class World {
     this.#names = participantIds(bounds.participants);
   }
 
-  /** All runs exist from the start, since a late start is the same as delayed requests. */
+  /**
+   * Returns the initial state. All runs exist from the start, because a late start is equivalent to delayed requests.
+   */
   initial(): State {
     const names = this.#names;
     const sites = names.map((): Site => ({ record: null, branch: "working" }));
@@ -94,7 +99,7 @@ export class World {
     });
   }
 
-  /** Equal for states that differ only by a permutation of the participants. */
+  /** Returns a key that is equal for states that differ only by a permutation of the participants. */
   keyOf({ sites, sent, runs, expired }: State): string {
     const views = runs.map((run) => this.#view(run));
     const columns = sites.map((site, at) => {
@@ -162,7 +167,10 @@ export class World {
     return { ...state, sent };
   }
 
-  /** The operations that can never change this site again. Unless a run awaits their reply, they can be forgotten. */
+  /**
+   * Returns a bitmask of the operations that can never change this site again. They can be dropped unless a run awaits
+   * their reply.
+   */
   #obsoleteAt(site: number): number {
     const { branch } = this.sites.at(site);
     const isObsolete = ({ type }: Operation, number: number): boolean => {
