@@ -121,13 +121,13 @@ test("JSON values, toJSON, undefined properties and class instances are written 
   });
 });
 
-test("reading a stored number fails if it would be rounded", () => {
+test("reading a stored number fails if JavaScript would round it", () => {
   for (const text of ['{"id":9007199254740993}', "-9007199254740993", "[1e999]"])
     assert.throws(() => decode(text), { code: "NOT_JSON", message: /would be read as/ });
   assert.deepEqual(decode('[9007199254740992, "id 9007199254740993"]'), [2 ** 53, "id 9007199254740993"]);
 });
 
-test("keys and values that are not UTF-8 are exact as bytes, and never silently changed as text", async (t) => {
+test("keys and values that are not UTF-8 are returned exactly as bytes, and are never silently altered when read as text", async (t) => {
   const warn = t.mock.method(process, "emitWarning", () => undefined);
   const world = new MemoryWorld();
   const { kv } = addClient(world).q;
@@ -144,7 +144,7 @@ test("keys and values that are not UTF-8 are exact as bytes, and never silently 
   assert.equal((await world.runUntil(kv.get("\ufffd")))?.key, "\ufffd");
 });
 
-test("tasks and dead letters are listed under names that are not ASCII, also after a compaction", async () => {
+test("tasks and dead letters with non-ASCII names are listed, even after a compaction", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const name = "注文";

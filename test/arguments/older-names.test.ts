@@ -88,7 +88,7 @@ test("different values under both names are rejected", async () => {
   await assertInvalid(() => api.balancer({ outliers: retry }), "outliers.maxMs is 1 but outliers.mostMs is 2");
 });
 
-test("errors use the caller's name, and lists of options use the new name", async (t) => {
+test("errors use the option name that the caller passed, and lists of options use the new name", async (t) => {
   const warnings = captureWarnings(t);
   const { q } = setUp();
   for (const name of ["maxMs", "mostMs"]) {

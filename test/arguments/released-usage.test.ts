@@ -32,7 +32,7 @@ test("one options object can configure a queue and its process()", async (t) => 
   assert.match(warnings.join("\n"), /"attempts" is ignored here: set attempts/);
 });
 
-test("an instance with no fields set is stored, unless it may have private state", async () => {
+test("a class instance with no fields set is stored, unless it may have private state", async () => {
   class Filter {
     declare tag?: string;
   }

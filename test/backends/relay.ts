@@ -1,4 +1,4 @@
-/** `relay` from an embedded member to a real broker. Each broker's test file runs one of these on its server. */
+/** Tests `relay` from an embedded member to a real broker. Each broker's test file runs this against its server. */
 import assert from "node:assert/strict";
 import { mkdtempDisposable } from "node:fs/promises";
 import { tmpdir } from "node:os";

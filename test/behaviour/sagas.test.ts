@@ -1,5 +1,5 @@
 /**
- * Sagas while the leader is killed. The same suite runs on clusters of each engine, on a real etcd
+ * Tests sagas while the leader is killed. The same suite runs on clusters of each engine, on a real etcd
  * (`QUORATE_TEST_TARGET=etcd`), and on a member in a thread of this process (`embedded`): see `fixture.ts`.
  */
 import assert from "node:assert/strict";

@@ -1,6 +1,6 @@
 /**
  * Preloaded by `npm test -- --package DIR`. Redirects this suite's imports of src/ to the installed package, so the
- * tests can import only what the package exports. The clients in test/support, which inspect members, keep the sources.
+ * tests can import only what the package exports. The clients in test/support, which inspect members, still import from src/.
  */
 import { registerHooks } from "node:module";
 import { join } from "node:path";

@@ -1,5 +1,5 @@
 /**
- * Queues and tasks while the leader is killed. The same suite runs on clusters of each engine, on a real etcd
+ * Tests queues and tasks while the leader is killed. The same suite runs on clusters of each engine, on a real etcd
  * (`QUORATE_TEST_TARGET=etcd`), and on a member in a thread of this process (`embedded`): see `fixture.ts`.
  */
 import assert from "node:assert/strict";

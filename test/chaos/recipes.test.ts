@@ -80,7 +80,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, 
     for await (const leader of q.election("office").observe({ signal: observing.signal })) leaders.push(leader);
   }
 
-  /** A slow machine runs longer instead of failing the minimum counts. */
+  /** Returns true once the minimum counts are reached. On a slow machine, the test runs longer instead of failing. */
   function hasEnoughLoad(): boolean {
     const { holdings, adds } = competition.resource;
     const ledgers = Object.values(adds);

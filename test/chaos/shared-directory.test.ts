@@ -8,7 +8,9 @@ import { test } from "node:test";
 import { start } from "../../src/index.ts";
 import type { Report } from "./shared-directory-worker.ts";
 
-test("four processes count exactly under a lock while the host is killed 20 times", { timeout: 600_000 }, async (t) => {
+test("four processes increment a total under a lock without losing or repeating an update while the host is killed 20 times", {
+  timeout: 600_000,
+}, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-shared-"));
   const dataDir = join(folder, "data");
   const workers = new Map<Worker, { lease: bigint; counted: number }>();

@@ -16,7 +16,7 @@ const ALL = { key: btoa("a"), range_end: btoa("z") };
 
 describe("HTTP, gzip and RangeStream", { skip: missingTarget("etcd-current") }, () => {
   const clusters: ClusterUnderTest[] = [];
-  /** The results of etcd and of Quorate. */
+  /** Calls `send` for each server, and returns etcd's result followed by Quorate's. */
   const both = <T>(send: (endpoint: string) => Promise<T>): Promise<T[]> =>
     Promise.all(clusters.map((cluster) => send(cluster.member(0).endpoint)));
   const post = (endpoint: string, path: string, body: unknown, origin = ORIGIN): Promise<Response> =>
@@ -38,7 +38,7 @@ describe("HTTP, gzip and RangeStream", { skip: missingTarget("etcd-current") }, 
   });
   after(() => Promise.all(clusters.map((cluster) => cluster.stop())));
 
-  test("RangeStream with every sort order, sort target and filter", async () => {
+  test("RangeStream matches etcd for every sort order, sort target and filter", async () => {
     const sorts = ([0, 1, 2] as const).flatMap((sortOrder) =>
       ([0, 1, 2, 3, 4] as const).map((sortTarget) => ({ sortOrder, sortTarget })),
     );
@@ -80,7 +80,7 @@ describe("HTTP, gzip and RangeStream", { skip: missingTarget("etcd-current") }, 
     assert.deepEqual(quorate, expected);
   });
 
-  test("gzip on unary and streaming calls", async () => {
+  test("both servers accept gzip on unary and streaming calls, and limit the decompressed size", async () => {
     const results = await both(async (endpoint) => {
       const client = new Client(endpoint, credentials.createInsecure(), {
         "grpc.default_compression_algorithm": compressionAlgorithms.gzip,
@@ -102,7 +102,7 @@ describe("HTTP, gzip and RangeStream", { skip: missingTarget("etcd-current") }, 
     for (const result of results) assert.deepEqual(result, { created: true, codes: [0, 8] });
   });
 
-  test("gateway responses and CORS headers", async () => {
+  test("the gateway returns the same responses and CORS headers as etcd", async () => {
     const requests: [string, unknown][] = [
       ["/v3beta/kv/range", ALL],
       ["/v3/kv/txn", { success: [{ request_range: ALL }, { request_txn: { success: [{ request_range: ALL }] } }] }],
@@ -136,7 +136,7 @@ describe("HTTP, gzip and RangeStream", { skip: missingTarget("etcd-current") }, 
     assert.deepEqual(quorate, etcd);
   });
 
-  test("intended difference: an election call without a leader key is a client error", async () => {
+  test("intended difference: an election call without a leader key returns 400, where etcd returns 500", async () => {
     for (const path of ["/v3/election/proclaim", "/v3/election/resign"]) {
       const responses = await both((endpoint) => post(endpoint, path, {}));
       assert.deepEqual(
@@ -148,7 +148,7 @@ describe("HTTP, gzip and RangeStream", { skip: missingTarget("etcd-current") }, 
     }
   });
 
-  test("intended differences: unlisted origins, unpadded base64 and unknown enum names are refused", async () => {
+  test("intended differences: only Quorate rejects unlisted origins, unpadded base64 and unknown enum names", async () => {
     const statuses = (body: object, origin?: string): Promise<number[]> =>
       both(async (endpoint) => (await post(endpoint, "/v3/kv/range", body, origin)).status);
     assert.deepEqual(await statuses(ALL, "https://other.test"), [200, 403]);

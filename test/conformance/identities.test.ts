@@ -52,7 +52,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
     const path = (name: string): string => join(server.folder, name);
     const differs = (etcd: RegExp, ours: RegExp): RegExp => (target === "quorate" ? ours : etcd);
 
-    /** The first response as JSON, or the error's text. */
+    /** Calls a method, and returns its first response as JSON or the error message. */
     function call(holder: Holder, method: DescMethod, request: JsonObject, token?: string): Promise<string> {
       const { input, output } = method;
       const pair = pairs[holder];
@@ -144,7 +144,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
       [Maintenance.method.status, {}, OK, OK, OK],
     ];
     for (const [method, request, ann, stranger, old] of rows) {
-      test(`${method.name} ${JSON.stringify(request)} by certificate, and by a token that overrides it`, async () => {
+      test(`${method.name} ${JSON.stringify(request)} runs as the certificate's user, unless a token overrides it`, async () => {
         assert.match(await call("ann", method, request), ann);
         assert.match(await call("stranger", method, request), stranger);
         assert.match(await call("stranger", method, request, await sign("ann", REVISION)), ann);
@@ -167,7 +167,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
       assert.match(refusal, differs(/no password user/, /invalid user ID or password/));
     });
 
-    test("the gateway never takes the certificate as the user", async () => {
+    test("the gateway never uses the client certificate to identify the user", async () => {
       const put = (headers: Record<string, string>): Promise<string> =>
         new Promise((resolve, reject) => {
           post(`${url}/v3/kv/put`, { method: "POST", agent: false, headers, ca: ca.cert, ...pairs.ann })
@@ -180,7 +180,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
       assert.match(await put({ authorization: await sign("ann", REVISION) }), differs(refused, /^200/));
     });
 
-    test("the client and the CLI need only a certificate", async () => {
+    test("the client and the CLI can authenticate with only a certificate", async () => {
       await using q = await connect([url], { tls: { ca: ca.cert, ...pairs.ann }, ...CONNECT });
       await q.kv.put("a/client", "hello", PATIENT);
       await assert.rejects(q.kv.put("b", "1", PATIENT), { code: "PERMISSION_DENIED" });

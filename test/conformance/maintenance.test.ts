@@ -36,7 +36,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
     });
     after(() => cluster.stop());
 
-    test("Status and /version", async () => {
+    test("Status and /version report etcd's fields and version numbers", async () => {
       const { version, storageVersion, dbSizeQuota, downgradeInfo, ...rest } = await call("status");
       assert.deepEqual([version, storageVersion, dbSizeQuota, downgradeInfo], ["3.7.4", "3.7.0", "2147483648", {}]);
       assert.equal(
@@ -50,13 +50,13 @@ for (const target of ["quorate", "etcd-current"] as const) {
       assert.equal(quorate !== undefined, target === "quorate");
     });
 
-    test("the hashes of an empty store", async () => {
+    test("HashKV returns etcd's hash for an empty store, and Hash returns a number", async () => {
       const { header: _, ...hash } = await call("hashkv");
       assert.deepEqual(hash, { hash: 1_084_519_789, compact_revision: "-1", hash_revision: "1" });
       assert.equal(typeof (await call("hash"))["hash"], "number");
     });
 
-    test("Defragment, MoveLeader and Downgrade", async () => {
+    test("Defragment succeeds, MoveLeader and Downgrade reject invalid targets, and only etcd supports a valid downgrade", async () => {
       assert.deepEqual(await call("defragment"), {});
       assert.equal(
         (await call("transfer-leadership", { targetID: 123 }))["message"],
@@ -73,7 +73,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
       assert.equal((await call("downgrade", { version: "3.6" }))["code"], target === "quorate" ? 12 : undefined);
     });
 
-    test("Snapshot has the same framing, but etcd's content is a bbolt database", async () => {
+    test("Snapshot uses the same framing on both servers, but only etcd's content is a bbolt database", async () => {
       const lines = (await (await post("snapshot")).text()).trim().split("\n");
       const results = lines.map((line) => (JSON.parse(line) as { result: { blob: string } }).result);
       const file = Buffer.concat(results.map(({ blob }) => Buffer.from(blob, "base64")));

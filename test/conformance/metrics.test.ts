@@ -1,10 +1,10 @@
-/** `/metrics` and the health endpoints after the same requests to etcd 3.7 and to Quorate. */
+/** Compares `/metrics` and the health endpoints of etcd 3.7 and Quorate after sending both the same requests. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { missingTarget, type TargetName } from "../support/target.ts";
 
-/** Families that describe parts of etcd's implementation. */
+/** Metric families that Quorate omits, because they describe etcd's implementation. */
 const OMITTED = [
   /^(go|promhttp|etcd_grpc_proxy|etcd_debugging_store|etcd_debugging_disk_backend)_/,
   /_defrag_|_watch_send_loop_|_snap_save_marshalling_|_server_stream_failures_/,
@@ -39,7 +39,7 @@ interface Observed {
   readonly families: Map<string, string>;
 }
 
-/** The type, label names and bucket bounds. */
+/** Returns a metric family's type, label names and bucket bounds. */
 function shape(family = ""): string[] {
   return [...new Set(family.match(/^# TYPE .*|le="[^"]*"|\w+(?==")/g))].sort();
 }
@@ -70,9 +70,9 @@ describe("monitoring endpoints", { skip: missingTarget("etcd-current") }, () => 
   });
   after(() => Promise.all(clusters.map((cluster) => cluster.stop())));
 
-  test("health endpoints give the same responses", () => assert.deepEqual(quorate.probes, etcd.probes));
+  test("the health endpoints return the same responses as etcd's", () => assert.deepEqual(quorate.probes, etcd.probes));
 
-  test("every family has etcd's type, labels and buckets, or is omitted on purpose", () => {
+  test("every metric family has etcd's type, labels and buckets, or is intentionally omitted", () => {
     assert.ok(etcd.families.size > 100);
     for (const [name, family] of etcd.families) {
       const expected = OMITTED.some((pattern) => pattern.test(name)) ? [] : shape(family);
@@ -81,7 +81,7 @@ describe("monitoring endpoints", { skip: missingTarget("etcd-current") }, () => 
     }
   });
 
-  test("counts are equal", () => {
+  test("key, lease and request metrics have the same values as etcd's", () => {
     for (const pattern of [
       /^etcd_mvcc_(put|delete|txn)_total /,
       /^etcd_debugging_lease_/,
@@ -98,7 +98,7 @@ describe("monitoring endpoints", { skip: missingTarget("etcd-current") }, () => 
     }
   });
 
-  test("sizes and durations are measured", () => {
+  test("size and duration metrics are greater than zero", () => {
     for (const name of [
       "etcd_disk_backend_commit_duration_seconds",
       "etcd_disk_wal_write_bytes_total",

@@ -1,4 +1,7 @@
-/** Which user may call which method: one table for Quorate and etcd 3.7, over gRPC and the JSON gateway. */
+/**
+ * Checks which users may call each method. The same table is used for Quorate and etcd 3.7, over gRPC and the JSON
+ * gateway.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { type DescMethod, fromBinary, fromJson, type JsonObject, toBinary, toJsonString } from "@bufbuild/protobuf";
@@ -107,7 +110,7 @@ const rows: readonly Row[] = [
   [auth.authDisable, "auth/disable", {}, ROOT],
 ];
 
-test("the table has every method of the etcd API", () => {
+test("the permission table covers every method of the etcd API", () => {
   const methods = [Auth, Cluster, KV, Lease, Maintenance, Watch, Election, Lock].flatMap((service) => service.methods);
   assert.deepEqual(methods.filter((method) => !rows.some(([listed]) => listed === method)).map(String), []);
 });
@@ -179,7 +182,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
     });
 
     for (const [method, route, fields, allowed] of rows) {
-      test(`${method.name} ${JSON.stringify(fields)}: ${allowed.join(", ")}`, async () => {
+      test(`${method.name} ${JSON.stringify(fields)} is allowed only for: ${allowed.join(", ")}`, async () => {
         // etcd validates peer URLs before it checks the permission.
         const request = "peerURLs" in method.input.field ? { ...fields, peerURLs } : fields;
         for (const [user, token] of tokens) {
@@ -196,7 +199,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
   });
 }
 
-/** The first response as JSON, or the error's text. */
+/** Calls a method over gRPC, and returns its first response as JSON or the error message. */
 function overGrpc(client: Client, method: DescMethod, request: JsonObject, token: string): Promise<string> {
   const { input, output } = method;
   const metadata = new Metadata();
@@ -219,7 +222,7 @@ function overGrpc(client: Client, method: DescMethod, request: JsonObject, token
   });
 }
 
-/** The body, up to the end of a stream's first message. */
+/** Calls the JSON gateway, and returns the response body. For a stream, it reads up to the end of the first message. */
 async function overJson(url: string, request: JsonObject, token: string): Promise<string> {
   const headers = token === "" ? {} : { authorization: token };
   const { body } = await fetch(url, { method: "POST", headers, body: JSON.stringify(request) });

@@ -1,4 +1,7 @@
-/** The same TLS flags and handshakes on etcd 3.7 and Quorate. Each use of `isQuorate` in an assertion is an intended difference. */
+/**
+ * Tests the same TLS flags and handshakes on etcd 3.7 and Quorate. Each use of `isQuorate` in an assertion marks an
+ * intended difference.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -235,7 +238,7 @@ for (const name of ["etcd", "quorate"]) {
     });
 
     for (const skip of [true, false]) {
-      test(`--peer-skip-client-san-verification=${skip}`, async (t) => {
+      test(`with --peer-skip-client-san-verification=${skip}, a peer certificate for another address is accepted only if the check is skipped`, async (t) => {
         const url = await freeTlsUrl();
         await serve(t, await freeUrl(), url, {
           ...PEER_MTLS,
@@ -249,7 +252,7 @@ for (const name of ["etcd", "quorate"]) {
       });
     }
 
-    test("cipher suites restrict TLS 1.2 only, on a port that also serves plaintext", async (t) => {
+    test("the cipher suite list restricts only TLS 1.2, on a port that also serves plaintext", async (t) => {
       const [url, peer] = [await freeTlsUrl(), await freeTlsUrl()];
       const plain = url.replace("https", "http");
       const server = await serve(t, `${url},${plain}`, peer, {
@@ -270,7 +273,7 @@ for (const name of ["etcd", "quorate"]) {
       await assertWarns(server, /peers are not authenticated/);
     });
 
-    test("auto TLS with TLS 1.3 only", async (t) => {
+    test("auto TLS serves clients and peers, and --tls-min-version=TLS1.3 rejects TLS 1.2", async (t) => {
       const [url, peer] = [await freeTlsUrl(), await freeTlsUrl()];
       const flags = { "auto-tls": "true", "peer-auto-tls": "true", "peer-client-cert-auth": "true" };
       const server = await serve(t, url, peer, { ...flags, "tls-min-version": "TLS1.3" });
@@ -282,7 +285,7 @@ for (const name of ["etcd", "quorate"]) {
       await assertWarns(server, /ignoring --peer-client-cert-auth/);
     });
 
-    test("separate gRPC, HTTP and metrics ports with TLS 1.2 only", async (t) => {
+    test("separate gRPC, HTTP and metrics ports each serve only their own protocol, and --tls-max-version=TLS1.2 rejects TLS 1.3", async (t) => {
       const [grpc, web, metrics] = [await freeTlsUrl(), await freeTlsUrl(), await freeTlsUrl()];
       const urls = { "listen-client-http-urls": web, "listen-metrics-urls": metrics };
       await serve(t, grpc, await freeUrl(), { ...CLIENT_TLS, ...urls, "tls-max-version": "TLS1.2" });
@@ -296,7 +299,7 @@ for (const name of ["etcd", "quorate"]) {
       assert.equal(await responds(`${web}/metrics`, { ca, minVersion: "TLSv1.3" }), false);
     });
 
-    test("certificates with only plaintext URLs, and keepalive pings", async (t) => {
+    test("a server with only plaintext URLs warns that it ignores the TLS flags, and sends keepalive pings", async (t) => {
       const url = await freeUrl();
       const flags = { "cert-file": "absent", "client-cert-auth": "true", "grpc-keepalive-interval": "1s" };
       const server = await serve(t, url, await freeUrl(), { ...PEER_MTLS, ...flags });
@@ -308,13 +311,13 @@ for (const name of ["etcd", "quorate"]) {
       session.destroy();
     });
 
-    test("--client-cert-auth without a CA rejects private certificates", async (t) => {
+    test("--client-cert-auth without a CA file rejects certificates from a private CA", async (t) => {
       const url = await freeTlsUrl();
       await serve(t, url, await freeUrl(), { ...CLIENT_TLS, "client-cert-auth": "true" });
       for (const client of [{}, own]) assert.equal(await responds(`${url}/version`, { ca, ...client }), false);
     });
 
-    test("Unix sockets, including a stale socket file left by a killed server", async (t) => {
+    test("serves on Unix sockets, even if a killed server left a stale socket file", async (t) => {
       const url = `unix://${pki.path()}`;
       await (await serve(t, url, "unix://localhost:1", {})).kill();
       const { folder } = await serve(t, `${url},unixs://localhost:2`, "unix://localhost:1", {

@@ -119,7 +119,7 @@ describe("watches, compared with etcd", { skip: missing(ETCD), timeout: 600_000 
     assert.equal(responses.length, expected);
   };
 
-  test("changes, deletions, transactions, filters, previous values", async () => {
+  test("events match for puts, deletions and transactions, with filters and previous values", async () => {
     await put("a", "0");
     await compare(
       [
@@ -154,7 +154,7 @@ describe("watches, compared with etcd", { skip: missing(ETCD), timeout: 600_000 
     await compare(creates, creates.length);
   });
 
-  test("start revisions in the past, in the future and before the compaction", async () => {
+  test("responses match for start revisions in the past, in the future and before the compacted revision", async () => {
     for (const value of ["1", "2", "3", "4"]) await put("r", value);
     const revision = await put("r", "");
     await compact(revision - 2n);
@@ -172,7 +172,7 @@ describe("watches, compared with etcd", { skip: missing(ETCD), timeout: 600_000 
     );
   });
 
-  test(`${ROUNDS} rounds of random watchers and random writes`, async (t) => {
+  test(`responses match in ${ROUNDS} rounds of random watchers and random writes`, async (t) => {
     const random = seeded();
     t.diagnostic(`QUORATE_CHAOS_SEED=${random.seed}`);
     const keys = ["a", "b", "ba", "c"];

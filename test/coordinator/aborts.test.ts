@@ -32,7 +32,7 @@ for (const laterMs of [20_000, AFTER_AUDIT_MS]) {
   });
 }
 
-test("an abort by recovery outlasts the audit log", async () => {
+test("a transaction that recovery aborted stays aborted after its audit records expire", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   placeOrder(one, 1).catch(() => undefined);
@@ -144,7 +144,7 @@ for (const [description, latencyMs] of [
   ["idle", 2],
   ["discarded", 3_000],
 ] as const) {
-  test(`a finished decision leaves its ${description} slot once a full store has space again`, async () => {
+  test(`a finished decision is removed from its ${description} slot once a full store has space again`, async () => {
     const world = new TransactionWorld();
     const one = world.startProcess();
     const { store, stock } = one;

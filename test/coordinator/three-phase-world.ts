@@ -82,7 +82,7 @@ export function never(): Promise<never> {
   return new Promise(() => undefined);
 }
 
-/** Returns a function that repairs the participant. */
+/** Makes the participant hang after it has voted. Returns a function that repairs it. */
 export function hangAfterVoting(participant: MemoryParticipant): () => void {
   const { records } = participant;
   const replace = records.replace.bind(records);

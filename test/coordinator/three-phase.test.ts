@@ -20,7 +20,7 @@ function setUp() {
   return { world, one: world.spawn() };
 }
 
-test("names fit XA and are invisible to two-phase recovery", () => {
+test("three-phase transaction names fit XA's limits and are ignored by two-phase recovery", () => {
   const name = threePhaseName("f".repeat(16), 2n ** 64n - 1n, Number.MAX_SAFE_INTEGER);
   assert.ok(name.length <= 60);
   assert.equal(parseTransactionName(name), null);
@@ -40,7 +40,7 @@ test("a commit is counted and audited, and close leaves no records", async () =>
   await assert.rejects(world.runUntil(transactions.resolve(name, "aborted")), { code: "CONTRADICTION" });
 });
 
-test("a participant without records is rejected by name before anything is prepared", async () => {
+test("a participant that cannot store records is rejected, and named in the error, before anything is prepared", async () => {
   const { world, one } = setUp();
   Object.assign(one.c, { records: undefined });
   const message = /participant c does not support three-phase/;
@@ -58,7 +58,7 @@ test("a participant without records is rejected by name before anything is prepa
 
 for (const call of ["prepare", "replace"] as const) {
   for (const fault of ["refuse", "lost", { lateMs: 500 }] as const) {
-    test(`a vote that fails aborts everywhere: ${call}, ${JSON.stringify(fault)}`, async () => {
+    test(`a failed vote aborts the transaction at every participant: ${call}, ${JSON.stringify(fault)}`, async () => {
       const { world, one } = setUp();
       one.b.injectFault(call, fault);
       await assert.rejects(world.runUntil(one.write()), { code: "TRANSACTION_ABORTED", message: new RegExp(call) });
@@ -103,7 +103,7 @@ test("a hung participant does not block the majority, and catches up later", asy
   assert.equal(world.states(), COMMITTED);
 });
 
-test("without a majority the outcome is unknown until one responds", async () => {
+test("without a majority, the outcome is unknown until a majority responds", async () => {
   const { world, one } = setUp();
   const repairs = [one.b, one.c].map(hangAfterVoting);
   await assert.rejects(world.runUntil(one.write()), failure("OUTCOME_UNKNOWN", "UNAVAILABLE"));
@@ -150,7 +150,7 @@ for (const fault of ["dies", "pauses"]) {
   });
 }
 
-test("a minority waits, and follows the majority even against its own pre-commit", async () => {
+test("a minority of participants cannot decide, and adopts the majority's abort even if it has pre-committed", async () => {
   const { world, one } = setUp();
   await world.orphan(["a"]);
   const { errors } = await world.runUntil(one.recovery(one.a).recover());
@@ -185,7 +185,7 @@ test("a participant with the wrong address does not abort a commit", async () =>
   assert.equal(world.states(), "committed committed prepared");
 });
 
-test("a malformed record is not taken for a missing one", async () => {
+test("a malformed record is not mistaken for a missing one", async () => {
   const { world, one } = setUp();
   world.b.records.set(await world.orphan(["b", "c"]), "{}");
   assert.match(
@@ -195,7 +195,7 @@ test("a malformed record is not taken for a missing one", async () => {
   assert.equal(world.states(), PREPARED);
 });
 
-test("continuous recovery waits for takeoverMs, and ends with close", async () => {
+test("continuous recovery waits for takeoverMs, and stops when it is closed", async () => {
   const { world, one } = setUp();
   await world.orphan(["a", "b"]);
   const recovery = one.recovery(one.a, one.b, one.c).start();
@@ -234,7 +234,7 @@ test("a client commits and recovers while its cluster does not respond", async (
   assert.equal(one.q.transactions.stats.recoveredCommitted, 3);
 });
 
-test('a client of another cluster does not take its own store for the "kv" of a transaction', async () => {
+test('a client of another cluster does not mistake its own store for a transaction\'s "kv" participant', async () => {
   const { world, one } = setUp();
   hangAfterVoting(one.a);
   void one.q.transaction(async (tx) => {

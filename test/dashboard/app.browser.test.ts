@@ -72,7 +72,7 @@ describe("the dashboard in a browser", { skip: missing(CHROMIUM) }, () => {
     });
   }
 
-  test("markup in names and values stays text", async (t) => {
+  test("markup in names and values is shown as text", async (t) => {
     const name = `<script>alert(1)</script><img src=x onerror=alert(2)>&?#%"`;
     await d.q.kv.put(name, name);
     await using _lock = await d.q.lock(name, { label: name }).acquire();

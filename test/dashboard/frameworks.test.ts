@@ -21,7 +21,7 @@ const dashboard = createDashboard({ client: fixture.q });
 
 for (const base of ["/", "/admin/quorate", "/api/ui/"]) {
   for (const parser of ["none", "json", "text", "raw"]) {
-    test(`Express at ${base}, body parser: ${parser}`, { skip }, async (t) => {
+    test(`the dashboard works in Express at ${base}, body parser: ${parser}`, { skip }, async (t) => {
       const express = load(pathOf("express"));
       const app = express();
       if (parser !== "none") app.use(express[parser]({ type: "*/*" }));
@@ -31,7 +31,9 @@ for (const base of ["/", "/admin/quorate", "/api/ui/"]) {
   }
 
   for (const ignoreTrailingSlash of [false, true]) {
-    test(`Fastify at ${base}, ignoreTrailingSlash: ${ignoreTrailingSlash}`, { skip }, async (t) => {
+    test(`the dashboard works in Fastify at ${base}, ignoreTrailingSlash: ${ignoreTrailingSlash}`, {
+      skip,
+    }, async (t) => {
       const app = load(pathOf("fastify"))({ routerOptions: { ignoreTrailingSlash }, forceCloseConnections: true });
       t.after(() => app.close());
       app.addHook("onRequest", async ({ headers }: { headers: object }) =>

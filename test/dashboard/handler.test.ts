@@ -68,7 +68,7 @@ test("a cluster without authentication has no login", async () => {
   await assert.rejects(fixture.call("login", { name: "root", password: "x" }), { status: 409 });
 });
 
-test("basePath mounts it in node:http, and close() leaves a supplied client open", async (t) => {
+test("basePath mounts the dashboard in node:http, and close() leaves a supplied client open", async (t) => {
   const dashboard = createDashboard({ client: q, basePath: "/a/b" });
   const origin = await listen(t, dashboard);
   await assertMounted(`${origin}/a/b`);
@@ -77,7 +77,7 @@ test("basePath mounts it in node:http, and close() leaves a supplied client open
   assert.notEqual(q.store.state.is, "closed");
 });
 
-test("an unreachable cluster gives 503", async (t) => {
+test("the API returns 503 if the cluster is unreachable", async (t) => {
   await using dashboard = createDashboard({ endpoints: await freeUrl(), connection: { connectTimeoutMs: 50 } });
   await assert.rejects(caller(`${await listen(t, dashboard)}/`)("session", {}), { status: 503, code: "UNAVAILABLE" });
 });

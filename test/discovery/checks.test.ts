@@ -38,7 +38,7 @@ async function assertAbortable(check: HealthCheck): Promise<void> {
 }
 
 describe("health checks", { timeout: 60_000 }, () => {
-  test("HTTP", async () => {
+  test("an HTTP check passes only if the server responds with a success status", async () => {
     const statuses: Record<string, number> = { "/ok": 204, "/ill": 500, "/moved": 302 };
     const server = createServer((request, response) => {
       const status = statuses[request.url ?? ""];
@@ -53,13 +53,13 @@ describe("health checks", { timeout: 60_000 }, () => {
     await assertAbortable(httpCheck(`${base}/silent`));
   });
 
-  test("TCP", async () => {
+  test("a TCP check passes only if the connection succeeds", async () => {
     const port = await listen(createTcpServer((socket) => socket.destroy()));
     assert.equal(await runProbe(tcpCheck({ host: "127.0.0.1", port })), null);
     assert.match((await runProbe(tcpCheck({ host: "127.0.0.1", port: await freePort() }))) ?? "", /ECONNREFUSED/);
   });
 
-  test("a command", async () => {
+  test("a command check passes only if the command succeeds", async () => {
     assert.equal(await runProbe(commandCheck(["true"])), null);
     assert.equal(await runProbe(commandCheck(["sh", "-c", "echo no disk >&2; exit 3"])), "exit code 3: no disk");
     assert.equal(await runProbe(commandCheck(["sh", "-c", "kill -TERM $$"])), "killed by SIGTERM");
@@ -82,7 +82,7 @@ describe("health checks", { timeout: 60_000 }, () => {
     });
   });
 
-  test("gRPC", async () => {
+  test("a gRPC check passes only if the service reports that it is serving", async () => {
     const server = new GrpcServer();
     const check = (
       { request }: ServerUnaryCall<{ readonly service: string }, number>,

@@ -15,7 +15,7 @@ import { realServices } from "./real-time.ts";
 const OPT: Resource = { name: ".", type: "OPT", udpPayloadSize: 4096 };
 
 function instance(address: string): Instance {
-  // Without weight, tags and metadata, as another client may write it.
+  // The record omits weight, tags and metadata, as a record from another client may.
   const record = decodeRecord(JSON.stringify({ address, port: 80, state: "up", reason: "" }));
   assert.ok(record !== null);
   return { ...record, service: "api.EU", id: address, lease: 1n, fence: 1n };
@@ -36,7 +36,7 @@ function sendQuery(name: string, type: string, more: Packet = {}): Packet {
   return dnsPacket.decode(respond(query(name, type, more)));
 }
 
-test("a name with names below it exists", () => {
+test("a name that has only subdomains returns NOERROR instead of NXDOMAIN", () => {
   for (const name of ["eu.service", "eu._tcp", "_tcp", "ns"]) {
     const { rcode, answers, authorities } = sendQuery(`${name}.quorate`, "A");
     assert.deepEqual([rcode, answers, authorities?.[0]?.type], ["NOERROR", [], "SOA"], name);

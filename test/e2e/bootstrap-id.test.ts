@@ -19,7 +19,7 @@ function savedId(member: MemberProcess): Promise<string> {
   return eventually(`${member.name} has saved the bootstrap ID`, read, LIMIT);
 }
 
-test("a member of an earlier cluster with the same URLs and token is refused until it is emptied", async (t) => {
+test("a member of an earlier cluster with the same URLs and token is refused until its data is deleted", async (t) => {
   const cluster = await ClusterUnderTest.start({ size: 3, target: "quorate" });
   t.after(() => cluster.stop());
   const stale = cluster.member(2);

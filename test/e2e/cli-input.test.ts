@@ -37,14 +37,17 @@ after(async () => {
   rmSync(cwd, { recursive: true });
 });
 
-/** Standard output of a command that must succeed, one character per byte. */
+/** Runs a command that must succeed, and returns its standard output with one character per byte. */
 async function succeeds(line: string, input: string | Buffer = ""): Promise<string> {
   const { code, stdout, stderr } = await quorate(line.split(" "), { env, input });
   assert.equal(code, 0, stderr);
   return stdout;
 }
 
-/** Both output streams of a shell script whose standard input stays open. `keys` are typed at a password prompt. */
+/**
+ * Runs a shell script with its standard input left open, and returns both output streams. `keys` are typed at a
+ * password prompt.
+ */
 async function shell(script: string, { pty = false, keys = "" } = {}): Promise<string> {
   const line = `quorate() { "$NODE" "$BIN" "$@"; }; exec 2>&1; ${script}`;
   const options = { cwd, env: { ...process.env, ...env, NODE: process.execPath, BIN, SHELL: "/bin/sh" } };
@@ -67,7 +70,7 @@ describe("task input", () => {
     assert.deepEqual((await q.schedules.list())[0]?.input, [2]);
   });
 
-  test("is null if standard input is empty, and with a warning if it stays open", async () => {
+  test("is null if standard input is empty, and null with a warning if it stays open", async () => {
     assert.equal(await shell("true | quorate task submit echo --wait"), "null\n");
     assert.match(await shell("quorate task submit echo --wait"), /warning: standard input had no data.*\nnull\n$/);
   });
@@ -96,7 +99,7 @@ describe("task input", () => {
   });
 });
 
-test("text input is decoded, or rejected with its line", async () => {
+test("text input is decoded, or rejected with the number of the invalid line", async () => {
   await succeeds("queue send mail --lines", utf16("a\r\nb\r\n\r\n"));
   assert.match(await shell("printf 'a\\rb\\r' | quorate queue send mail --lines"), /CR line endings/);
   assert.equal((await q.queue("mail").length()).ready, 2);
@@ -116,7 +119,7 @@ test("--lines sends every line of an input that takes several batches", async ()
   assert.equal((await q.queue("many").length()).ready, 2_001);
 });
 
-test("a binary value is byte-exact, also above the default limit if the server allows it", async () => {
+test("a binary value is preserved byte for byte, even above the default size limit if the server allows it", async () => {
   const value = "\xff\xfe\x1b\0\r\n\r\n".repeat(300_000);
   await succeeds("put binary", Buffer.from(value, "latin1"));
   assert.ok((await succeeds("get binary --print-value-only")) === `${value}\n`);
@@ -134,7 +137,7 @@ test("an argument that is not UTF-8 is rejected", linuxOnly, async () => {
   assert.equal(await q.kv.get("latin"), null);
 });
 
-test("options that are dropped give a warning, and options that accumulate do not", async () => {
+test("ignored options cause a warning, and repeatable options do not", async () => {
   assert.match(
     await shell("quorate task submit echo 1 --id a --id b --timeout 1s"),
     /--id is repeated.*\n.*--timeout has no effect without --wait\nb\n/,

@@ -37,12 +37,12 @@ test("certs writes all files despite a closed pipe, and keeps a pair that it can
     readdirSync(join(root, "certs")).map((name) => readFileSync(join(root, "certs", name), "utf8"));
   const before = contents();
   assert.equal(before.length, 6);
-  // A key fits, a certificate does not.
+  // A private key fits within the file size limit, but a certificate does not.
   assert.equal(withSmallFiles("certs --renew"), 1);
   assert.deepEqual(contents(), before);
 });
 
-test("a signal leaves the earlier file, and no temporary one", () => {
+test("a signal during a file replacement keeps the original file and leaves no temporary file", () => {
   const folder = mkdtempSync(join(root, "signal-"));
   writeFileSync(join(folder, "saved"), "earlier");
   const program = `

@@ -61,7 +61,7 @@ test("a member with data keeps it, and warns that it is not in the cluster of th
   }
 });
 
-test("quorate dev does not pass them to its members", async () => {
+test("quorate dev does not pass ETCD_* variables to its members", async () => {
   const env = { ETCD_INITIAL_CLUSTER_STATE: "existing", ETCD_CERT_FILE: "missing.pem" };
   const dev = new RunningCommand(["dev", "--members=1", `--base-port=${await freePort([1])}`], { cwd, env });
   await dev.waitForOutput(/m1 (?:leads|is leader)/);

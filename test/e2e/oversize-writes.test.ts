@@ -25,7 +25,9 @@ async function checkRefusals(q: Quorate): Promise<void> {
 }
 
 for (const target of ["quorate", "etcd-current"] as const) {
-  test(`library and command on ${target}`, { skip: target !== "quorate" && missing(CURRENT_ETCD) }, async (t) => {
+  test(`the library and the CLI report the size limit on ${target}`, {
+    skip: target !== "quorate" && missing(CURRENT_ETCD),
+  }, async (t) => {
     const cluster = await ClusterUnderTest.start({ size: 1, target });
     t.after(() => cluster.stop());
     await using q = await connect(cluster.endpoints);
@@ -39,7 +41,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
   });
 }
 
-test("embedded member", async (t) => {
+test("an embedded member reports the size limit", async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-oversize-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
   await using q = await start({ dataDir });

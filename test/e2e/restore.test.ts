@@ -261,7 +261,7 @@ test("users, passwords and roles are restored, and only root can export them or 
   }
 });
 
-test("a cluster that has 16-digit revisions, and its backups, keep growing", async (t) => {
+test("fencing tokens keep increasing in a cluster with 16-digit revisions, and in clusters restored from its backups", async (t) => {
   const [old, fresh] = [await clusterFor(t), await clusterFor(t)];
   await succeed(fresh, "backup", file);
   await succeed(old, "restore", file, "--revision", String(Date.now() * 1_000));

@@ -30,7 +30,7 @@ async function drain(source: AsyncIterable<unknown>): Promise<void> {
   for await (const _ of source);
 }
 
-/** Reaches the quota, then overwrites several times the heap, and restarts. */
+/** Fills the quota, overwrites keys with several times the heap's size in data, and restarts the member. */
 async function fits(): Promise<unknown> {
   const q = await open();
   const filled = await outcome(fillKeyspace(q));
@@ -42,7 +42,7 @@ async function fits(): Promise<unknown> {
   return { filled, kept: await again.kv.count({ prefix: "hot/" }) };
 }
 
-/** Reaches the quota with keys that are mostly overhead, and deletes them at once. */
+/** Fills the quota with keys so small that their size is mostly overhead, and deletes them in one request. */
 async function smallKeys(): Promise<unknown> {
   await using q = await open();
   let next = 0;

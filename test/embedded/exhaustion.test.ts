@@ -24,7 +24,7 @@ test("every pending call settles when the member runs out of heap", () => assert
 
 const canMount = spawnSync("unshare", [...ON_SMALL_DISK.slice(1), "true", tmpdir()]).status === 0;
 
-test("on a full disk, the member warns, close() ends, and start() rejects", {
+test("on a full disk, the member warns, close() resolves, and start() rejects", {
   skip: !canMount && "needs unshare and mount namespaces",
 }, async () => {
   const { result, stderr } = await run([...ON_SMALL_DISK, process.execPath], "full-disk");

@@ -42,7 +42,7 @@ async function writeUntilHost(q: Quorate): Promise<void> {
 describe("a shared data directory", { timeout: 600_000 }, () => {
   after(() => fs.rmSync(folder, { recursive: true, force: true }));
 
-  test("simultaneous starts by any path find one host, behind a private socket", async (t) => {
+  test("concurrent starts through different paths agree on one host, which listens on a private socket", async (t) => {
     const umask = process.umask(0);
     t.after(() => process.umask(umask));
     const dataDir = join(folder, "données 日本語 ".repeat(8));
@@ -58,7 +58,7 @@ describe("a shared data directory", { timeout: 600_000 }, () => {
     for (const q of all) assert.equal(await (await q.files("reports").get("a.txt"))?.text(), "contents");
   });
 
-  test("an idle survivor takes over, with its lock held and its watch resumed", async () => {
+  test("an idle process takes over as host, keeps its lock and resumes its watch", async () => {
     const dataDir = join(folder, "idle");
     await using host = await share(dataDir);
     await using survivor = await share(dataDir);
@@ -160,7 +160,7 @@ describe("a shared data directory", { timeout: 600_000 }, () => {
     assert.equal(fs.existsSync(dataDir), false);
   });
 
-  test("commands attach to the host, or host with its settings", async () => {
+  test("commands attach to a running host, or become the host with the previous host's settings", async () => {
     await using q = await share(join(folder, "cli"), { maxRequestBytes: 2048 });
     assert.equal(await cli("--data-dir=cli", "put", "a", "1"), "0 OK");
     assert.equal((await q.kv.get("a"))?.value, "1");

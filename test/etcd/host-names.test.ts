@@ -48,7 +48,7 @@ test("clients reach the working address, and verify the certificate against the 
   await assert.rejects(async () => (await wrong?.resolve?.())?.[1]?.dial(60_000), /other\.test.*altnames/);
 });
 
-test("peers start at another address on each attempt", async (t) => {
+test("a peer tries a different address first on each connection attempt", async (t) => {
   const [port = 0] = await freePorts(1);
   for (const host of ["127.0.0.1", "127.0.0.2"]) await listenSilently(t, host, port);
   mockRecords(t);

@@ -1,4 +1,7 @@
-/** Writers and collectors under random crashes, pauses and lost responses. `QUORATE_SEEDS=start:count` selects the runs. */
+/**
+ * Tests writers and garbage collectors under random crashes, pauses and lost responses. `QUORATE_SEEDS=start:count`
+ * selects the seeds.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { FileRecord } from "../../src/client/files/layout.ts";

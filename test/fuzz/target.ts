@@ -5,7 +5,10 @@ export interface Parser {
   readonly name: string;
   /** Valid inputs, made by the real encoders. */
   seeds(): readonly Uint8Array[];
-  /** Returns null or false for a rejected input, and may overwrite it. A promise must settle without IO or timers. */
+  /**
+   * Parses `input`, which it may overwrite. Returns null or false if the input is rejected. A returned promise must
+   * settle without I/O or timers.
+   */
   parse(input: Buffer): unknown;
   /** Recognizes the errors with which the parser rejects input. Any other error is a crash. */
   readonly declares?: (error: unknown) => boolean;
@@ -26,7 +29,10 @@ export async function loadTarget(name: string): Promise<Target> {
   return ((await import(url.href)) as { target: Target }).target;
 }
 
-/** Whether the parser accepts the input. Throws on a crash. It is synchronous if the parser is, which is faster. */
+/**
+ * Returns whether the parser accepts the input, and throws on a crash. For speed, the result is synchronous if the
+ * parser is.
+ */
 export function accepts(parser: Parser, input: Uint8Array): boolean | Promise<boolean> {
   const failed = (error: unknown): boolean => {
     if (parser.declares?.(error) === true) return false;
@@ -58,7 +64,9 @@ export function chunks(bytes: Uint8Array, size = 0): Uint8Array[] {
   return [bytes.subarray(0, size), bytes.subarray(size, 2 * size), bytes.subarray(2 * size)];
 }
 
-/** Flips a bit after the checksums were repaired, so that they can also fail. Position 0 changes nothing. */
+/**
+ * Flips a bit after the checksums were repaired, so that checksum failures are tested too. Position 0 changes nothing.
+ */
 export function damage(bytes: Uint8Array, position = 0): void {
   const at = 2 * (position - 1);
   if (at >= 0 && at < bytes.length) bytes[at] = (bytes[at] ?? 0) ^ 1;

@@ -81,7 +81,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.match(future.stderr, /etcdserver: mvcc: required revision is a future revision/);
   });
 
-  test("versions and revisions count as in etcd", async () => {
+  test("versions and revisions increase as in etcd", async () => {
     await ctl.run(["put", "counted", "1"]);
     await ctl.run(["put", "counted", "2"]);
     const read = await ctl.json<RangeJson>(["get", "counted"]);

@@ -31,7 +31,7 @@ export interface SeedResponse {
 }
 
 export interface SeedProcessOptions {
-  /** Null runs the unmodified code. */
+  /** The mutant to apply, or null to run the unmodified code. */
   readonly mutant: Mutant | null;
   readonly level: Level;
   /** The CPU time limit for one seed, in milliseconds. Elapsed time is used where CPU time is unavailable. */

@@ -35,7 +35,7 @@ function directory(t: TestContext) {
   };
 }
 
-test("members are valid for their hosts, and users only as clients", async (t) => {
+test("member certificates are valid for their hosts, and user certificates only for client authentication", async (t) => {
   const { certs, verifies, path } = directory(t);
   await certs("--member", "m1=10.0.0.1, [fd00::1],*.db.example,bücher.example", "--user", "Zoë+O=admin");
   for (const flags of [
@@ -58,7 +58,7 @@ test("members are valid for their hosts, and users only as clients", async (t) =
   for (const name of ["ca", "member-m1", user]) assert.equal(statSync(path(`${name}.key`)).mode & 0o777, 0o600);
 });
 
-test("files are replaced only with --renew, and the CA never", async (t) => {
+test("files are replaced only with --renew, and the CA is never replaced", async (t) => {
   const { certs, refuses, verifies, contents, path } = directory(t);
   await certs();
   const before = contents();
@@ -79,7 +79,7 @@ test("files are replaced only with --renew, and the CA never", async (t) => {
 });
 
 for (const type of ["rsa:2048", "ed25519"]) {
-  test(`an existing ${type} CA signs, also when it was saved on Windows`, async (t) => {
+  test(`an existing ${type} CA can sign certificates, even if it was saved on Windows`, async (t) => {
     const { certs, verifies, path } = directory(t);
     const files = ["-keyout", path("ca.key"), "-out", path("ca.crt")];
     await output("openssl", [

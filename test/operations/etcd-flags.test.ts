@@ -92,12 +92,12 @@ for (const line of [
   "--wal-dir=wal --feature-gates=InitialCorruptCheck=true,AllBeta=false --unsafe-no-fsync --metrics=all --socket-reuse-port --force-new-cluster",
   "--listen-client-urls=unix://c:1,unix://c:1 --advertise-client-urls=http://0.0.0.0:0 --listen-peer-urls=unix://p:1 --initial-advertise-peer-urls=unix://p:1 --initial-cluster=m=unix://p:1,",
 ]) {
-  test(`both start with ${line}`, { skip }, () =>
+  test(`etcd and Quorate both start with ${line}`, { skip }, () =>
     assertBothStart(async () => [...(await baseFlags()), ...line.split(" ")]),
   );
 }
 
-test("both start with a config file that uses YAML 1.1, and ignore flags next to it", { skip }, async () => {
+test("etcd and Quorate both start with a YAML 1.1 config file, and ignore flags given with it", { skip }, async () => {
   const file = join(newDirectory(), "etcd.yml");
   const text = `
 x-defaults: &defaults {max-txn-ops: 0x100}
@@ -120,7 +120,9 @@ discovery-config: {token: "", client: {endpoints: [], dial-timeout: 0}}
   });
 });
 
-test("both start on a linked, world-writable volume with other files", { skip }, async () => {
+test("etcd and Quorate both start on a symlinked, world-writable volume that contains other files", {
+  skip,
+}, async () => {
   await assertBothStart(
     async () => [...(await baseFlags()), "--data-dir=data/"],
     () => {
@@ -187,7 +189,7 @@ test("a directory that etcd has used is refused and left unchanged", { skip }, a
   assert.deepEqual(readdirSync(cwd, { recursive: true }), before);
 });
 
-test("a link named etcd prints etcd's version line, and starts from variables alone", async () => {
+test("when run through a link named etcd, quorate prints etcd's version line and starts from environment variables alone", async () => {
   assert.match((await quorate(["--version"], { bin: link })).stdout, /^etcd Version: 3\.\d+\.\d+\nQuorate Version: /);
   const variables = (await baseSettings()).map(
     ([name, value]) => [`ETCD_${name.toUpperCase().replaceAll("-", "_")}`, value] as const,

@@ -1,4 +1,7 @@
-/** A certificate that has expired, was revoked or has lost its CA neither keeps a connection nor opens one. */
+/**
+ * Tests that connections are closed and refused if their certificate has expired, was revoked or has a CA that is no
+ * longer trusted.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";

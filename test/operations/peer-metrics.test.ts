@@ -17,7 +17,7 @@ function positive(servers: readonly Server[], name: string, count = 1): Promise<
   return eventually(name, check, WAIT);
 }
 
-test("peer metrics follow a released peer, its failure and its catch-up", {
+test("peer metrics track a peer that runs a released version, including its failure and catch-up", {
   skip: missingHistory(RELEASE),
 }, async () => {
   await using a = await Server.create();

@@ -128,7 +128,7 @@ test("--force-new-cluster refuses a damaged directory and leaves it unchanged", 
   assert.deepEqual(contents(), before);
 });
 
-test("maxLearners limits the learners", async () => {
+test("maxLearners limits the number of learners", async () => {
   const { a } = await cluster({ maxLearners: 2 });
   await a.add("d", true);
   await a.add("e", true);

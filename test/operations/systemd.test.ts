@@ -75,7 +75,9 @@ for (const program of ["perl", "python3"]) {
   }
 }
 
-test("without an interpreter, systemd-notify sends it, with a warning", { skip: noSystemd }, async (t) => {
+test("without an interpreter, systemd-notify sends the notification, and a warning is logged", {
+  skip: noSystemd,
+}, async (t) => {
   const address = join(temporaryDirectory(), "notify");
   const next = await listen(t, address);
   const member = await serve(t, { NOTIFY_SOCKET: address, PATH: directoryWithOnly("systemd-notify") });
@@ -83,7 +85,7 @@ test("without an interpreter, systemd-notify sends it, with a warning", { skip: 
   await member.waitForOutput(/Type=notify.*install perl or python3/);
 });
 
-test("a missing socket is a warning, and the member serves", { skip }, async (t) => {
+test("a missing socket causes a warning, and the member still serves", { skip }, async (t) => {
   const member = await serve(t, {
     NOTIFY_SOCKET: join(temporaryDirectory(), "absent"),
     PATH: directoryWithOnly("perl"),

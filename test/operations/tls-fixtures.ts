@@ -20,18 +20,21 @@ export class Pki {
   #files = 0;
   readonly ca: Issued = this.#store(issueCertificate({ commonName: "ca", days: 9, isCa: true }));
 
-  /** An unused path. */
+  /** Returns an unused path. */
   path(): string {
     return join(this.folder, `f${this.#files++}`);
   }
 
-  /** The certificate is followed by that of `request.issuer`, if given. */
+  /** Issues a certificate. If `request.issuer` is given, the issuer's certificate is appended to it. */
   issue(commonName: string, request: Partial<CertificateRequest> = {}): Issued {
     const { cert, key } = issueCertificate({ commonName, hosts: ["127.0.0.1"], days: 9, issuer: this.ca, ...request });
     return this.#store({ cert: cert + (request.issuer?.cert ?? ""), key });
   }
 
-  /** Issues with openssl, which takes any extension and expiry. The certificate file has no intermediates. */
+  /**
+   * Issues a certificate with openssl, which accepts any extension and expiry. The certificate file has no
+   * intermediates.
+   */
   custom(
     commonName: string,
     issuer: Issued | null,

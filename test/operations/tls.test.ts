@@ -84,13 +84,13 @@ suite("peer TLS", { timeout: 600_000 }, () => {
     ["http", "https"],
     ["http", "http"],
   ]) {
-    test(`auto TLS with ${schemes.join(" and ")}`, async (t) => {
+    test(`members connect using auto TLS with ${schemes.join(" and ")}`, async (t) => {
       const [member] = await pair(t, await tcp(...schemes), { peerAutoTls: true });
       await member.commits();
     });
   }
 
-  test("unix and unixs", async (t) => {
+  test("members connect over unix and unixs URLs", async (t) => {
     const urls = [`unix://${pki.path()}`, `unixs://${pki.folder}/localhost:1`];
     const [member] = await pair(t, urls, mtls(pki.issue("member", { hosts: ["localhost"] })));
     await member.commits();

@@ -58,12 +58,12 @@ if (process.argv[2] !== "isolated") {
 
   const IPV6_ONLY = ["sh", "-c", 'echo 1 > /proc/sys/net/ipv6/bindv6only && exec "$@"', "-"];
   const cannotSet = skip || (isolated(...IPV6_ONLY, "true").status !== 0 && "needs a writable /proc/sys");
-  test("they still accept IPv4 where IPv6 sockets default to IPv6 only", { skip: cannotSet }, () => {
+  test("listeners still accept IPv4 where IPv6 sockets default to IPv6 only", { skip: cannotSet }, () => {
     const { status, stdout, stderr } = isolated(...IPV6_ONLY, process.execPath, import.meta.filename, "isolated");
     assert.equal(status, 0, stdout + stderr);
   });
 } else {
-  test("a member, the dashboard and the DNS server", async (t) => {
+  test("a member, the dashboard and the DNS server accept both IPv4 and IPv6 on 0.0.0.0", async (t) => {
     const auditLog = join(temporaryDirectory(t), "audit.log");
     const stop = await serve(t, {
       auditLog,

@@ -61,7 +61,7 @@ for (const release of releases()) {
     }
 
     for (const engine of ENGINES) {
-      test(`the data directory of a ${engine} member`, OPTIONS, async (t) => {
+      test(`opens the data directory of a ${engine} member`, OPTIONS, async (t) => {
         const { directory, contents } = open(engine);
         await using server = await Server.create(join(directory, "data"));
         await server.start(CURRENT, [`--engine=${engine}`]);
@@ -78,14 +78,14 @@ for (const release of releases()) {
       });
     }
 
-    test("the data directory of an embedded member", OPTIONS, async (t) => {
+    test("opens the data directory of an embedded member", OPTIONS, async (t) => {
       const { directory, contents } = open("embedded");
       await using q = await api.start({ ...CLIENT, dataDir: join(directory, "data") });
       await assertWhole(q, contents);
       await resumeAll(t, q, contents);
     });
 
-    test("a backup", OPTIONS, async (t) => {
+    test("restores a backup", OPTIONS, async (t) => {
       const { directory, contents } = open("backup");
       await using server = await Server.create();
       await server.start(CURRENT);
@@ -99,7 +99,7 @@ for (const release of releases()) {
 
     if (release === FIRST_RELEASE) return;
 
-    test("a snapshot file", OPTIONS, async (t) => {
+    test("restores a snapshot file", OPTIONS, async (t) => {
       const { directory, contents } = open("snapshot-file");
       await using server = await Server.create(join(directory, "data"));
       const flags = [`--data-dir=${server.dataDir}`, `--initial-advertise-peer-urls=${server.peerUrl}`];

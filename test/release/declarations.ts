@@ -5,9 +5,9 @@ import { dirname, join } from "node:path";
 
 /** Types that data flows through in one direction only. Any other type must stay assignable in both. */
 export interface OneWayTypes {
-  /** Only passed to the library, so they may accept more. */
+  /** Types that are only passed to the library, so they may accept more values. */
   readonly inputs: RegExp;
-  /** Only returned by the library, so they may gain required members. */
+  /** Types that are only returned by the library, so they may gain required members. */
   readonly outputs: RegExp;
 }
 

@@ -9,7 +9,10 @@ import { CURRENT, checkOut, entryPoints, missingHistory, releases } from "./rele
 import { Server } from "./server.ts";
 
 for (const release of releases()) {
-  test(`the examples of ${release}`, { skip: missingHistory(release), timeout: 900_000 }, async (t) => {
+  test(`the examples of ${release} run unchanged and print the expected output`, {
+    skip: missingHistory(release),
+    timeout: 900_000,
+  }, async (t) => {
     const project = checkOut(release, ["examples", "docs", "README.md", "test/examples"]);
     // Node resolves "quorate" through the enclosing package.json, so link the current sources next to it.
     for (const name of ["src", "bin"]) symlinkSync(join(CURRENT, name), join(project, name));

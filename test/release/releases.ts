@@ -17,7 +17,7 @@ export function releases(): string[] {
   return readdirSync(FIXTURES).filter((name) => !name.startsWith("."));
 }
 
-/** A new directory that is removed when the process exits. */
+/** Creates a directory that is removed when the process exits. */
 export function temporaryDirectory(): string {
   return mkdtempSync(join(scratch, "d"));
 }

@@ -103,7 +103,7 @@ for (const release of releases()) {
     });
 
     for (const engine of ENGINES) {
-      test(`${engine}: rolling upgrade, with leaders and snapshots of both versions`, async (t) => {
+      test(`${engine}: a rolling upgrade works with leaders and snapshots of both versions`, async (t) => {
         const cluster = await MixedCluster.create(t, engine);
         const [a, b, c] = cluster.servers;
         await Promise.all(cluster.servers.map((server) => cluster.start(server, released)));

@@ -19,11 +19,11 @@ for (const release of releases()) {
       assert.deepEqual(removed, []);
     }
 
-    test("exports", async () => assertKept("export", await exportsOf(CURRENT)));
+    test("all exports still exist", async () => assertKept("export", await exportsOf(CURRENT)));
 
-    test("subcommands, arguments and flags", async () => assertKept("cli", await commandsOf(CURRENT)));
+    test("all subcommands, arguments and flags still exist", async () => assertKept("cli", await commandsOf(CURRENT)));
 
-    test("HTTP routes, gRPC methods and metrics", async () => {
+    test("all HTTP routes, gRPC methods and metrics still exist", async () => {
       await using server = await Server.create();
       await server.start(CURRENT);
       assertKept("metric", await metricsOf(server));
@@ -32,7 +32,7 @@ for (const release of releases()) {
       assert.deepEqual(await servedRoutes(server, unknown), []);
     });
 
-    test("protobuf messages", { skip: missingHistory(release) }, async () => {
+    test("all protobuf messages and fields still exist", { skip: missingHistory(release) }, async () => {
       const against = checkOut(release, ["proto", "buf.yaml"]);
       await output(join(CURRENT, "node_modules/.bin/buf"), ["breaking", CURRENT, "--against", against]);
     });

@@ -10,7 +10,7 @@ import type * as Terminal from "../../src/cli/terminal.ts";
 import { entryPoints, importEntryPoint } from "./releases.ts";
 import { Server } from "./server.ts";
 
-/** Neither JSON nor protobuf: a route that exists rejects it without executing anything. */
+/** A request body that is neither JSON nor protobuf, so an existing route rejects it without executing anything. */
 const MALFORMED = Buffer.from([0xff]);
 
 export async function recordSurface(checkout: string): Promise<string[]> {

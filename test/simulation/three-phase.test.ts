@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { runSeed } from "../../src/simulator/cluster/run-seed.ts";
 import { simulate } from "./simulate.ts";
 
-test("no outcome is split, and recovery finishes transactions while the cluster is down", () => {
+test("participants never disagree on an outcome, and recovery finishes transactions while the cluster is down", () => {
   const report = simulate("--three-phase", "--seed", "1", "--seeds", "20", "--jobs", "1");
   assert.match(report, /3PC partition/);
   assert.match(report, /3PC committed by recovery/);

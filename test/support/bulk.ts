@@ -56,7 +56,7 @@ export async function putMany(options: BulkOptions): Promise<void> {
 export interface Latencies {
   readonly count: number;
   readonly failed: number;
-  /** Milliseconds. */
+  /** The median latency in milliseconds. */
   readonly medianMs: number;
   readonly p99Ms: number;
   readonly maxMs: number;

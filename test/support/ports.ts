@@ -38,7 +38,8 @@ export async function freeUrl(): Promise<string> {
 
 /** Returns the guard, or null if the port is reserved or in use. */
 async function reserve(port: number): Promise<Server | null> {
-  // Guard first: probing another process's port could make its server fail to bind.
+  // Bind the guard port first, because probing a port that another process has reserved could make its server fail to
+  // bind.
   const guard = await tryListen(port + PORT_COUNT);
   if (guard === null) return null;
   const probe = await tryListen(port);

@@ -18,7 +18,7 @@ export interface Program {
   readonly probe: readonly [string, ...string[]];
   /** If true, a missing program skips its tests in CI too, because not every CI machine has it. */
   readonly optional?: boolean;
-  /** Installs it unless it is already installed; see `install.ts`. */
+  /** Installs the program unless it is already installed; see `install.ts`. */
   readonly install?: () => void;
 }
 
@@ -71,7 +71,7 @@ export interface Outcome {
 
 export interface RunOptions {
   readonly env?: Readonly<Record<string, string>>;
-  /** Written to its standard input, which is then closed. */
+  /** Text to write to the program's standard input, which is then closed. */
   readonly input?: string;
   readonly timeoutMs?: number;
 }

@@ -35,7 +35,7 @@ export interface ServerSettings {
    * creates this user.
    */
   readonly user?: string;
-  /** Added to the environment of its processes. */
+  /** Additional environment variables for the server's processes. */
   readonly env?: Readonly<Record<string, string>>;
 }
 

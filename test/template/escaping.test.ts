@@ -27,7 +27,7 @@ function saved(name: string, text: string, encoding: BufferEncoding = "utf8"): s
   return join(folder, name);
 }
 
-/** `text` is empty if the template or the check failed. */
+/** Renders a template. The result's `text` is empty if the template or the check failed. */
 async function render(
   source: string,
   services: Services,
@@ -84,7 +84,7 @@ for (const { program, template, check, flags, injection, value, respondWith } of
     const source = join(import.meta.dirname, "../../examples/template", template);
     const instance = { service: "web", address: "127.0.0.1", port: 81 };
 
-    test("odd IDs are escaped, and bad instances are skipped and reported", async (t) => {
+    test("unusual IDs are escaped, and invalid instances are skipped and reported", async (t) => {
       t.mock.method(dns, "lookup", async (host: string) => {
         if (host !== "localhost") throw Object.assign(new Error(host), { code: "ENOTFOUND" });
       });
@@ -131,7 +131,7 @@ test("a lookup that never returns does not block other instances", async (t) => 
   assert.equal((await render(source, services)).text, "127.0.0.1");
 });
 
-test("templates and includes are decoded by their BOM", async () => {
+test("templates and includes are decoded according to their byte order mark", async () => {
   for (const encoding of ["utf8", "utf16le"] as const) {
     saved("part.eta", "\ufeffé", encoding);
     const source = saved("main.eta", '\ufeffü<%= include("part.eta") %>\n\n', encoding);

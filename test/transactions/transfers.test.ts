@@ -45,7 +45,7 @@ describe(`${MINUTES} minutes of transfers under kill -9`, { skip, timeout: (MINU
     bank = await Bank.open(random);
     const end = performance.now() + MINUTES * 60_000;
     const first = random.below(FAULTS.length);
-    // A slow machine runs longer instead of failing the minimum counts.
+    // On a slow machine, the test runs longer instead of failing to reach the minimum counts.
     const hasEnoughLoad = ({ ledger }: Bank): boolean =>
       ledger.countCommittedAcross(2) + ledger.countCommittedAcross(3) > MINUTES * MIN_COMMITTED_PER_MINUTE &&
       ledger.count("aborted") > 0;

@@ -9,7 +9,7 @@ import { addClient } from "./program.ts";
 const numbers = (length: number): string[] => Array.from({ length }, (_, n) => `${n}`);
 const withLarge = (length: number): string[] => numbers(length).map((n, at) => (at % 90 === 1 ? n.padEnd(70_000) : n));
 
-test("an outage causes one warning, and only without a timeout", async (t) => {
+test("an outage causes one warning, and only for calls without a timeout", async (t) => {
   const { mock } = t.mock.method(process, "emitWarning", () => undefined);
   for (const [options, warnings] of [
     [{ defaultTimeoutMs: Number.POSITIVE_INFINITY }, 0],
@@ -48,7 +48,7 @@ test("defaultTimeoutMs limits waits for the cluster, unless the call has its own
   await world.runUntil(q.queue("a").send("x", { timeoutMs: 60_000 }));
 });
 
-test("defaultTimeoutMs neither limits nor starts waits for other clients", async () => {
+test("defaultTimeoutMs does not limit waits for a message or a lock, and does not make a send wait for capacity", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store, { defaultTimeoutMs: 500 });
   const queue = q.queue("a", { maxLength: 1 });

@@ -113,7 +113,7 @@ for (const kind of ["queue", "topic"] as const) {
     }
   });
 
-  test(`${kind}: a target outage holds at most prefetch messages and uses no attempts`, async () => {
+  test(`${kind}: during a target outage, the relay holds at most \`prefetch\` messages and uses no attempts`, async () => {
     const world = new MemoryWorld();
     const { fill, from } = open(world);
     await fill(numbers(30));

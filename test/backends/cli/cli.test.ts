@@ -54,7 +54,7 @@ describe("the CLI on Redis", { skip: missing(REDIS), timeout }, () => {
     assert.match((await exits(2, { ...TLS, ...env() }, "counter get n")).stderr, /--cacert.*rediss/);
   });
 
-  test("a wrong password or an absent server exits with 69", async () => {
+  test("exits with 69 if the password is wrong or the server is not running", async () => {
     assert.match((await exits(69, {}, `lock a --endpoints redis://:s3cret@${server.address}`)).stderr, /password/);
     assert.match((await exits(69, env(await freePort()), "lock a")).stderr, /Redis at .*ECONNREFUSED/);
   });
@@ -66,7 +66,7 @@ describe("the CLI on Redis", { skip: missing(REDIS), timeout }, () => {
     assert.match((await runIn(server.process.folder)).stderr, /^Error: .*npm install -g @redis\/client if .*\n$/);
   });
 
-  test("a holder that is cut off terminates its command and exits with 74", async () => {
+  test("a lock holder that loses its connection terminates its command and exits with 74", async () => {
     using proxy = await FaultProxy.start(server.port);
     const holder = start(env(proxy.port), "lock cut --ttl 8s", "echo started; sleep 600");
     await holder.waitForOutput(/started/);

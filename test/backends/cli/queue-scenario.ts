@@ -1,4 +1,4 @@
-/** `quorate queue` on RabbitMQ. The broker's test file runs this on its server. */
+/** Tests `quorate queue` on RabbitMQ. The broker's test file runs this against its server. */
 import assert from "node:assert/strict";
 import type { QueueProvider } from "../../../src/index.ts";
 import { exits } from "./scenarios.ts";

@@ -1,4 +1,4 @@
-/** `connect` fails with a useful error and never prints a secret. */
+/** Tests that `connect` fails with a useful error and never prints a secret. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:net";

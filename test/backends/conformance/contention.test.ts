@@ -1,4 +1,4 @@
-/** The contention harness detects each kind of violation. */
+/** Tests that the contention harness detects each kind of violation. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { contend } from "./contention.ts";

@@ -11,7 +11,10 @@ const LONG_TTL_MS = 120_000;
 
 type Options = Address["options"];
 
-/** Create it inside `describe`: it registers the hooks that start and stop the server. */
+/**
+ * The shared state of a conformance suite. Create it inside `describe`, because it registers the hooks that start and
+ * stop the server.
+ */
 export class SuiteContext {
   readonly fixture: BackendFixture;
   server!: ServerFixture;
@@ -48,7 +51,10 @@ export class SuiteContext {
     return this.b.capabilities.primitives.includes(primitive);
   }
 
-  /** Registers a test that gets an unused name. If the backend lacks `primitive`, the method must be absent instead. */
+  /**
+   * Registers a test and passes it a unique resource name. If the backend lacks `primitive`, the test only asserts that
+   * the client has no such method.
+   */
   test(primitive: PrimitiveName, title: string, body: (name: string, t: TestContext) => Promise<void>): void {
     test(`${primitive}: ${title}`, { timeout: 3 * LIMIT.timeoutMs }, async (t) => {
       if (this.has(primitive)) return await body(randomUUID(), t);

@@ -1,4 +1,4 @@
-/** Holders that crash, pause or lose their connection. These scenarios mostly wait for a TTL to elapse. */
+/** Tests holders that crash, pause or lose their connection. These scenarios mostly wait for a TTL to elapse. */
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import type { HeldLock } from "../../../src/client/coordination/interfaces.ts";
@@ -9,7 +9,7 @@ import { acquire, assertIncreasing, assertTaken, EXCLUSIVE, LIMIT, observed, rou
 
 /** Added to `takeoverMs`, because any process can stall on a loaded machine. */
 const STALL_ALLOWANCE_MS = 10_000;
-/** Long enough to survive a stall, and short enough to wait for. */
+/** A session TTL that is long enough to survive a process stall, and short enough for a test to wait for. */
 const RENEWED_TTL_MS = 12_000;
 
 export function failures(suite: SuiteContext): void {
@@ -59,18 +59,22 @@ function processFailures(suite: SuiteContext): void {
     for (const hold of holds) await hold.release(LIMIT);
   });
 
-  suite.test("lock", "a paused holder sees its loss on resuming, and cannot release its successor", async (name) => {
-    await using child = startHolder(name, "pause");
-    assert.equal((await child.next()).state, "waiting");
-    const holds = await takeOver(name, await child.next());
-    // Repeated, in case the child was so slow that it has not stopped itself yet.
-    using _resuming = setInterval(() => child.signal("SIGCONT"), 50);
-    const lost = holds.map(() => ({ held: false, reason: "SESSION_LOST" }));
-    assert.deepEqual(await child.next(), { state: "resumed", holds: lost });
-    await child.succeeded();
-    for (const kind of EXCLUSIVE) if (suite.has(kind)) await assertTaken(suite.b, kind, `${name}-${kind}`);
-    for (const hold of holds) await hold.release(LIMIT);
-  });
+  suite.test(
+    "a paused holder detects the lost lock when it resumes, and cannot release its successor's lock",
+    "a paused holder sees its loss on resuming, and cannot release its successor",
+    async (name) => {
+      await using child = startHolder(name, "pause");
+      assert.equal((await child.next()).state, "waiting");
+      const holds = await takeOver(name, await child.next());
+      // Send SIGCONT repeatedly, in case the child is so slow that it has not stopped itself yet.
+      using _resuming = setInterval(() => child.signal("SIGCONT"), 50);
+      const lost = holds.map(() => ({ held: false, reason: "SESSION_LOST" }));
+      assert.deepEqual(await child.next(), { state: "resumed", holds: lost });
+      await child.succeeded();
+      for (const kind of EXCLUSIVE) if (suite.has(kind)) await assertTaken(suite.b, kind, `${name}-${kind}`);
+      for (const hold of holds) await hold.release(LIMIT);
+    },
+  );
 }
 
 function networkFailures(suite: SuiteContext): void {

@@ -8,7 +8,7 @@ export type Client = neutral.CoordinationClient &
   neutral.CounterProvider &
   neutral.RateLimiterProvider;
 
-/** The arguments of `connect`. They are passed to child processes, so they must survive JSON. */
+/** The arguments of `connect`. They are passed to child processes, so they must be JSON-serializable. */
 export interface Address {
   readonly url: string;
   readonly options?: Readonly<Record<string, unknown>>;

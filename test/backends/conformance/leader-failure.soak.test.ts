@@ -1,4 +1,4 @@
-/** The `fenceSurvivesFailover` claim of Quorate and etcd clusters. */
+/** Tests the `fenceSurvivesFailover` capability of Quorate and etcd clusters. */
 import { test } from "node:test";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { missingTarget } from "../../support/target.ts";

@@ -1,4 +1,4 @@
-/** The server applies a request, and the connection breaks before the response arrives. */
+/** Tests calls whose request the server applies, but whose connection breaks before the response arrives. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import type { QuorateError } from "../../../src/errors.ts";
@@ -63,19 +63,22 @@ export function lostResponses(suite: SuiteContext): void {
     }),
   );
 
-  suite.test("counter", "add applies exactly once if the backend claims so, and never twice", () =>
-    forEachResponse(suite, async (q, name, withLoss) => {
-      const other = suite.b.counter(name);
-      const adding = withLoss(() => q.counter(name).add(1, LIMIT)).catch((error: QuorateError) => {
-        if (q.capabilities.exactlyOnceAdds || error.code !== "OUTCOME_UNKNOWN") throw error;
-        return null;
-      });
-      // Another client's adds keep a driver from inferring the outcome from the value.
-      const theirs = [await other.add(1, LIMIT), await other.add(1, LIMIT), await other.add(1, LIMIT)];
-      const ours = await adding;
-      const total = await other.get(LIMIT);
-      if (ours === null) assert.ok(total === 3n || total === 4n, `four adds gave ${total}`);
-      else assert.deepEqual([total, new Set([ours, ...theirs])], [4n, new Set([1n, 2n, 3n, 4n])]);
-    }),
+  suite.test(
+    "add never applies twice, and applies exactly once if the backend declares that guarantee",
+    "add applies exactly once if the backend claims so, and never twice",
+    () =>
+      forEachResponse(suite, async (q, name, withLoss) => {
+        const other = suite.b.counter(name);
+        const adding = withLoss(() => q.counter(name).add(1, LIMIT)).catch((error: QuorateError) => {
+          if (q.capabilities.exactlyOnceAdds || error.code !== "OUTCOME_UNKNOWN") throw error;
+          return null;
+        });
+        // Another client's adds keep a driver from inferring the outcome from the value.
+        const theirs = [await other.add(1, LIMIT), await other.add(1, LIMIT), await other.add(1, LIMIT)];
+        const ours = await adding;
+        const total = await other.get(LIMIT);
+        if (ours === null) assert.ok(total === 3n || total === 4n, `four adds gave ${total}`);
+        else assert.deepEqual([total, new Set([ours, ...theirs])], [4n, new Set([1n, 2n, 3n, 4n])]);
+      }),
   );
 }

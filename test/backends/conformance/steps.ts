@@ -35,8 +35,8 @@ export async function assertTaken(q: Client, kind: Exclusive, name: string): Pro
 }
 
 /**
- * Gives an acquisition that `q` has started the time to join the wait queue. No neutral call lists waiters, so this
- * completes several later acquisitions on the same client. Unlike a sleep, they slow down with the machine.
+ * Gives an acquisition that `q` has started time to join the wait queue. The backend-neutral API cannot list waiters,
+ * so this completes several later acquisitions on the same client. Unlike a sleep, these take longer on a slow machine.
  */
 export async function roundTrips(q: Client): Promise<void> {
   const name = randomUUID();

@@ -1,4 +1,7 @@
-/** The conformance suite: what every backend must do, and what its `capabilities` claim. */
+/**
+ * The conformance suite, which tests the behaviour required of every backend and the guarantees that its `capabilities`
+ * declare.
+ */
 import { describe } from "node:test";
 import { connecting } from "./connecting.ts";
 import { SuiteContext } from "./context.ts";

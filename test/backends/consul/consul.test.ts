@@ -119,7 +119,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     assert.ok(left && (await q.lock("left").acquire()).fence > left.ModifyIndex);
   });
 
-  test("foreign data is reported and kept", async () => {
+  test("keys with foreign data cause MISMATCH and are left unchanged", async () => {
     await using q = await open();
     for (const key of [".lock", ".leader", ".counter"]) await server.call("PUT", `kv/foreign/${key}`, "mine");
     const stored = await entries("foreign");
@@ -148,7 +148,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
         const resource = (q: ConsulClient): Acquirable =>
           kind === "lock" ? q.lock(name) : q.semaphore(name, { permits: 1 });
         const held = await resource(holder).acquire();
-        // A holder that sees its loss returns the permit itself.
+        // Freeze the connection, because a holder that detects the lost session would release the permit itself.
         proxy.freeze();
         await server.call("PUT", `session/destroy/${(await entries(name)).at(-1)?.Session}`);
         const next = await resource(other).tryAcquire(SLOW);
@@ -167,7 +167,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     assert.equal((await q.election("large").leader(SLOW))?.value, value);
   });
 
-  test("the documented policy suffices, and a missing permission is named", async () => {
+  test("the documented ACL policy is sufficient, and the error for a missing permission names it", async () => {
     const clientWith = async (Rules: string): Promise<ConsulClient> => {
       const Name = randomUUID();
       await server.call("PUT", "acl/policy", { Name, Rules });
@@ -188,7 +188,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     await assert.rejects(sessionless.lock("app/l").acquire(), { code: "PERMISSION_DENIED", message: /session_prefix/ });
   });
 
-  test("mTLS works, and each wrong setting is named", async () => {
+  test("mTLS works, and the error for each wrong setting names it", async () => {
     const url = `consuls://127.0.0.1:${server.httpsPort}`;
     const identity = { cert: readFileSync(certificate.cert), key: readFileSync(certificate.key) };
     const [ca, serverName] = [readFileSync(authority.cacert), "agent.test"];
@@ -237,7 +237,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     assert.notEqual(await q.lock("agents").tryAcquire(SLOW), null);
   });
 
-  test("more holders and waiters than the agent's 200 connections are served, and leave no keys", async () => {
+  test("serves more holders and waiters than the agent's limit of 200 connections, and leaves no keys behind", async () => {
     await using q = await open();
     const locks = Array.from({ length: 210 }, (_, i) => q.lock(`many/${i}`));
     const permits = Array.from({ length: 70 }, () => q.semaphore("many/permits", { permits: 70 }));

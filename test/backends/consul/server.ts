@@ -79,7 +79,10 @@ export class ConsulServer {
     writeFileSync(join(this.#process.folder, "config.json"), JSON.stringify(settings));
   }
 
-  /** Calls the HTTP API as an operator. A string is sent as it is, any other body as JSON. Null for status 404. */
+  /**
+   * Calls the HTTP API as an operator. A string body is sent unchanged, and any other body as JSON. Returns null for
+   * status 404.
+   */
   async call<T>(method: string, path: string, body?: unknown): Promise<T | null> {
     const response = await fetch(`${this.origin}/v1/${path}`, {
       method,

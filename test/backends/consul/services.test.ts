@@ -122,7 +122,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       await assert.rejects(other.services.list(), { code: "CLOSED" });
     });
 
-    test("native services: node addresses, repeated IDs, large weights and check states", async () => {
+    test("lists native services with node addresses, duplicate IDs, large weights and health check states", async () => {
       for (const [Node, Status, Warning] of [
         ["n1", "passing", 1],
         ["n2", "warning", 500],
@@ -145,7 +145,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       ]);
     });
 
-    test("the HTTP adapters balance over our and native instances, and skip a dead one", async (t) => {
+    test("the HTTP adapters balance across Quorate's and native instances, and skip a dead one", async (t) => {
       await services.register({ ...AT, service: "api", port: await httpServer(t, "ours") }, CALL);
       await native("api", { Port: await httpServer(t, "native") });
       await native("api", { ID: "dead", Port: await freePort() });
@@ -206,7 +206,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       });
     });
 
-    test("an instance that is cut off expires, and returns unless its ID was taken", async () => {
+    test("a disconnected instance expires, and re-registers unless its ID was taken", async () => {
       using proxy = await FaultProxy.start(server.port);
       await using cut = await connect(`consul://127.0.0.1:${proxy.port}`, { ...OPTIONS, sessionTtlMs: 10_000 });
       const replaced = await cut.services.register({ ...AT, service: "cut", id: "a" }, CALL);
@@ -228,7 +228,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       assert.ok(old && successor && successor.fence > old.fence);
     });
 
-    test("an instance returns after deregistration, and when its agent's address fails", async () => {
+    test("an instance re-registers after it is deregistered, and fails over when its agent's address is unreachable", async () => {
       using proxy = await FaultProxy.start(server.port);
       await using two = await connect(`consul://127.0.0.1:${proxy.port},127.0.0.1:${server.port}`, {
         ...OPTIONS,

@@ -1,4 +1,4 @@
-/** File sets on real clusters: the default storage, and backup and restore. */
+/** Tests file sets on real clusters: the default storage, and backup and restore. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

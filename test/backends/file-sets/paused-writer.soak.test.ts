@@ -1,4 +1,4 @@
-/** A real process that is paused until its lock expires never changes a file. */
+/** Tests that a real process that is paused until its lock expires never changes a file. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,4 +1,7 @@
-/** Takes the lock, stops itself with SIGSTOP in the middle of a change, and prints the outcome once it is continued. */
+/**
+ * A child process that acquires the lock, stops itself with SIGSTOP in the middle of a change, and prints the outcome
+ * after SIGCONT.
+ */
 import { writeSync } from "node:fs";
 import { directory } from "../../../src/client/files/node/directory.ts";
 import { connect, type QuorateError } from "../../../src/index.ts";

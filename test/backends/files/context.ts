@@ -18,7 +18,7 @@ export interface Subject {
   readonly q: Quorate;
   readonly url: string;
   readonly name: string;
-  /** The recipe for opening `storage`. */
+  /** The factory name and arguments that open `storage`. */
   readonly recipe: StorageRecipe;
   readonly storage: FileStorage;
   readonly mirror: FileStorage;

@@ -1,4 +1,4 @@
-/** Conformance: failed uploads, damaged copies and garbage collection. */
+/** Conformance tests for failed uploads, damaged copies and garbage collection. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";

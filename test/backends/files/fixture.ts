@@ -6,8 +6,9 @@ export interface FilesFixture {
   /** Where the metadata is stored. Default: an embedded member. */
   readonly store?: "embedded" | "etcd";
   /**
-   * The function of `quorate/files` and its arguments, for a storage that is separate for each `label` (letters and
-   * digits). The arguments must be JSON, because child processes open the storage too. Called only inside tests.
+   * Returns the name and arguments of a `quorate/files` function that opens a separate storage for each `label`
+   * (letters and digits). The arguments must be JSON-serializable, because child processes open the storage too. Called
+   * only inside tests.
    */
   readonly storage: (label: string) => StorageRecipe;
 }

@@ -1,4 +1,4 @@
-/** Conformance: the storage interface, and the files API without faults. */
+/** Conformance tests for the storage interface, and for the files API without faults. */
 import assert from "node:assert/strict";
 import { createHash, randomBytes } from "node:crypto";
 import { Readable } from "node:stream";
@@ -98,7 +98,7 @@ export function contentTests(fresh: () => Subject): void {
     assertBytes(await bytesOf(files, "a"), bytes);
   });
 
-  test("reads ranges, also after a cancelled stream", async () => {
+  test("reads byte ranges, even after a cancelled stream", async () => {
     const { files } = fresh();
     const size = 2 * MIB + 10;
     const bytes = randomBytes(size);

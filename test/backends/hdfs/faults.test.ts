@@ -1,4 +1,4 @@
-/** Invalid arguments, and faults that a mock server produces more easily than Hadoop. */
+/** Tests invalid arguments, and faults that a mock server produces more easily than Hadoop. */
 import assert from "node:assert/strict";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
@@ -36,7 +36,7 @@ test("rejects invalid arguments without showing a password", () => {
   }
 });
 
-test("explains a Kerberos challenge", async (t) => {
+test("a Kerberos challenge fails with AUTH_FAILED and an error that mentions Kerberos", async (t) => {
   const url = await mockServer(t, (_request, response) =>
     response.writeHead(401, { "www-authenticate": "Negotiate" }).end(),
   );
@@ -61,7 +61,7 @@ test("names each NameNode that is unresponsive or not running", async (t) => {
   });
 });
 
-test("stays with the active NameNode after finding it", async (t) => {
+test("keeps using the active NameNode after finding it", async (t) => {
   let rejected = 0;
   const standby = await mockServer(t, (_request, response) => {
     rejected++;
@@ -93,7 +93,7 @@ test("asks for another DataNode if one is down, and resumes a broken download", 
   assert.deepEqual(pieces, ["ab", "cd", "ef"]);
 });
 
-test("times out on a silent DataNode", async (t) => {
+test("times out if a DataNode does not respond", async (t) => {
   const Location = await mockServer(t, () => undefined);
   const nameNode = await mockServer(t, (_request, response) => response.end(JSON.stringify({ Location })));
   const options = { ...LONG_TIMEOUTS, requestTimeoutMs: 200 };

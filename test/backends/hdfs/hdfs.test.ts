@@ -99,12 +99,12 @@ describe("HDFS", { skip: missing(HADOOP) }, () => {
     await assert.rejects(namesIn(hdfs(`https://${http}`, OPTIONS), "f"), /does not use TLS/);
   });
 
-  test("explains the RPC port", async () => {
+  test("connecting to the RPC port fails with an error that suggests the HTTP port", async () => {
     const storage = hdfs(`http://${cluster.nameNodes[0].rpc}`, OPTIONS);
     await assert.rejects(text(storage.read("f/a")), { code: "FAILED_PRECONDITION", message: /RPC port.*9870/ });
   });
 
-  test("reads in safe mode, and writes again after it", async () => {
+  test("reads succeed in safe mode, and writes succeed again after it ends", async () => {
     const storage = open("/safe");
     await storage.write("f/a", chunked("before"));
     await cluster.safeMode("enter");

@@ -1,4 +1,4 @@
-/** Commits, rebalances and retention. */
+/** Tests commits, rebalances and retention. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventually } from "../../support/eventually.ts";
@@ -6,7 +6,7 @@ import { becomes, LIMIT, next, numbered, take, valuesOf } from "../messages/step
 import type { Context } from "./context.ts";
 
 export function consuming(context: () => Context): void {
-  test("a commit never passes an unfinished message", async () => {
+  test("the committed offset never passes an unfinished message", async () => {
     const topic = context().client.topic("prefix", { partitions: 1 });
     const group = topic.group("prefix");
     await topic.publishAll(numbered(3));

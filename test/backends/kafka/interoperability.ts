@@ -12,7 +12,7 @@ export function interoperability(context: () => Context): void {
   const read = async (topic: string, format: string): Promise<string[]> =>
     (await context().server.kcat(["-C", "-e", "-q", "-t", topic, "-f", `${format}\n`])).trimEnd().split("\n");
 
-  test("kcat reads our records, we read its records, and both choose Java's partition", async () => {
+  test("kcat and Quorate read each other's records, and both choose the same partition as the Java client", async () => {
     const { client, server } = context();
     const topic = client.topic("both-ways", { partitions: 6 });
     const keys = Array.from({ length: 40 }, (_, at) => `${"ké".repeat(at % 5)}${at}`);
@@ -56,7 +56,7 @@ export function interoperability(context: () => Context): void {
     });
   }
 
-  test("aborted transactions are skipped, and commits pass their markers", async (t) => {
+  test("aborted transactions are skipped, and committed offsets advance past transaction markers", async (t) => {
     await context().createTopic("txn", {});
     const producer = new Producer({
       ...context().native,
@@ -84,7 +84,7 @@ export function interoperability(context: () => Context): void {
     assert.deepEqual(seen, ["a", "c"]);
   });
 
-  test("commits pass the gaps of a compacted topic, and a record without a key fails alone", async () => {
+  test("committed offsets advance past the gaps of a compacted topic, and a record without a key does not fail other records", async () => {
     await context().createTopic("compact", {
       "cleanup.policy": "compact",
       "segment.ms": "1",

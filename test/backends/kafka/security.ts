@@ -23,7 +23,7 @@ export function security(context: () => Context): void {
     });
   }
 
-  test("mTLS works, and each misconfiguration is named", async () => {
+  test("mTLS works, and the error identifies each misconfiguration", async () => {
     const { ports, server, tls } = context();
     const url = `kafkas://127.0.0.1:${ports.mtls}`;
     await using client = await connect(url, { ...LONG_TIMEOUTS, tls });
@@ -44,7 +44,7 @@ export function security(context: () => Context): void {
       await assert.rejects(connect(target, options), { message }, `${target} ${message}`);
   });
 
-  test("Read and Write suffice for an existing topic, and a forbidden dead letter loses nothing", async () => {
+  test("Read and Write permissions suffice for an existing topic, and no message is lost if dead-lettering is denied", async () => {
     await context().createTopic("acl", {});
     await using guest = await connect(saslUrl(`guest:${PASSWORD}@`), trusting());
     const topic = guest.topic("acl");

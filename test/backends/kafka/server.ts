@@ -100,7 +100,7 @@ export class KafkaServer {
     return `kafka://${this.address}`;
   }
 
-  /** Starts the process on its data, and waits until the cluster lists it as a broker. */
+  /** Starts the process with its existing data, and waits until the cluster lists it as a broker. */
   async start(): Promise<void> {
     this.#process.start("java", [...JAVA, "kafka.Kafka", "kafka.properties"]);
     const isListed = async (): Promise<void> => {

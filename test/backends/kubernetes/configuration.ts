@@ -37,7 +37,7 @@ export function configurationTests(server: ApiServer, authority: CertificateAuth
     server.setEnvironment();
   });
 
-  /** A kubeconfig user whose exec plugin is a shell script beside the kubeconfig. */
+  /** A kubeconfig user whose exec plugin is a shell script in the kubeconfig's directory. */
   const plugin = (script: string): object => {
     const path = server.file(`#!/bin/sh\ncd "$HOME"\n${script}\n`);
     chmodSync(path, 0o700);
@@ -132,7 +132,7 @@ export function configurationTests(server: ApiServer, authority: CertificateAuth
     assert.throws(() => loadConfig(old, { kubeconfig }), { code: "CONFIG", message: /proxy-url/ });
   });
 
-  it("explains a failing exec plugin", async () => {
+  it("reports why an exec plugin failed", async () => {
     await fails(connectTo(server, { user: plugin("echo log in first >&2; exit 1") }), "AUTH_FAILED", /log in first/);
     await fails(
       connectTo(server, { user: plugin(`echo ${SECRET}`) }),

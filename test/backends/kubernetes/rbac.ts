@@ -8,7 +8,7 @@ import { ALL_VERBS, apply, createAccount, grant, type LeaseRule, untilAllowed } 
 import { CALL, connectTo, LEASES } from "./clients.ts";
 import type { ApiServer } from "./server.ts";
 
-/** Sends each kind of request. */
+/** Makes the client send every kind of API request that it uses. */
 async function exercise(q: KubernetesClient, name: string): Promise<void> {
   await q.lock(name).run(async () => {}, CALL);
   const observer = q.election(name).observe();
@@ -51,7 +51,7 @@ export function rbacTests(server: ApiServer): void {
   });
 
   for (const verb of without("delete")) {
-    it(`names the missing verb ${verb}`, async () => {
+    it(`reports that the Role lacks the verb ${verb}`, async () => {
       const message = new RegExp(`forbidden to ${verb} leases`);
       await assert.rejects(connectWith(`no-${verb}`, [{ verbs: without(verb) }]), {
         code: "PERMISSION_DENIED",
@@ -77,7 +77,7 @@ export function rbacTests(server: ApiServer): void {
     await assert.rejects(q.lock("theirs").acquire(), { code: "PERMISSION_DENIED", message: /"theirs" is forbidden/ });
   });
 
-  it("names a namespace that does not exist", async () => {
+  it("reports a namespace that does not exist", async () => {
     await assert.rejects(connectTo(server, { context: { namespace: "typo" } }), {
       code: "NOT_FOUND",
       message: /"typo" not found/,

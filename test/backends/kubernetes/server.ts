@@ -44,7 +44,7 @@ export class ApiServer {
   }
 
   /**
-   * Starts a server and points the environment at the server, so that no client of this process finds the machine's own cluster.
+   * Starts a server and points the environment variables at it, so that no client of this process finds the machine's own cluster.
    * @param flags additional flags of kube-apiserver
    */
   static async start(flags: readonly string[] = []): Promise<ApiServer> {

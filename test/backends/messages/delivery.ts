@@ -97,28 +97,31 @@ export function delivery(suite: MessageSuite): void {
     assert.deepEqual([...started, ...valuesOf(await take(channel, 16))].sort(), values);
   });
 
-  suite.test("messages with one key stay in order across retries, or a key is rejected", async (name) => {
-    const channel = suite.open(name, { partitions: 2 });
-    if (!channel.capabilities.keyOrder) return await assert.rejects(channel.send("x", { key: "a" }), INVALID);
-    const keys = ["a", "b", "c", "日"];
-    for (const key of keys) await channel.sendAll(numbered(8, key), { ...LIMIT, key });
-    const events: string[] = [];
-    await using _processor = channel.process(
-      async ({ value, attempt }) => {
-        if (value.endsWith("3") && attempt === 1) throw new Error("try again");
-        events.push(`${value} starts`);
-        await new Promise(setImmediate);
-        events.push(`${value} ends`);
-      },
-      { concurrency: 8, retry: { baseMs: 50 } },
-    );
-    await becomes("handler events", () => events.length, 64);
-    for (const key of keys) {
-      const expected = numbered(8, key).flatMap((value) => [`${value} starts`, `${value} ends`]);
-      assert.deepEqual(
-        events.filter((event) => event.startsWith(key)),
-        expected,
+  suite.test(
+    "messages with the same key stay in order across retries, or keys are rejected as unsupported",
+    async (name) => {
+      const channel = suite.open(name, { partitions: 2 });
+      if (!channel.capabilities.keyOrder) return await assert.rejects(channel.send("x", { key: "a" }), INVALID);
+      const keys = ["a", "b", "c", "日"];
+      for (const key of keys) await channel.sendAll(numbered(8, key), { ...LIMIT, key });
+      const events: string[] = [];
+      await using _processor = channel.process(
+        async ({ value, attempt }) => {
+          if (value.endsWith("3") && attempt === 1) throw new Error("try again");
+          events.push(`${value} starts`);
+          await new Promise(setImmediate);
+          events.push(`${value} ends`);
+        },
+        { concurrency: 8, retry: { baseMs: 50 } },
       );
-    }
-  });
+      await becomes("handler events", () => events.length, 64);
+      for (const key of keys) {
+        const expected = numbered(8, key).flatMap((value) => [`${value} starts`, `${value} ends`]);
+        assert.deepEqual(
+          events.filter((event) => event.startsWith(key)),
+          expected,
+        );
+      }
+    },
+  );
 }

@@ -38,7 +38,7 @@ export function queues(suite: MessageSuite): void {
     for (const { messageId = "" } of letters) assert.equal(await queue.deadLetters.drop(messageId), true);
   });
 
-  suite.test("a consumer leaves what exceeds its prefetch to others", async (name) => {
+  suite.test("messages beyond a consumer's prefetch limit remain available to other consumers", async (name) => {
     const queue = suite.client.queue(name);
     await queue.sendAll(numbered(10), LIMIT);
     await using slow = queue.consumer({ prefetch: 2 });
@@ -69,7 +69,7 @@ export function queues(suite: MessageSuite): void {
     assert.deepEqual(valuesOf(received).sort(), [...accepted, "waited"]);
   });
 
-  suite.test("priorities work or are rejected", async (name) => {
+  suite.test("priorities are honoured, or rejected as unsupported", async (name) => {
     const queue = suite.client.queue(name);
     const [low, high] = [9, 0].map((priority) => ({ ...LIMIT, priority }));
     if (!queue.capabilities.priorities) return await assert.rejects(queue.send("low", low), INVALID);
@@ -78,7 +78,7 @@ export function queues(suite: MessageSuite): void {
     assert.deepEqual(valuesOf(await take(queue, 2)), ["high", "low"]);
   });
 
-  suite.test("deduplication works or is rejected", async (name) => {
+  suite.test("duplicates are dropped, or deduplication is rejected as unsupported", async (name) => {
     const queue = suite.client.queue(name);
     const options = { ...LIMIT, id: "order-42" };
     if (!queue.capabilities.deduplication) return await assert.rejects(queue.send("first", options), INVALID);

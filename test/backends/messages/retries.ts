@@ -67,7 +67,7 @@ export function retries(suite: MessageSuite): void {
     assert.deepEqual(attempts, [1, 2, 3, 4, 5]);
   });
 
-  suite.test("listing keeps dead letters, and drop and replay affect only one", async (name) => {
+  suite.test("listing does not remove dead letters, and drop and replay affect only the selected one", async (name) => {
     const channel = suite.open(name);
     const list = async (): Promise<string[]> =>
       (await Array.fromAsync(channel.deadLetters.list(LIMIT), ({ value, reason }) => `${value}: ${reason}`)).sort();
@@ -100,15 +100,18 @@ export function retries(suite: MessageSuite): void {
     assert.deepEqual(valuesOf(await Array.fromAsync(suite.open(name).deadLetters.list(LIMIT))), ["{not json"]);
   });
 
-  suite.test("a short delay overtakes a long one and never ends early, or a delay is rejected", async (name) => {
-    const channel = suite.open(name);
-    if (!channel.capabilities.delays) return await assert.rejects(channel.send("x", { delayMs: 1 }), INVALID);
-    await channel.send("long", { ...LIMIT, delayMs: HOUR_MS });
-    const due = Date.now() + 700;
-    await channel.send("short", { ...LIMIT, delayMs: 700 });
-    assert.deepEqual(valuesOf(await take(channel, 1)), ["short"]);
-    // A lower bound holds on a machine of any speed.
-    assert.ok(Date.now() >= due);
-    await countsBecome(channel, 1);
-  });
+  suite.test(
+    "a message with a short delay overtakes one with a long delay and is never early, or delays are rejected as unsupported",
+    async (name) => {
+      const channel = suite.open(name);
+      if (!channel.capabilities.delays) return await assert.rejects(channel.send("x", { delayMs: 1 }), INVALID);
+      await channel.send("long", { ...LIMIT, delayMs: HOUR_MS });
+      const due = Date.now() + 700;
+      await channel.send("short", { ...LIMIT, delayMs: 700 });
+      assert.deepEqual(valuesOf(await take(channel, 1)), ["short"]);
+      // A lower bound holds on a machine of any speed.
+      assert.ok(Date.now() >= due);
+      await countsBecome(channel, 1);
+    },
+  );
 }

@@ -35,7 +35,7 @@ export function topics(suite: MessageSuite): void {
     await assert.rejects(other.topic(name, { partitions: 3 }).publish("x", LIMIT), { code: "MISMATCH" });
   });
 
-  suite.test("from applies only when the group is created", async (name) => {
+  suite.test("the `from` option applies only when the group is created", async (name) => {
     const topic = suite.client.topic(name, { partitions: 1 });
     await topic.publish("old", LIMIT);
     await topic.group("late", { from: "latest" }).create(LIMIT);
@@ -44,7 +44,7 @@ export function topics(suite: MessageSuite): void {
     assert.deepEqual([message?.value, message?.key], ["new", null]);
   });
 
-  suite.test("seek accepts both ends, an offset and a time", async (name) => {
+  suite.test("seek accepts the earliest position, the latest position, an offset and a time", async (name) => {
     const topic = suite.client.topic(name, { partitions: 1 });
     const group = topic.group(name);
     await topic.publish("a", LIMIT);
@@ -69,17 +69,20 @@ export function topics(suite: MessageSuite): void {
     assert.deepEqual(valuesOf(await take(group, 2)).sort(), ["b", "c"]);
   });
 
-  suite.test("seek moves a running member, or says to stop it", async (name) => {
-    const topic = suite.client.topic(name, { partitions: 1 });
-    const group = topic.group(name);
-    await topic.publish("again", LIMIT);
-    await using consumer = group.consumer();
-    await (await next(consumer)).ack();
-    if (!topic.capabilities.liveSeek)
-      return await assert.rejects(group.seek("earliest", LIMIT), { message: /stop|close|drain/i });
-    await group.seek("earliest", LIMIT);
-    assert.equal((await next(consumer)).value, "again");
-  });
+  suite.test(
+    "seek repositions a running member, or fails with an error that asks the caller to stop it first",
+    async (name) => {
+      const topic = suite.client.topic(name, { partitions: 1 });
+      const group = topic.group(name);
+      await topic.publish("again", LIMIT);
+      await using consumer = group.consumer();
+      await (await next(consumer)).ack();
+      if (!topic.capabilities.liveSeek)
+        return await assert.rejects(group.seek("earliest", LIMIT), { message: /stop|close|drain/i });
+      await group.seek("earliest", LIMIT);
+      assert.equal((await next(consumer)).value, "again");
+    },
+  );
 
   suite.test("members share the partitions, and take over those of one that leaves", async (name) => {
     // The built-in topic assigns by hash, so with few partitions a member could get none.

@@ -8,7 +8,7 @@ export function queueTests(setup: () => Setup): void {
   const url = (): string => setup().server.url;
   const numbers = (length: number): string[] => Array.from({ length }, (_, index) => String(index));
 
-  test("a short delay overtakes the longest one, without a client", async (t) => {
+  test("a message with a short delay overtakes one with the maximum delay, even after the sender has closed", async (t) => {
     const sender = await open(t, url());
     const tenYears = 315_360_000_000;
     for (const delayMs of [tenYears, 1_100, 1]) await sender.queue("delays").send("x", { delayMs });
@@ -17,7 +17,7 @@ export function queueTests(setup: () => Setup): void {
     await hasLength((await open(t, url())).queue("delays"), { ready: 2, delayed: 1 });
   });
 
-  test("senders and consumers redeclare what was deleted", async (t) => {
+  test("senders and consumers redeclare deleted queues and exchanges", async (t) => {
     const native = await nativeChannel(t, url());
     const queue = (await open(t, url())).queue("deleted");
     await queue.send("gone", { delayMs: 1 });

@@ -37,7 +37,7 @@ describe("a Redis connection", { skip: missing(REDIS), concurrency: 4 }, () => {
       await assert.rejects(wrong, (error) => !inspect(error, { depth: null }).includes("hunter2"));
     });
 
-    test(`${kind}: names an absent server and a server of another kind`, async (t) => {
+    test(`${kind}: reports an unreachable server and a server that is not Redis`, async (t) => {
       const absent = target(`redis://127.0.0.1:${await freePort()}`);
       await assert.rejects(open(t, absent), { code: "UNAVAILABLE", message: /ECONNREFUSED/ });
       const web = createServer((socket) =>

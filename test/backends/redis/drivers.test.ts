@@ -200,7 +200,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     assert.equal(await redis.hget("vote", "value:c.1"), "v2");
   });
 
-  test("foreign data gives MISMATCH and is kept", async () => {
+  test("foreign data causes MISMATCH and is left unchanged", async () => {
     await using q = await client();
     await redis.rpush("list", "item");
     await redis.hset("quorate:counter:text", "value", "many");

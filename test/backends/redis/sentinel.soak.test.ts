@@ -34,7 +34,7 @@ describe("a Sentinel failover", { skip: missing(REDIS), concurrency: true }, () 
     assert.ok((await waiting).fence > held.fence);
   });
 
-  test("loses a lock that was not replicated, and its holder finds out by renewing", async () => {
+  test("loses a lock that was not replicated, and its holder detects the loss when it renews", async () => {
     await using group = await startSentinelGroup();
     await using holder = await connect(group.url, { ...PATIENT, sessionTtlMs: 90_000 });
     await using rival = await connect(group.url, { ...PATIENT, sessionTtlMs: 300_000 });

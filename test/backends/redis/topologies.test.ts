@@ -89,7 +89,7 @@ describe("Redis topologies", { skip: missing(REDIS), concurrency: 4 }, () => {
     });
   }
 
-  test("every kind of client names an absent server and a missing password", async (t) => {
+  test("every kind of client reports an unreachable server and a missing password", async (t) => {
     await using server = await RedisServer.start({ password: "secret" });
     await using sentinel = await RedisServer.start({ password: "secret", sentinel: true });
     const absent = await freePort();
@@ -100,7 +100,7 @@ describe("Redis topologies", { skip: missing(REDIS), concurrency: 4 }, () => {
     }
   });
 
-  test("Cluster: skips dead and silent seeds, and outlives the seed that it used", async (t) => {
+  test("Cluster: skips dead and unresponsive seed nodes, and keeps working after its seed node stops", async (t) => {
     await using cluster = await RedisCluster.start(1);
     const { owner } = await cluster.locate("key");
     const replica = await cluster.addNode();

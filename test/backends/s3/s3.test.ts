@@ -38,7 +38,7 @@ describe("S3", { skip: missing(MINIO) }, () => {
   const open = (prefix: string, options: Partial<S3Options> = {}): FileStorage =>
     s3({ ...optionsOf(prefix), ...options });
 
-  /** A storage on the user's client. `intercept` can change or reject each command. */
+  /** Returns a storage that uses a caller-supplied S3 client. `intercept` can change or reject each command. */
   function intercepted(t: TestContext, prefix: string, intercept: (input: object) => void): FileStorage {
     const client = new S3Client(structuredClone(server.connection));
     t.after(() => client.destroy());
@@ -171,7 +171,7 @@ describe("S3", { skip: missing(MINIO) }, () => {
     }
   });
 
-  test("reports an absent or silent server", async (t) => {
+  test("reports an unreachable or unresponsive server", async (t) => {
     await assert.rejects(namesIn(open("", { endpoint: await freeUrl() }), "f"), {
       code: "UNAVAILABLE",
       message: /ECONNREFUSED/,

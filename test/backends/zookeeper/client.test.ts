@@ -58,7 +58,7 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
     }
   });
 
-  test("a hold moves to another server, and absent servers are skipped", async () => {
+  test("a hold survives failover to another server, and unreachable servers are skipped", async () => {
     using first = await FaultProxy.start(server.port);
     using second = await FaultProxy.start(server.port);
     const hosts = `127.0.0.1:${first.port},127.0.0.1:${await freePort()},127.0.0.1:${second.port}`;

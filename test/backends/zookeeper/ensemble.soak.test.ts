@@ -62,7 +62,7 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
     assert.equal(await other.lock("survivor").tryAcquire(LIMIT), null);
   });
 
-  test("holds outlive their TTL while a follower is silent", async (t) => {
+  test("holds outlive their TTL while a follower is unresponsive", async (t) => {
     const options = { ...LONG_TIMEOUTS, sessionTtlMs: 15_000 };
     // Clients choose a server at random, so some of these use the follower.
     const clients = await Promise.all(Array.from({ length: 16 }, () => connect(urlOf(servers), options)));

@@ -13,7 +13,7 @@ export const ZOOKEEPER: Installable = fromMaven("ZooKeeper and Curator", [
   "org.apache.zookeeper:zookeeper:3.9.4",
   "org.apache.curator:curator-recipes:5.9.0",
   "org.slf4j:slf4j-simple:2.0.13",
-  // The server needs these two, but its POM marks them as provided.
+  // The server needs these two dependencies, but its POM marks them as provided.
   "io.dropwizard.metrics:metrics-core:4.1.12.1",
   "org.xerial.snappy:snappy-java:1.1.10.5",
 ]);
@@ -81,7 +81,7 @@ export class ZooKeeperServer {
     return `zookeeper://${this.address}`;
   }
 
-  /** Starts the process on its data, and waits until it serves requests. */
+  /** Starts the process with its existing data, and waits until it serves requests. */
   async start(): Promise<void> {
     this.#process.start("java", [
       ...JAVA_OPTIONS,

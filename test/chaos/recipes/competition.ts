@@ -1,4 +1,4 @@
-/** Manages the competitor processes and the referee, and replaces each competitor that the test kills. */
+/** Manages the competitor processes and the fenced resource, and replaces each competitor that the test kills. */
 import { assert } from "../../../src/errors.ts";
 import type { ClusterUnderTest } from "../../support/cluster.ts";
 import { eventually, within } from "../../support/eventually.ts";
@@ -96,7 +96,7 @@ export class Competition {
     }
   }
 
-  /** Kills all competitors and closes the referee. */
+  /** Kills all competitors and closes the fenced resource. */
   async kill(): Promise<void> {
     const { competitors } = this;
     this.competitors = [];

@@ -1,5 +1,5 @@
 /**
- * A client that uses all recipes concurrently in a loop, and reports to the referee. It runs as a separate process,
+ * A client that uses all recipes concurrently in a loop, and reports to the fenced resource. It runs as a separate process,
  * which the test kills, pauses and partitions.
  *
  *     node competitor.ts '{"name":"c1","endpoints":["127.0.0.1:2379"],"referee":4000,"seed":7,"ttlMs":3000}'
@@ -19,7 +19,7 @@ import { ResourceClient } from "./resource-client.ts";
 export interface CompetitorSettings {
   readonly name: string;
   readonly endpoints: readonly string[];
-  /** The referee's port on 127.0.0.1. */
+  /** The fenced resource's port on 127.0.0.1. */
   readonly referee: number;
   readonly seed: number;
   readonly ttlMs: number;
@@ -105,7 +105,7 @@ function grantOf(domain: Domain, hold: Hold, weight: number): Grant {
 }
 
 /**
- * Reports the hold to the referee if it is still held. The clock is read first, so a pause before the check can only
+ * Reports the hold to the fenced resource if it is still held. The clock is read first, so a pause before the check can only
  * make the reported time too early.
  */
 function reportIfHeld(grant: Grant, hold: Hold): void {

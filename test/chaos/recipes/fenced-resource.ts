@@ -1,6 +1,6 @@
 /**
- * The referee, which runs outside the cluster. It acts as a fenced resource that rejects a token lower than the highest
- * it has seen, as an application's database should. It also records everything that the competitors report.
+ * A fenced resource that runs outside the cluster. It rejects a fencing token lower than the highest that it has seen,
+ * as an application's database should. It also records everything that the competitors report.
  *
  * It runs in the test process, which is never paused, and its connections are never cut.
  */

@@ -21,7 +21,7 @@ export interface WorkersSettings {
   readonly workers: number;
   readonly capacity: number;
   readonly ttlMs: number;
-  /** Tasks block after their first checkpoint, until the process is killed. */
+  /** If true, tasks block after their first checkpoint until the process is killed. */
   readonly stall?: boolean;
 }
 

@@ -7,10 +7,10 @@ import { concat, loadTarget } from "../target.ts";
 import { type Branch, bundle, type Edit } from "./bundle.ts";
 
 export interface FuzzOptions {
-  /** Receives the program, the corpus, the log and any failing input. */
+  /** The directory for the program, the corpus, the log and any failing input. */
   readonly directory: string;
   readonly inputs: number;
-  /** Wall time for one input, so the default allows for a stalled machine. */
+  /** The wall-clock time limit for one input. The default allows for a stalled machine. */
   readonly hangSeconds?: number;
   readonly edit?: Edit;
   readonly signal?: AbortSignal;

@@ -21,7 +21,7 @@ const entries = [
 const position = { epoch: 2, index: 4 };
 const history = { epoch: 2, last: position };
 
-/** The fields of every envelope and message type. An encoder reads those that it needs. */
+/** The fields of every envelope and message type. Each encoder reads only the fields that it needs. */
 const FIELDS = {
   ...all(["incarnation", "toIncarnation", "priority", "session", "token", "counter", "beat", "reply"], 1),
   ...all(["prevEpoch", "lastEpoch", "hintEpoch", "commitEpoch", "phase2", "parts", "sentAt", "promiseMs"], 2),

@@ -22,7 +22,7 @@ export interface Invocation {
 export async function run({ argv: [file = "", ...args], env, cwd }: Invocation): Promise<string> {
   const settings = { env: { PATH, ...env }, cwd, timeout: 180_000 };
   const { stdout } = await promisify(execFile)(file, args, settings).catch((cause: { stderr: string }) => {
-    // Without the command line, which an expected message could match.
+    // The message omits the command line, which could accidentally match a test's expected message.
     throw new Error(`${file} failed: ${cause.stderr}`, { cause });
   });
   return stdout;
@@ -48,7 +48,7 @@ export class Host implements AsyncDisposable {
   readonly #ports = new Map<string, number>();
   readonly #processes = new Map<string, ServerProcess>();
 
-  /** Creates the directory on first use. */
+  /** Returns a volume's directory, and creates it on first use. */
   volume(name: string): string {
     const path = join(this.#folder, name);
     mkdirSync(path, { recursive: true });

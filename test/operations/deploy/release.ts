@@ -22,7 +22,7 @@ export async function createTlsSecrets(host: Host): Promise<void> {
   }
 }
 
-/** The kubelet's expansion of `command`, `args` and `env`. */
+/** Expands variable references as the kubelet does in `command`, `args` and `env`. */
 export function expand(text: string, env: Readonly<Record<string, string>>): string {
   return text.replace(/\$\$|\$\(([^)]*)\)/g, (match, name?: string) =>
     name === undefined ? "$" : (env[name] ?? match),
@@ -46,7 +46,7 @@ export class Release {
     this.#domain = `${spec?.serviceName}.${metadata?.namespace}.svc.cluster.local`;
   }
 
-  /** Renders the chart and starts no pod. */
+  /** Renders the chart without starting any pods. */
   static async create(host: Host, values: object, name?: string): Promise<Release> {
     const release = new Release(host, await render(values, name));
     for (const pod of release.pods) await release.expose(pod);
@@ -78,7 +78,7 @@ export class Release {
     return this.#host.until(`${probe} of ${pod}`, async () => assert.equal(await statusOf(url), status));
   }
 
-  /** `kubectl exec NAME-0 -- quorate ...` */
+  /** Runs the equivalent of `kubectl exec NAME-0 -- quorate ...`. */
   exec(...args: string[]): Promise<string> {
     return run({ ...this.member(this.pods[0] ?? ""), argv: ["quorate", ...args] });
   }

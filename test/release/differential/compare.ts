@@ -16,7 +16,7 @@ import type { Edge } from "./values.ts";
 interface Version {
   readonly api: Api;
   readonly testing: typeof Testing;
-  /** Reused, because starting a cluster costs ten times as much as a call. */
+  /** The cluster is reused, because starting one costs ten times as much as a call. */
   readonly cluster: Testing.TestCluster;
   readonly cleaner: Quorate;
 }

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 
 export interface Edge {
-  /** Creates the argument. A function, because iterators can be used only once. */
+  /** Creates the argument. It is a function because iterators can be used only once. */
   readonly given: () => unknown;
   /** The ordinary argument. A release handled `given` correctly if it treats both alike. */
   readonly meant: () => unknown;
@@ -22,7 +22,9 @@ const ABSENT = [edge(undefined), edge(null, undefined)];
 const FALSY = [false, 0, ""].map((given) => edge(given, undefined));
 const DAY_MS = 86_400_000;
 
-/** Environment variables are strings, and database drivers return BigInts. */
+/**
+ * Returns other representations of a number: environment variables are strings, and database drivers return BigInts.
+ */
 function spellingsOf(n: number): Edge[] {
   return [n, String(n), ` ${n}\n`, BigInt(n)].map((given) => edge(given, n));
 }

@@ -21,7 +21,7 @@ export interface ResumeContext extends Context {
 
 /** State that a release writes and the current code resumes from. The result must not depend on the date. */
 export interface Scenario {
-  /** May leave work in flight: the client then disconnects as if it had crashed. */
+  /** Writes the state. It may leave work in flight, because the client then disconnects as if it had crashed. */
   write(context: Context): Promise<string | void>;
   resume(context: ResumeContext): Promise<void>;
 }

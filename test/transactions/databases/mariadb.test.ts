@@ -181,7 +181,7 @@ for (const kind of [MARIADB, MYSQL]) {
       for (const { irreversibleChanges } of branches) assert.match(String(irreversibleChanges), /non-transactional/);
     });
 
-    test("no statement commits the branch", async () => {
+    test("no SQL statement can commit the branch", async () => {
       for (const sql of ["/* x */ commit", "do 1; commit", "/*! commit */", "truncate m", "lock tables t write"]) {
         assert.equal(await run(db, [INSERT, sql]), "TRANSACTION_ABORTED/ER_XAER_RMFAIL", sql);
       }

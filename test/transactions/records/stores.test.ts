@@ -106,7 +106,7 @@ describe("a service that cannot store records is rejected with an error that nam
     assert.equal((await records.list(CALL)).size, 0);
   }
 
-  test("a participant without storage", () => assertRejected(participantHandler(twoPhaseOnly, SERVICE)));
+  test("a participant without record storage", () => assertRejected(participantHandler(twoPhaseOnly, SERVICE)));
 
   test("a framework's unsigned 404", () => assertRejected(async () => new Response("Not Found", { status: 404 })));
 

@@ -183,7 +183,7 @@ describe("three-phase commit without the coordinator and its cluster", { skip, t
     await assertAtomic(transfers);
   });
 
-  test("a client of the killed cluster finishes the databases when that cluster is the third participant", async (t) => {
+  test("a client of the killed cluster resolves the database branches when that cluster is the third participant", async (t) => {
     const cluster = await startCluster(t);
     await using q = await connect(cluster.endpoints, { ...CLIENT, transactions: BACKGROUND });
     const transfers = await crash(cluster, EVERY_PHASE, q);

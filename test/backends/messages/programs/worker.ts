@@ -10,7 +10,10 @@ const client = await connectTo(module, JSON.parse(address) as Address);
 const batch: number[] = [];
 let written: Promise<unknown> = Promise.resolve();
 
-/** Resolves when the number has left this process. A message acknowledged before that can be lost by a kill. */
+/**
+ * Resolves once the report has left this process. If the message were acknowledged earlier, a kill could lose the
+ * report.
+ */
 function report(value: number): Promise<unknown> {
   if (batch.push(value) === 1) {
     written = new Promise((resolve) => {
