@@ -35,7 +35,7 @@ describe("replacing a file", () => {
     chmodSync(pathOf("a.conf"), 0o640);
     const before = statSync(pathOf("a.conf"));
     assert.equal(
-      await updateFile(pathOf("verify must not be called"), "one", () => Promise.reject(new Error("asked"))),
+      await updateFile(pathOf("a.conf"), "one", () => Promise.reject(new Error("verify must not be called"))),
       false,
     );
     assert.equal(await updateFile(pathOf("a.conf"), "öne", accept), true);

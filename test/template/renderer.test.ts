@@ -162,7 +162,9 @@ describe("rendered files", { timeout: 300_000 }, () => {
     assert.match(notes[0] ?? "", /^--check rejected the rendered file \(exit code 1\); .*\/a is unchanged$/);
     assert.equal(text("a"), "1");
     await put("a", "2");
-    await eventually("it is well again", () => assert.equal(log(), "the valid file is accepted"));
+    await eventually("the valid file is accepted", () =>
+      assert.equal(log(), "checked\nchecked\nran 1\nchecked\nran 2\n"),
+    );
     await eventually("no temporary files remain", () => {
       assert.deepEqual(
         readdirSync(folder).filter((name) => name.startsWith(".")),

@@ -150,13 +150,13 @@ describe("rejects an invalid setting with its name, its value and how to fix it"
   const m1 = { name: "m1", "initial-advertise-peer-urls": "http://10.0.0.1:2380" };
   const cases: readonly (readonly [string, ConfigInput, RegExp])[] = [
     ["unknown flag", { flags: { "data-dirr": "x" } }, /^--data-dirr "x" is unknown: did you mean data-dir\?$/],
-    ["far from any flag", { flags: { zzzzzz: "" } }, /unknown flag with no close match/],
+    ["unknown flag with no close match", { flags: { zzzzzz: "" } }, /^--zzzzzz is unknown: see quorate serve --help/],
     [
       "unknown variable",
       { env: { QUORATE_NAM: "x" } },
       /^environment variable QUORATE_NAM is unknown: did you mean name\?$/,
     ],
-    ["other nesting", { file: "name:\n  first: x" }, /nested value/],
+    ["nested value", { file: "name:\n  first: x" }, /q\.yaml:1: name does not support nested settings/],
     ["discovery", { flags: { discovery: "x" } }, /v2 discovery is not supported; use --initial-cluster/],
     ["proxy", { flags: { proxy: "on" } }, /the v2 proxy is not supported/],
     [

@@ -98,14 +98,12 @@ test("the participants of a double barrier enter and leave together in every rou
     const indexesOf = (event: string): number[] =>
       log.flatMap((entry, index) => (entry === `${round} ${event}` ? [index] : []));
     assert.ok(
-      Math.max(...indexesOf("comes")) <
-        Math.min(...indexesOf("round ${round} began before all participants had arrived")),
-      `round ${round} began before all had come`,
+      Math.max(...indexesOf("comes")) < Math.min(...indexesOf("begins")),
+      `round ${round} began before all participants had arrived`,
     );
     assert.ok(
-      Math.max(...indexesOf("ends")) <
-        Math.min(...indexesOf("round ${round} was over before all participants had finished")),
-      `round ${round} was over before all had ended`,
+      Math.max(...indexesOf("ends")) < Math.min(...indexesOf("over")),
+      `round ${round} ended before all participants had finished`,
     );
   }
   assert.deepEqual(world.keys("double-barrier/"), []);

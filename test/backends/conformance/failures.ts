@@ -60,8 +60,8 @@ function processFailures(suite: SuiteContext): void {
   });
 
   suite.test(
+    "lock",
     "a paused holder detects the lost lock when it resumes, and cannot release its successor's lock",
-    "a paused holder sees its loss on resuming, and cannot release its successor",
     async (name) => {
       await using child = startHolder(name, "pause");
       assert.equal((await child.next()).state, "waiting");

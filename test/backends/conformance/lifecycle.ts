@@ -57,22 +57,18 @@ export function lifecycle(suite: SuiteContext): void {
     });
   }
 
-  suite.test(
-    "close returns even if the server does not respond",
-    "close returns although the server is silent",
-    async (name) => {
-      using proxy = await suite.proxy();
-      await using q = await suite.connect({}, proxy.port);
-      const hold = await acquire(q, "lock", name);
-      proxy.freeze();
-      await q.close();
-      assert.equal(hold.held, false);
-    },
-  );
+  suite.test("lock", "close returns even if the server does not respond", async (name) => {
+    using proxy = await suite.proxy();
+    await using q = await suite.connect({}, proxy.port);
+    const hold = await acquire(q, "lock", name);
+    proxy.freeze();
+    await q.close();
+    assert.equal(hold.held, false);
+  });
 
   suite.test(
+    "lock",
     "a process stays alive while it waits for a lock, and exits by itself after close",
-    "a program stays alive while it waits, and exits by itself after close",
     async (name) => {
       const holder = await acquire(suite.a, "lock", `${name}-lock`);
       await using child = new ChildClient<HolderReport>("holder", suite.fixture.module, suite.address(), [
@@ -87,19 +83,15 @@ export function lifecycle(suite: SuiteContext): void {
     },
   );
 
-  suite.test(
-    "invalid and unsupported options are rejected with an error that names them",
-    "invalid and unsupported options are rejected by name",
-    async (name) => {
-      const rejected = (option: string): object => ({ code: "INVALID_ARGUMENT", message: new RegExp(option) });
-      const unsupported = suite.a.capabilities.backend === "quorate" ? {} : { prefix: "jobs/" };
-      for (const [option, value] of Object.entries({ ttl: 5_000, reentrant: "yes", session: {}, ...unsupported })) {
-        assert.throws(() => suite.a.lock(name, { [option]: value }), rejected(option));
-      }
-      await assert.rejects(async () => acquire(suite.a, "lock", name, { timeoutMs: -1 }), rejected("timeoutMs"));
-      await assert.rejects(suite.connect({ sessionTtlMs: "10s" }), rejected("sessionTtlMs"));
-      if (suite.has("semaphore")) assert.throws(() => suite.a.semaphore(name, { permits: 0 }), rejected("permits"));
-      if (suite.has("counter")) await assert.rejects(async () => suite.a.counter(name).add(0.5), rejected("0.5"));
-    },
-  );
+  suite.test("lock", "invalid and unsupported options are rejected with an error that names them", async (name) => {
+    const rejected = (option: string): object => ({ code: "INVALID_ARGUMENT", message: new RegExp(option) });
+    const unsupported = suite.a.capabilities.backend === "quorate" ? {} : { prefix: "jobs/" };
+    for (const [option, value] of Object.entries({ ttl: 5_000, reentrant: "yes", session: {}, ...unsupported })) {
+      assert.throws(() => suite.a.lock(name, { [option]: value }), rejected(option));
+    }
+    await assert.rejects(async () => acquire(suite.a, "lock", name, { timeoutMs: -1 }), rejected("timeoutMs"));
+    await assert.rejects(suite.connect({ sessionTtlMs: "10s" }), rejected("sessionTtlMs"));
+    if (suite.has("semaphore")) assert.throws(() => suite.a.semaphore(name, { permits: 0 }), rejected("permits"));
+    if (suite.has("counter")) await assert.rejects(async () => suite.a.counter(name).add(0.5), rejected("0.5"));
+  });
 }

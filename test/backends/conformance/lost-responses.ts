@@ -64,8 +64,8 @@ export function lostResponses(suite: SuiteContext): void {
   );
 
   suite.test(
+    "counter",
     "add never applies twice, and applies exactly once if the backend declares that guarantee",
-    "add applies exactly once if the backend claims so, and never twice",
     () =>
       forEachResponse(suite, async (q, name, withLoss) => {
         const other = suite.b.counter(name);

@@ -24,26 +24,22 @@ async function forEachName(check: (name: string, index: number) => Promise<unkno
 }
 
 export function names(suite: SuiteContext): void {
-  suite.test(
-    "unusual names collide neither with each other nor across primitives",
-    "unusual ones collide neither with each other nor across kinds",
-    async () => {
-      await using holds = new AsyncDisposableStack();
-      const hasCounters = suite.has("counter");
-      if (hasCounters) await forEachName((name, index) => suite.a.counter(name).add(index + 1, LIMIT));
-      for (const kind of EXCLUSIVE.filter((one) => suite.has(one))) {
-        // `consul lock` keeps a lock and a semaphore at the same key, so they cannot share a name there.
-        const suffix = kind === "semaphore" && suite.a.capabilities.backend === "consul" ? "-permits" : "";
-        await forEachName(async (name) => holds.use(await acquire(suite.a, kind, name + suffix)));
-        await forEachName((name) => assertTaken(suite.b, kind, name + suffix));
-      }
-      await holds.disposeAsync();
-      await forEachName(async (name, index) => {
-        await (await acquire(suite.b, "lock", name)).release(LIMIT);
-        if (hasCounters) assert.equal(await suite.b.counter(name).get(LIMIT), BigInt(index + 1));
-      });
-    },
-  );
+  suite.test("lock", "unusual names collide neither with each other nor across primitives", async () => {
+    await using holds = new AsyncDisposableStack();
+    const hasCounters = suite.has("counter");
+    if (hasCounters) await forEachName((name, index) => suite.a.counter(name).add(index + 1, LIMIT));
+    for (const kind of EXCLUSIVE.filter((one) => suite.has(one))) {
+      // `consul lock` keeps a lock and a semaphore at the same key, so they cannot share a name there.
+      const suffix = kind === "semaphore" && suite.a.capabilities.backend === "consul" ? "-permits" : "";
+      await forEachName(async (name) => holds.use(await acquire(suite.a, kind, name + suffix)));
+      await forEachName((name) => assertTaken(suite.b, kind, name + suffix));
+    }
+    await holds.disposeAsync();
+    await forEachName(async (name, index) => {
+      await (await acquire(suite.b, "lock", name)).release(LIMIT);
+      if (hasCounters) assert.equal(await suite.b.counter(name).get(LIMIT), BigInt(index + 1));
+    });
+  });
 
   suite.test("lock", "a parent path is free while its descendants are held", async (name) => {
     await using holds = new AsyncDisposableStack();
@@ -52,7 +48,7 @@ export function names(suite: SuiteContext): void {
     }
   });
 
-  suite.test("unusual names have separate windows", "unusual ones have separate windows", async () => {
+  suite.test("rateLimiter", "unusual names have separate windows", async () => {
     const options = { limit: 1, windowMs: 600_000 };
     for (const expected of [true, false]) {
       await forEachName(async (name) => {

@@ -54,20 +54,16 @@ function exclusion(suite: SuiteContext): void {
 }
 
 function locks(suite: SuiteContext): void {
-  suite.test(
-    "run returns the callback's result or rethrows its error, and releases the lock",
-    "run returns the result or throws the error, and releases",
-    async (name) => {
-      const lock = suite.a.lock(name, { label: "worker 1" });
-      assert.equal(await lock.run(() => suite.b.lock(name).tryAcquire(LIMIT), LIMIT), null);
-      await assert.rejects(
-        lock.run(() => Promise.reject(new Error("failed inside")), LIMIT),
-        /failed inside/,
-      );
-      await using hold = await suite.b.lock(name).tryAcquire(LIMIT);
-      assert.equal(hold?.held, true);
-    },
-  );
+  suite.test("lock", "run returns the callback's result or rethrows its error, and releases the lock", async (name) => {
+    const lock = suite.a.lock(name, { label: "worker 1" });
+    assert.equal(await lock.run(() => suite.b.lock(name).tryAcquire(LIMIT), LIMIT), null);
+    await assert.rejects(
+      lock.run(() => Promise.reject(new Error("failed inside")), LIMIT),
+      /failed inside/,
+    );
+    await using hold = await suite.b.lock(name).tryAcquire(LIMIT);
+    assert.equal(hold?.held, true);
+  });
 
   suite.test("lock", "a reentrant lock is held until its last release", async (name) => {
     const lock = suite.a.lock(name, { reentrant: true });
@@ -188,7 +184,7 @@ function counters(suite: SuiteContext): void {
     assert.deepEqual(new Set(await Promise.all(adds)), new Set(expected));
   });
 
-  suite.test("admits no more than the limit across all clients", "admits the limit across clients", async (name) => {
+  suite.test("rateLimiter", "admits no more than the limit across all clients", async (name) => {
     const options = { limit: 3, windowMs: 600_000 };
     const clients = [suite.a, suite.b, suite.a, suite.b, suite.a];
     const admitted = await Promise.all(clients.map((q) => q.rateLimiter(name, options).tryAcquire(LIMIT)));

@@ -5,8 +5,8 @@ import { acquire, assertIncreasing, EXCLUSIVE, LIMIT, roundTrips } from "./steps
 
 export function restart(suite: SuiteContext): void {
   suite.test(
+    "lock",
     "clients recover, and locks and fencing tokens survive if the backend declares that guarantee",
-    "clients recover, and holds and tokens survive if the backend claims so",
     async (name, t) => {
       await using holder = await suite.connect();
       await using waiter = await suite.connect();
