@@ -112,7 +112,7 @@ test("several consumers share the work, and each message is delivered once", asy
   const clients = [1, 2, 3, 4].map(() => addClient(world));
   const workers = clients.map(({ q }, at) => {
     shares[at] = 0;
-    return q.queue("mail", { lanes: partitions }).process(
+    return q.queue("mail", { partitions }).process(
       async ({ value }) => {
         seen.set(value, (seen.get(value) ?? 0) + 1);
         shares[at] = (shares[at] ?? 0) + 1;
@@ -123,7 +123,7 @@ test("several consumers share the work, and each message is delivered once", asy
   });
   const { q } = addClient(world);
   await world.advance(2_000);
-  await world.runUntil(q.queue("mail", { lanes: partitions }).sendAll(Array.from({ length: 400 }, (_, at) => `${at}`)));
+  await world.runUntil(q.queue("mail", { partitions }).sendAll(Array.from({ length: 400 }, (_, at) => `${at}`)));
   await world.advance(20_000);
   assert.equal(seen.size, 400);
   assert.ok([...seen.values()].every((times) => times === 1));

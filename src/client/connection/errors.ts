@@ -33,9 +33,11 @@ export interface EndpointReport {
 
 /** Factories for store errors, as in `storeErrors.closed("get")`. `description` names the call in the error message. */
 export const storeErrors = {
+  /* oxlint-disable typescript/no-unnecessary-type-assertion -- isolatedDeclarations cannot infer these types */
   outcomeUnknown: outcomeUnknown as typeof outcomeUnknown,
   timeout: requestTimeout as typeof requestTimeout,
   aborted: requestAborted as typeof requestAborted,
+  /* oxlint-enable typescript/no-unnecessary-type-assertion */
   /** `reason` is why the store closed unexpectedly, or null if `close()` was called. */
   closed: (description: string, reason: Error | null = null): QuorateError =>
     new QuorateError(

@@ -49,20 +49,20 @@ export interface BatchedWrite {
    * Wake-up keys to put in the same transaction, whether or not the conditions of `request` hold. Each key is put once
    * per batch.
    */
-  readonly marks?: readonly ByteString[];
+  readonly wakeKeys?: readonly ByteString[];
   /** A hint to store in one of the wake-up keys. A wake-up key without hints has an empty value. */
-  readonly news?: WakeHint | null;
+  readonly wakeHint?: WakeHint | null;
   /** How many writes this one counts as towards `MAX_BATCH_WRITES`. Default 1. */
   readonly weight?: number;
 }
 
 /**
- * A message name (`word`) to store in a wake-up key (`mark`). The value of that key is the names from all writes of the
+ * A message name to store in a wake-up key. The value of that key is the names from all writes of the
  * batch, separated by spaces.
  */
 export interface WakeHint {
-  readonly mark: ByteString;
-  readonly word: ByteString;
+  readonly key: ByteString;
+  readonly messageName: ByteString;
 }
 
 /** The outcome of a batched write. `responses` are those of the branch taken, or null if the response was lost. */
@@ -175,11 +175,11 @@ export class TxnBatcher {
   /**
    * Deletes one of the session's keys if it was created at `createRevision`. Never rejects. If the batched write fails,
    * for example because the store is out of space, the key is deleted in the background without writing the wake-up
-   * keys in `marks`, or expires with the session.
+   * keys in `wakeKeys`, or expires with the session.
    */
-  async discard(key: ByteString, createRevision: number, marks: readonly ByteString[] = []): Promise<void> {
+  async discard(key: ByteString, createRevision: number, wakeKeys: readonly ByteString[] = []): Promise<void> {
     const request = { compare: [isCreatedAt(key, createRevision)], success: [deleteOp(key)], failure: [] };
-    await this.add({ request, marks }).catch(() => void this.session.writes.discard(key, createRevision));
+    await this.add({ request, wakeKeys }).catch(() => void this.session.writes.discard(key, createRevision));
   }
 
   #start(): void {
@@ -207,12 +207,12 @@ export class TxnBatcher {
     let count = 0;
     let weight = 0;
     for (const pending of this.#pending) {
-      const { marks = [] } = pending.write;
+      const { wakeKeys = [] } = pending.write;
       maxOps = Math.max(maxOps, pending.ops);
       bytes += pending.bytes;
       weight += pending.write.weight ?? 1;
       if (count > 0) {
-        const newWakeKeys = marks.filter((key) => !batchWakeKeys.has(key)).length;
+        const newWakeKeys = wakeKeys.filter((key) => !batchWakeKeys.has(key)).length;
         const width = Math.min(count + 1, Math.ceil((count + 1) / GROUP_SIZE) + GROUP_SIZE);
         if (
           weight > MAX_BATCH_WRITES ||
@@ -221,13 +221,13 @@ export class TxnBatcher {
         )
           break;
         if (
-          marks.some((key) => written.has(key)) ||
+          wakeKeys.some((key) => written.has(key)) ||
           pending.keys.some((key) => written.has(key) || batchWakeKeys.has(key))
         )
           break;
         if (
           containsAnyKey(deletedRanges, pending.keys) ||
-          containsAnyKey(deletedRanges, marks) ||
+          containsAnyKey(deletedRanges, wakeKeys) ||
           containsAnyKey(pending.ranges, written)
         )
           break;
@@ -235,22 +235,23 @@ export class TxnBatcher {
       count += 1;
       deletedRanges.push(...pending.ranges);
       for (const key of pending.keys) written.add(key);
-      for (const key of marks) batchWakeKeys.add(key);
+      for (const key of wakeKeys) batchWakeKeys.add(key);
     }
     return this.#pending.splice(0, count);
   }
 
   async #run(batch: readonly PendingWrite[], slot: number): Promise<void> {
     const { session } = this;
-    const wakeKeys = new Map(
-      batch.flatMap(({ write }) => write.marks ?? []).map((key): [ByteString, ByteString[]] => [key, []]),
+    const wakeValues = new Map(
+      batch.flatMap(({ write }) => write.wakeKeys ?? []).map((key): [ByteString, ByteString[]] => [key, []]),
     );
-    for (const { write } of batch) if (write.news) wakeKeys.get(write.news.mark)?.push(write.news.word);
+    for (const { write } of batch)
+      if (write.wakeHint) wakeValues.get(write.wakeHint.key)?.push(write.wakeHint.messageName);
     const writes = batch.map(({ write }): RequestOp => ({ type: "txn", request: write.request }));
     const isGrouped = writes.length > GROUP_SIZE + 1;
     const success = [
       ...(isGrouped ? grouped(writes) : writes),
-      ...[...wakeKeys].map(([key, names]) => putOp(key, names.join(" "))),
+      ...[...wakeValues].map(([key, names]) => putOp(key, names.join(" "))),
     ];
     const marker = { key: `${this.#prefix}${session.id.toString(16)}.${slot}`, value: `${session.nextNumber()}` };
     let sent = false;

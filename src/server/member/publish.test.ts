@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate } from "node:timers/promises";
 import { encodeCommand } from "../state-machine/command.ts";
 import { publish } from "./publish.ts";
 import { FakeReplica } from "./testing/fake-replica.ts";
 import { SteppedClock } from "./testing/harness.ts";
 
 const flushEventLoop = async (): Promise<void> => {
-  for (let count = 0; count < 5; count++) await turn();
+  for (let count = 0; count < 5; count++) await setImmediate();
 };
 
 const attributes = { name: "two", clientUrls: ["http://10.0.0.2:2379"] };

@@ -24,8 +24,8 @@ function addressOf(host: string, port = 2380): Address {
   return { host, port };
 }
 
-function bodyOf(greeting: Uint8Array): Uint8Array {
-  const progress = new HandshakeReader(crc32).push(greeting);
+function bodyOf(handshake: Uint8Array): Uint8Array {
+  const progress = new HandshakeReader(crc32).push(handshake);
   assert.ok(progress.type === "complete");
   return progress.body;
 }

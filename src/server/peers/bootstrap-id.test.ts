@@ -10,9 +10,9 @@ test("a hello carries the bootstrap ID with and without addresses", () => {
   for (const addresses of [{}, { addresses: [{ host: "m1", port: 1 }] }]) {
     const ids = { clusterId: 1n, from: 2n, to: 3n, nonce: 4n, bootstrapId: 2n ** 64n - 1n };
     const hello = { oldestVersion: 1, newestVersion: 1, ...ids, ...addresses };
-    const greeting = new HandshakeReader(crc32).push(encodeHello(hello, crc32));
-    assert.ok(greeting.type === "complete");
-    assert.deepEqual(decodeHello(greeting.body), hello);
+    const handshake = new HandshakeReader(crc32).push(encodeHello(hello, crc32));
+    assert.ok(handshake.type === "complete");
+    assert.deepEqual(decodeHello(handshake.body), hello);
   }
 });
 

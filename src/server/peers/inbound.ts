@@ -1,9 +1,9 @@
 /**
  * A connection that a peer dialled. After responding to the hello, this side receives frames and sends only pongs.
  *
- *     greeting -> up -> closed
- *         |____________/
- *         |_ refused _/
+ *     handshake -> up -> closed
+ *         |_____________/
+ *         |_ refused __/
  *
  * A refused connection stays open until the peer has read the reason and closed it, or the handshake timeout expires.
  */
@@ -29,7 +29,7 @@ import type { FrameKind } from "./transport.ts";
 const MAX_BUFFERED_PONG_BYTES = 64 * FRAME_HEADER_BYTES;
 
 type InboundState =
-  | { readonly type: "greeting"; readonly deadline: Scheduled }
+  | { readonly type: "handshake"; readonly deadline: Scheduled }
   | { readonly type: "refused"; readonly deadline: Scheduled }
   | UpState
   | { readonly type: "closed" };
@@ -69,11 +69,11 @@ export class Inbound {
     this.#context = context;
     this.#events = events;
     this.#connection = connection;
-    this.#state = { type: "greeting", deadline: this.#deadline("the handshake timed out") };
+    this.#state = { type: "handshake", deadline: this.#deadline("the handshake timed out") };
     const reader = new HandshakeReader(context.checksum);
     connection.onData((chunk) => {
       const state = this.#state;
-      if (state.type === "greeting") this.#onHandshakeData(state.deadline, reader, chunk);
+      if (state.type === "handshake") this.#onHandshakeData(state.deadline, reader, chunk);
       else if (state.type === "up") this.#onFrames(state, chunk);
     });
     connection.onBorrowedData?.((chunk) => {
@@ -201,7 +201,7 @@ export class Inbound {
     const state = this.#state;
     if (state.type === "closed") return;
     const subject = state.type === "up" ? `member ${idText(state.peer)}` : "a connection";
-    const level = state.type === "up" || state.type === "greeting" ? "info" : "debug";
+    const level = state.type === "up" || state.type === "handshake" ? "info" : "debug";
     const { remote } = this.#connection;
     this.#context.logger[level]({ remote }, `${subject} from ${remote} disconnected: ${reason}`);
     this.close(reason);

@@ -1,8 +1,8 @@
 /**
  * The outbound link to one peer: the connection that this member dials and sends on.
  *
- *     waiting -> connecting -> greeting -> up
- *        ^____________|___________|________|        on any failure; `close` is valid in every state
+ *     waiting -> connecting -> handshake -> up
+ *        ^____________|___________|_________|       on any failure; `close` is valid in every state
  */
 import type { Address, Connection, MemberId, Scheduled } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
@@ -29,7 +29,7 @@ type LinkState =
   | { readonly type: "connecting"; readonly address: Address }
   /** Waiting for the peer's handshake response, until `deadline`. */
   | {
-      readonly type: "greeting";
+      readonly type: "handshake";
       readonly address: Address;
       readonly connection: Connection;
       readonly deadline: Scheduled;
@@ -274,7 +274,7 @@ export class Link {
     const deadline = clock.after(limits.handshakeTimeoutMs, () => {
       this.#fail(this.#unreachable(`${addressText(address)} did not respond within ${limits.handshakeTimeoutMs} ms`));
     });
-    const state: LinkState = { type: "greeting", address, connection, deadline };
+    const state: LinkState = { type: "handshake", address, connection, deadline };
     this.#state = state;
     const reader = new HandshakeReader(checksum);
     let onBytes = (chunk: Uint8Array): void => {
@@ -404,7 +404,7 @@ export class Link {
       case "waiting":
         state.retry.cancel();
         return;
-      case "greeting":
+      case "handshake":
         state.deadline.cancel();
         state.connection.destroy(reason);
         return;
@@ -420,7 +420,7 @@ export class Link {
 
   #connection(): Connection | null {
     const state = this.#state;
-    return state.type === "greeting" || state.type === "up" ? state.connection : null;
+    return state.type === "handshake" || state.type === "up" ? state.connection : null;
   }
 
   #unreachable(detail: string, cause?: unknown): QuorateError {

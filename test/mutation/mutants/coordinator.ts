@@ -39,7 +39,7 @@ export const coordinator: readonly Mutant[] = [
   ...simulatedThreePhase,
   mutant(
     "lost sessions",
-    "decision-told-before-stored",
+    "decision-reported-before-stored",
     "Participants are told to commit before the decision is stored. If the coordinator dies, recovery aborts the remaining branches.",
     textbook,
     {
@@ -94,7 +94,7 @@ export const coordinator: readonly Mutant[] = [
   ),
   mutant(
     "lost sessions",
-    "unknown-decision-told-as-aborted",
+    "unknown-decision-reported-as-aborted",
     "A decision whose response was lost with the session is reported as an abort, although it was stored and other processes carry it out.",
     textbook,
     {
@@ -105,7 +105,7 @@ export const coordinator: readonly Mutant[] = [
   ),
   mutant(
     "transfers",
-    "locks-not-looked-at",
+    "locks-not-checked",
     "A transaction prepares a write to a key that another prepared transaction has locked, so one of the two updates is lost.",
     "Peng, Dabek, Large-scale Incremental Processing Using Distributed Transactions and Notifications (2010)",
     {
@@ -186,7 +186,7 @@ export const coordinator: readonly Mutant[] = [
   ),
   mutant(
     "sagas",
-    "call-made-again",
+    "call-repeated",
     "The barrier does not detect duplicate calls, so a call that is retried after a lost response runs twice.",
     tcc,
     {

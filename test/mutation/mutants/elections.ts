@@ -21,7 +21,7 @@ export const elections: readonly Mutant[] = [
     ],
   },
   {
-    name: "vote-answered-before-durable",
+    name: "vote-sent-before-durable",
     module: "consensus",
     description:
       "A vote is sent before it is durable. After a crash, the member can vote for another candidate in the same epoch.",
@@ -167,7 +167,7 @@ export const elections: readonly Mutant[] = [
     ],
   },
   {
-    name: "refused-pre-vote-not-answered",
+    name: "pre-vote-rejection-not-sent",
     module: "consensus",
     description:
       "A rejected pre-vote gets no response. The member with the longer log never learns the higher epoch, so no candidate can win.",
@@ -200,7 +200,7 @@ export const elections: readonly Mutant[] = [
     ],
   },
   {
-    name: "transfer-never-given-up",
+    name: "transfer-never-times-out",
     module: "consensus",
     description: "A failed leadership transfer never times out, so the leader rejects all writes from then on.",
     source: "Raft thesis §3.10; etcd-io/raft TestLeaderTransferTimeout",

@@ -120,7 +120,7 @@ export const keyspace: readonly Mutant[] = [
     ],
   },
   {
-    name: "sweep-deletes-key-made-again",
+    name: "sweep-deletes-recreated-key",
     module: "keyspace",
     description:
       "Sweeping an old tombstone deletes a key that has since been recreated. Members diverge depending on how far they have swept.",

@@ -24,7 +24,7 @@ export const leases: readonly Mutant[] = [
     ],
   },
   {
-    name: "renewal-moves-no-deadline",
+    name: "renewal-does-not-extend-deadline",
     module: "keyspace",
     description:
       "A renewal is acknowledged but does not reschedule the expiry, so the lease expires although its client keeps it alive.",

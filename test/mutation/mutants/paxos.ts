@@ -42,7 +42,7 @@ const promises: readonly Mutant[] = [
     ],
   },
   {
-    name: "ballot-used-again",
+    name: "ballot-reused",
     module: "consensus",
     description:
       "A proposer prepares a ballot before it is durable, so after a restart it can propose different values in the same ballot.",
@@ -77,7 +77,7 @@ const promises: readonly Mutant[] = [
     ],
   },
   {
-    name: "promise-part-taken-for-the-whole",
+    name: "partial-promise-counted",
     module: "consensus",
     description:
       "The first part of a multi-part promise is treated as complete, so values reported in the other parts are overwritten.",
@@ -231,7 +231,7 @@ const choices: readonly Mutant[] = [
     ],
   },
   {
-    name: "falling-value-of-the-lower-ballot-kept",
+    name: "lower-ballot-value-kept",
     module: "consensus",
     description:
       "When epochs decrease between two recovered values, the value with the higher ballot is dropped, although it may have been chosen.",
@@ -394,7 +394,7 @@ const acceptances: readonly Mutant[] = [
     ],
   },
   {
-    name: "former-life-counts",
+    name: "earlier-incarnation-counted",
     module: "consensus",
     description:
       "An acceptor's acknowledgements from before its restart still count, although its disk may have been wiped.",

@@ -81,7 +81,7 @@ export const reads: readonly Mutant[] = [
     ],
   },
   {
-    name: "lease-measured-from-answer",
+    name: "lease-measured-from-response",
     module: "consensus",
     description:
       "The lease is measured from the arrival of the response instead of the sending of the request, so it outlasts the followers' promises.",

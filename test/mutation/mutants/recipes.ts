@@ -35,7 +35,7 @@ export const recipes: readonly Mutant[] = [
     ],
   },
   {
-    name: "predecessor-gone-is-turn",
+    name: "acquired-when-predecessor-leaves",
     module: "coordination",
     description:
       "A waiter acquires the lock as soon as its predecessor's key is deleted, although the predecessor may have cancelled without holding it.",
@@ -83,7 +83,7 @@ export const recipes: readonly Mutant[] = [
     ],
   },
   {
-    name: "released-before-told",
+    name: "released-before-abort",
     module: "coordination",
     description:
       "A release deletes the key before it aborts the holder's signal, so two clients briefly both consider themselves the holder.",
@@ -99,7 +99,7 @@ export const recipes: readonly Mutant[] = [
     ],
   },
   {
-    name: "session-counts-from-the-answer",
+    name: "session-measured-from-response",
     module: "coordination",
     description:
       "A session measures its TTL from the renewal's response instead of its request, with no margin, so it outlives its lease.",
@@ -147,7 +147,7 @@ export const recipes: readonly Mutant[] = [
     ],
   },
   {
-    name: "gate-not-moved",
+    name: "generation-not-advanced",
     module: "coordination",
     description:
       "After a lost response, the client checks whether the write was applied but does not fence it off, so it can still be applied later.",
@@ -163,7 +163,7 @@ export const recipes: readonly Mutant[] = [
     ],
   },
   {
-    name: "place-not-left",
+    name: "waiter-key-not-deleted",
     module: "coordination",
     description: "A waiter that gives up leaves its key in the wait queue, which blocks all later waiters.",
     source: "etcd-io/etcd#8626, keys of cancelled waiters",
@@ -174,7 +174,7 @@ export const recipes: readonly Mutant[] = [
     ],
   },
   {
-    name: "late-place-kept",
+    name: "late-waiter-key-kept",
     module: "coordination",
     description: "A waiter that gives up before it knows whether its key was created never deletes that key.",
     source: "client/session/exactly-once-writer.ts",
@@ -189,7 +189,7 @@ export const recipes: readonly Mutant[] = [
     ],
   },
   {
-    name: "semaphore-lets-in-too-many",
+    name: "semaphore-exceeds-limit",
     module: "coordination",
     description:
       "A semaphore admits a client whenever at least one permit is free, however many permits the client requests.",

@@ -52,7 +52,7 @@ export const replica: readonly Mutant[] = [
     ],
   },
   {
-    name: "batch-of-former-life-answers",
+    name: "batch-of-earlier-incarnation-responds",
     module: "replica",
     description:
       "A batch from the member's previous incarnation completes a new call, so the caller receives another request's result.",

@@ -62,7 +62,7 @@ export const server: readonly Mutant[] = [
     ],
   },
   {
-    name: "cancelled-watcher-goes-on",
+    name: "cancelled-watcher-continues",
     module: "server",
     description: "A watcher receives further events after its cancellation has been confirmed.",
     source: "etcd-io/etcd watch.go (closing map of cancelled ids); etcd API: canceled is the last message",
@@ -71,7 +71,7 @@ export const server: readonly Mutant[] = [
     patches: [{ file: watch, text: "    state.watcher.cancel();\n", replacement: "" }],
   },
   {
-    name: "read-only-txn-as-it-is",
+    name: "read-only-txn-not-linearizable",
     module: "server",
     description:
       "A read-only transaction is served from local state without a read index, so it can return stale data.",
@@ -87,7 +87,7 @@ export const server: readonly Mutant[] = [
     ],
   },
   {
-    name: "follower-reads-as-it-is",
+    name: "follower-read-not-linearizable",
     module: "server",
     description: "A member that knows a leader serves linearizable reads immediately, without requesting a read index.",
     source: "Consul default reads, hashicorp/consul#2644; Jepsen Consul (2014)",

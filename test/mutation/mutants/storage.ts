@@ -110,7 +110,7 @@ export const storage: readonly Mutant[] = [
     ],
   },
   {
-    name: "recovered-batch-not-reaffirmed",
+    name: "recovered-batch-not-resynced",
     module: "storage",
     description:
       "Recovery does not sync the data that a killed process left unsynced. That data is reported as durable and can still be lost.",

@@ -20,7 +20,7 @@ function mutant(
 
 export const transactions: readonly Mutant[] = [
   mutant(
-    "commit-said-before-durable",
+    "commit-sent-before-durable",
     "The coordinator announces a commit before its record is durable. After a crash, it tells the remaining participants to abort.",
     rStar,
     coordinator2,

@@ -5,7 +5,7 @@ const link = "src/server/peers/link.ts";
 
 export const transport: readonly Mutant[] = [
   {
-    name: "greeting-without-deadline",
+    name: "handshake-without-deadline",
     module: "transport",
     description:
       "The handshake has no effective timeout, so a link never recovers if the peer accepts the connection and stays silent.",
@@ -59,7 +59,7 @@ export const transport: readonly Mutant[] = [
     ],
   },
   {
-    name: "unknown-member-turned-away",
+    name: "unknown-member-rejected",
     module: "transport",
     description:
       "Connections from members that are not in the local member list are refused, so a newly added leader cannot reach lagging members.",
@@ -91,7 +91,7 @@ export const transport: readonly Mutant[] = [
     ],
   },
   {
-    name: "removed-member-not-told",
+    name: "removed-member-not-notified",
     module: "transport",
     description:
       "A removed member that reconnects is accepted without being told of its removal, so it requests votes forever.",

@@ -45,7 +45,7 @@ export const watches: readonly Mutant[] = [
     ],
   },
   {
-    name: "future-watch-told-early",
+    name: "future-watch-notified-early",
     module: "keyspace",
     description: "A watch with a future start revision receives all events from the current revision on.",
     source: "etcd-io/etcd#20221",
@@ -96,7 +96,7 @@ export const watches: readonly Mutant[] = [
     ],
   },
   {
-    name: "catch-up-skips-passenger",
+    name: "catch-up-skips-watcher",
     module: "keyspace",
     description:
       "A watcher that is catching up is merged with one that is a revision behind, so the latter misses that revision.",

@@ -86,7 +86,7 @@ export const work: readonly Mutant[] = [
     ],
   },
   {
-    name: "line-left-with-messages",
+    name: "group-released-with-messages",
     module: "work",
     description:
       "A consumer deletes a drained group's marker without checking for new messages, so those messages are never delivered.",
@@ -176,7 +176,7 @@ export const work: readonly Mutant[] = [
     ],
   },
   {
-    name: "drained-begins-anew",
+    name: "drained-task-restarts",
     module: "work",
     description: "A task that a draining worker released is treated as never started, so its checkpoint is ignored.",
     source: "Found by the simulator, seeds 1 and 29 of --work",

@@ -99,7 +99,7 @@ export const zab: readonly Mutant[] = [
     ],
   },
   {
-    name: "leader-need-not-know-most",
+    name: "leader-without-latest-history",
     module: "consensus",
     description:
       "A prospective leader continues although a follower that accepted its epoch has a later history, so that follower's entries are dropped.",
@@ -316,7 +316,7 @@ export const zab: readonly Mutant[] = [
     ],
   },
   {
-    name: "former-life-acknowledges",
+    name: "earlier-incarnation-acknowledges",
     module: "consensus",
     description:
       "A member's acknowledgements still count after it has lost its disk, so entries are committed that it no longer has.",

@@ -11,13 +11,13 @@ export interface Connected {
 }
 
 /**
- * The state of the connection to a member. `resting` is the backoff period after a failed attempt or a lost connection.
+ * The state of the connection to a member. `backoff` is the backoff period after a failed attempt or a lost connection.
  */
 export type ConnectionState =
   | { readonly type: "idle" }
   | { readonly type: "dialling"; readonly attempt: AbortController }
   | { readonly type: "up"; readonly connected: Connected }
-  | { readonly type: "resting"; readonly timer: Scheduled }
+  | { readonly type: "backoff"; readonly timer: Scheduled }
   | { readonly type: "closed" };
 
 /** Why a member is suspected: it has no leader, is shutting down, or did not respond in time. */
@@ -121,7 +121,7 @@ export class Member {
       case "up":
         state.connected.channel.close();
         break;
-      case "resting":
+      case "backoff":
         state.timer.cancel();
         break;
       default:
@@ -158,7 +158,7 @@ export class Member {
       this.#connectionState = { type: "idle" };
       this.#ports.onChange();
     });
-    this.#connectionState = { type: "resting", timer };
+    this.#connectionState = { type: "backoff", timer };
     this.#ports.onChange();
   }
 

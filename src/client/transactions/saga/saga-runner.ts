@@ -27,7 +27,7 @@ import { transition } from "./transitions.ts";
 const JITTER_MS = 50;
 
 export interface SagaRunnerOptions extends RunOptions {
-  readonly ledger: SessionWriter;
+  readonly writer: SessionWriter;
   readonly keys: SagaKeys;
   /** Maximum number of concurrent sagas. Further sagas wait, or are claimed by other processes. */
   readonly concurrency: number;
@@ -64,13 +64,13 @@ export class SagaRunner {
   async create(id: string, initial: SagaRecord): Promise<boolean> {
     if (this.#closing) throw closedDefinition(this.#options.keys.type);
     if (this.#isFull || this.#claiming.has(id)) return await createUnowned(this.#options, id, initial);
-    const { ledger, keys, plan, store } = this.#options;
+    const { writer, keys, plan, store } = this.#options;
     const keySet = keys.of(id);
     this.#claiming.add(id);
     const context = { at: store.clock.wallClock(), busy: 0, leaving: false };
     const { record, begin } = transition(plan, initial, { type: "owned", takenOver: false }, context);
     try {
-      const ownership = await Ownership.claim(ledger, keySet.owner, {
+      const ownership = await Ownership.claim(writer, keySet.owner, {
         compare: [isAbsent(keySet.record)],
         success: [putOp(keySet.record, encodeRecord(record)), putOp(keySet.active, record.shape)],
       });
@@ -159,7 +159,7 @@ export class SagaRunner {
   }
 
   async #claim(id: string): Promise<void> {
-    const { store, ledger, keys, plan } = this.#options;
+    const { store, writer, keys, plan } = this.#options;
     using ctx = new OperationContext(store.clock, { signal: this.#stop.signal });
     try {
       await ctx.sleep((store.random.uint32() / 2 ** 32) * JITTER_MS);
@@ -175,7 +175,7 @@ export class SagaRunner {
       }
       const { modRevision } = kv;
       const ifUnchanged = { compare: [comparison(keySet.record, { modRevision })], success: [] };
-      const ownership = await Ownership.claim(ledger, keySet.owner, ifUnchanged);
+      const ownership = await Ownership.claim(writer, keySet.owner, ifUnchanged);
       if (ownership === null) return;
       this.#backoff.reset();
       this.#run({ id, keySet, record: { ...record, shape: plan.shape }, modRevision, ownership, begin: null });
@@ -202,12 +202,12 @@ export class SagaRunner {
  * Creates a saga without an owner, for any process with free capacity to claim. Returns false if the ID already exists.
  */
 export async function createUnowned(
-  { ledger, keys }: { readonly ledger: SessionWriter; readonly keys: SagaKeys },
+  { writer, keys }: { readonly writer: SessionWriter; readonly keys: SagaKeys },
   id: string,
   record: SagaRecord,
 ): Promise<boolean> {
   const keySet = keys.of(id);
-  const { succeeded } = await ledger.write({
+  const { succeeded } = await writer.write({
     compare: [isAbsent(keySet.record)],
     success: [putOp(keySet.record, encodeRecord(record)), putOp(keySet.active, record.shape)],
   });

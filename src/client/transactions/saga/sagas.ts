@@ -82,7 +82,7 @@ const MAX_INPUT_BYTES = MAX_RECORD_BYTES / 2;
 /** Dependencies shared by all saga types of a client. */
 export interface SagaParts {
   readonly store: Store;
-  readonly ledger: SessionWriter;
+  readonly writer: SessionWriter;
   readonly orderedIds: OrderedIds;
 }
 
@@ -106,14 +106,14 @@ export class SagaType<Input, Outputs> {
     this.parts = parts;
     this.keys = new SagaKeys(name, kind);
     this.#store = parts.store;
-    this.operations = new SagaOperations(parts.ledger, this.keys);
+    this.operations = new SagaOperations(parts.writer, this.keys);
   }
 
   /** Starts a saga. @throws QuorateError `OUTCOME_UNKNOWN`: start it again with the same `id` */
   async start(input: Input, given: StartSagaOptions = {}): Promise<SagaHandle<Outputs>> {
     const { id = this.parts.orderedIds.next(), ...options } = checkOptions("saga.start", given, START);
     const creating = this.create(id, this.fresh(input));
-    const created = await this.parts.ledger.orUnknown(`the saga ${id}`, creating, options);
+    const created = await this.parts.writer.orUnknown(`the saga ${id}`, creating, options);
     return new SagaHandle(this.#store, this.keys, id, !created);
   }
 
@@ -128,7 +128,7 @@ export class SagaType<Input, Outputs> {
   }
 
   protected create(id: string, record: SagaRecord): Promise<boolean> {
-    return createUnowned({ ledger: this.parts.ledger, keys: this.keys }, id, record);
+    return createUnowned({ writer: this.parts.writer, keys: this.keys }, id, record);
   }
 
   /** Returns the initial record of a new saga. */
@@ -247,7 +247,7 @@ export class Sagas {
   constructor(sessions: SessionSource, kind = "saga") {
     const { store } = sessions;
     this.#kind = kind;
-    this.#parts = { store, ledger: new SessionWriter(sessions, `${kind}//w/`), orderedIds: new OrderedIds(store) };
+    this.#parts = { store, writer: new SessionWriter(sessions, `${kind}//w/`), orderedIds: new OrderedIds(store) };
   }
 
   /**

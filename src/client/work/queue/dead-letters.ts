@@ -91,7 +91,7 @@ export class DeadLetters<T> {
             success: [deleteOp(key), putOp(entry.key, encodeStored({ envelope: replayedEnvelope, payload }))],
             failure: conflictReads(key, entry),
           },
-          marks: entry.wakeKeys,
+          wakeKeys: entry.wakeKeys,
         },
         ctx,
       );

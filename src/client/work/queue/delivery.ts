@@ -254,7 +254,7 @@ export class Delivery<T = unknown> {
     const wakeKeys = inGroup || settlement === "removed" ? [] : [layout.wake(message.stored.envelope.l)];
     const request = { compare, success: inGroup ? success : [claim.releaseOp, ...success], failure: [] };
     try {
-      const { succeeded } = await claim.write({ request, marks: wakeKeys });
+      const { succeeded } = await claim.write({ request, wakeKeys });
       // In a group, only the message may be gone. If the group's claim is lost too, the next write detects that.
       if (!succeeded) throw inGroup ? fenced(this.#description) : claim.markLost();
     } catch (error) {

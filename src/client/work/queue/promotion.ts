@@ -55,8 +55,8 @@ export async function promote(
           success: [deleteOp(kv.key), putOp(entry.key, kv.value)],
           failure: conflictReads(kv.key, entry),
         },
-        marks: entry.wakeKeys,
-        news: entry.news,
+        wakeKeys: entry.wakeKeys,
+        wakeHint: entry.wakeHint,
       });
       if (result.succeeded) return true;
       if (!advancePastConflict(result, orderedIds)) return false;

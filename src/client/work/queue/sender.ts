@@ -271,7 +271,7 @@ export class Sender {
       const entry =
         extra.deferred === undefined
           ? entryOf(this.#layout, envelope, groupKey, sequence, messageId, dueMs)
-          : { ...extra.deferred, compare: [], readLast: null, news: null };
+          : { ...extra.deferred, compare: [], readLast: null, wakeHint: null };
       const compare = [
         ...(dedupeKey === null ? [] : [isAbsent(dedupeKey)]),
         ...entry.compare,
@@ -290,11 +290,11 @@ export class Sender {
       ];
       ctx.throwIfDone();
       const writer = this.#writer;
-      const mayHandOff = entry.news !== null && chunks.count === 0 && extra.hasOneAttempt !== true;
+      const mayHandOff = entry.wakeHint !== null && chunks.count === 0 && extra.hasOneAttempt !== true;
       const handoff = mayHandOff ? writer.handoff.operation(partition, entry.key, value, writer.sending === 1) : null;
       if (handoff !== null) success.push(handoff);
       const request = { compare, success, failure };
-      const write = handoff === null ? { request, marks: entry.wakeKeys, news: entry.news } : { request };
+      const write = handoff === null ? { request, wakeKeys: entry.wakeKeys, wakeHint: entry.wakeHint } : { request };
       let result: WriteResult;
       try {
         result = await batcher.add(write, ctx);
@@ -405,7 +405,7 @@ export interface QueueEntry {
   /** Keys to put with the message: the partition's wake-up key and, for a message group, its marker. */
   readonly wakeKeys: readonly ByteString[];
   /** Passes the message's name to consumers in the wake-up key, so that they can claim it without a scan. */
-  readonly news: WakeHint | null;
+  readonly wakeHint: WakeHint | null;
   /**
    * Reads the group's last message, which explains a failure of `compare`. Null unless the write appends to a group.
    */
@@ -432,15 +432,15 @@ export function entryOf(
       key: layout.delayed(dueMs, messageId),
       compare: [],
       wakeKeys: [layout.wake(partition)],
-      news: null,
+      wakeHint: null,
       readLast: null,
     };
   }
   if (groupKey === null) {
     const key = layout.message(partition, priority, messageId);
     const wakeKey = layout.wake(partition);
-    const wakeHint = { mark: wakeKey, word: key.slice(layout.ready(partition).length) };
-    return { key, compare: [], wakeKeys: [wakeKey], news: wakeHint, readLast: null };
+    const wakeHint = { key: wakeKey, messageName: key.slice(layout.ready(partition).length) };
+    return { key, compare: [], wakeKeys: [wakeKey], wakeHint: wakeHint, readLast: null };
   }
   const groupPrefix = layout.group(partition, groupKey);
   const end = prefixEnd(groupPrefix);
@@ -448,7 +448,7 @@ export function entryOf(
     key: `${groupPrefix}${sequence}.${messageId}`,
     compare: [isAbsent(`${groupPrefix}${sequence}`, end)],
     wakeKeys: [layout.wake(partition), layout.groupMarker(partition, groupKey)],
-    news: null,
+    wakeHint: null,
     readLast: getOp(`${groupPrefix}${sequence}`, { rangeEnd: end, limit: 1, sortOrder: 2, keysOnly: true }),
   };
 }

@@ -184,7 +184,7 @@ export class Publisher {
       const success = batch.flatMap((message, at) => this.#ops(partition, offsets[at] ?? "", message));
       const result = await batcher.add({
         request: { compare, success, failure: conflictReads },
-        marks: [this.#layout.wake(partition)],
+        wakeKeys: [this.#layout.wake(partition)],
       });
       if (result.succeeded) {
         for (const [at, { resolve }] of batch.entries())

@@ -81,21 +81,21 @@ export class TopicDeadLetters<T> {
           putOp(this.#group.replay(partition, partitionOffset), encodeRecord(original, payload)),
           deleteOp(this.#group.attempts(partition, partitionOffset)),
         ],
-        marks: [this.#layout.wake(partition)],
+        wakeKeys: [this.#layout.wake(partition)],
       };
     });
   }
 
   /** Deletes a dead letter. Returns false if it was not found. */
   async drop(offset: string): Promise<boolean> {
-    return await this.#remove(offset, () => ({ success: [], marks: [] }));
+    return await this.#remove(offset, () => ({ success: [], wakeKeys: [] }));
   }
 
   async #remove(
     offset: string,
     extraWrites: (kv: KeyValue) => {
       readonly success: readonly ReturnType<typeof putOp>[];
-      readonly marks: readonly ByteString[];
+      readonly wakeKeys: readonly ByteString[];
     },
   ): Promise<boolean> {
     const { store } = this.#sessions;
@@ -105,10 +105,10 @@ export class TopicDeadLetters<T> {
     if (kv === undefined) return false;
     using ctx = clusterContext(store);
     const batcher = new TxnBatcher(store, await this.#sessions.current(ctx.callOptions()), this.#group.writers, 1);
-    const { success, marks } = extraWrites(kv);
+    const { success, wakeKeys } = extraWrites(kv);
     const compare = [isCreatedAt(key, kv.createRevision)];
     const request = { compare, success: [deleteOp(key), ...success], failure: [] };
-    return (await batcher.add({ request, marks }, ctx)).succeeded;
+    return (await batcher.add({ request, wakeKeys }, ctx)).succeeded;
   }
 
   readonly #read = async (request: RangeRequest): Promise<readonly KeyValue[]> =>

@@ -24,8 +24,8 @@ export interface Entry {
   readonly isSuspect: boolean;
   /** The number of attempts started so far. */
   attempts: number;
-  /** `out` means in flight: delivered but not settled. */
-  state: "waiting" | "out" | "done";
+  /** `inFlight` means in flight: delivered but not settled. */
+  state: "waiting" | "inFlight" | "done";
   /** True if the store records that the message is done. */
   isMarked: boolean;
   /** The earliest time for redelivery, by `store.clock.now()`, or 0 for no delay. */
@@ -106,9 +106,9 @@ export class Window {
       const key = entry.record.envelope.k;
       const isFirst = key === undefined || !blocked.has(key);
       if (key !== undefined) blocked.add(key);
-      if (!isFirst || entry.state === "out" || entry.notBefore > now) continue;
+      if (!isFirst || entry.state === "inFlight" || entry.notBefore > now) continue;
       if (this.#suspectsInFlight > 0 || (entry.isSuspect && this.#inFlight > 0)) break;
-      entry.state = "out";
+      entry.state = "inFlight";
       this.#inFlight += 1;
       if (entry.isSuspect) this.#suspectsInFlight += 1;
       chosen.push(entry);
@@ -124,7 +124,7 @@ export class Window {
 
   /** Moves an in-flight message to `done`, or back to `waiting` for redelivery. */
   settle(entry: Entry, state: "done" | "waiting", notBefore = 0): void {
-    if (entry.state !== "out") return;
+    if (entry.state !== "inFlight") return;
     entry.state = state;
     entry.notBefore = notBefore;
     this.#inFlight -= 1;

@@ -11,7 +11,7 @@ const message = fc
   .tuple(fc.maxSafeNat(), fc.string({ unit: "binary" }))
   .chain(([id, text]) =>
     fc.constantFrom<Message>(
-      ...(["request", "cancel", "reply", "answer"] as const).map((is) => ({ is, id })),
+      ...(["request", "cancel", "reply", "response"] as const).map((is) => ({ is, id })),
       { is: "open", id, path: text, metadata: { token: text } },
       { is: "taken", id, bytes: text.length },
       { is: "end", id, error: null },

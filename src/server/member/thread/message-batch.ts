@@ -15,7 +15,7 @@ export type MessageBatch = string | ArrayBuffer;
 type AnyMessage = FromApplication | FromMember;
 
 /** Message types whose only field is the ID. All other messages are encoded as JSON, with kind -1. */
-const KINDS: readonly AnyMessage["is"][] = ["request", "cancel", "reply", "answer", "reopen"];
+const KINDS: readonly AnyMessage["is"][] = ["request", "cancel", "reply", "response", "reopen"];
 const HEADER_BYTES = 17;
 const MAX_STRING_BYTES = 4096;
 const NOTHING = new Uint8Array(0);

@@ -147,7 +147,7 @@ export class PortCall implements BidiCall {
 
   #respond(response: Uint8Array): void {
     if (this.#isClosed) return;
-    this.#context.sendEnd({ is: "answer", id: this.#id }, response);
+    this.#context.sendEnd({ is: "response", id: this.#id }, response);
     this.#close();
   }
 

@@ -183,7 +183,7 @@ export class PortChannel implements Channel {
     switch (message.is) {
       case "reply":
         return call.reply(bytes);
-      case "answer":
+      case "response":
         return call.finalReply(bytes);
       case "end": {
         const { error } = message;

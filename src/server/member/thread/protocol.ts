@@ -28,7 +28,7 @@ export type FromMember =
   /** One response of a stream. The payload holds its encoded bytes. */
   | { readonly is: "reply"; readonly id: number }
   /** The only response of a unary call, which also ends the call. The payload holds its encoded bytes. */
-  | { readonly is: "answer"; readonly id: number }
+  | { readonly is: "response"; readonly id: number }
   | { readonly is: "end"; readonly id: number; readonly error: CallError | null };
 
 /** The error of a failed call, with the same gRPC status and message that a remote client would get. */

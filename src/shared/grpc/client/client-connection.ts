@@ -1,7 +1,7 @@
 /**
  * The client side of one HTTP/2 connection (RFC 9113). It handles each frame type.
  *
- *     greeting (awaiting the server's SETTINGS) ──▶ open ──▶ leaving (accepted streams finish) ──▶ closed
+ *     handshake (awaiting the server's SETTINGS) ──▶ open ──▶ draining (accepted streams finish) ──▶ closed
  *
  * For each stream, the response arrives in order, and exactly one of `ended` and `failed` is called unless the client
  * cancels the stream. `mayHaveArrived` is false only if the server cannot process the request. A protocol violation by
@@ -91,7 +91,7 @@ export class ClientConnection {
   readonly #framing = new RequestFraming();
   readonly #sender: Sender<ClientStream>;
   readonly #streams: ClientStreams;
-  #state: "greeting" | "open" | "leaving" | "closed" = "greeting";
+  #state: "handshake" | "open" | "draining" | "closed" = "handshake";
   /** The reason why the connection is draining or closed. */
   #reason: Error | null = null;
   /** The initial send window of new streams. */
@@ -161,8 +161,8 @@ export class ClientConnection {
 
   /** Stops accepting streams, and closes the connection once the streams that the server accepted have ended. */
   drain(reason: Error): void {
-    if (this.#state === "leaving" || this.#state === "closed") return;
-    this.#state = "leaving";
+    if (this.#state === "draining" || this.#state === "closed") return;
+    this.#state = "draining";
     this.#reason = reason;
     const refused = this.#streams.removeRefused();
     this.#events.onShutdown(reason);
@@ -240,7 +240,7 @@ export class ClientConnection {
     if (openStream !== 0 && (type !== FrameType.continuation || id !== openStream)) {
       throw protocolError("expected CONTINUATION for an unfinished header block");
     }
-    if (this.#state === "greeting" && (type !== FrameType.settings || (flags & Flag.ack) !== 0)) {
+    if (this.#state === "handshake" && (type !== FrameType.settings || (flags & Flag.ack) !== 0)) {
       throw protocolError("the first frame must be SETTINGS");
     }
     switch (type) {
@@ -350,7 +350,7 @@ export class ClientConnection {
     if (maxStreams !== null) this.#streams.maxConcurrent = maxStreams;
     if (window !== null) this.#resizeWindows(window);
     this.#sendAck(frame(FrameType.settings, Flag.ack, 0, new Uint8Array(0)));
-    if (this.#state === "greeting") {
+    if (this.#state === "handshake") {
       this.#state = "open";
       this.#events.onReady();
     }
@@ -457,7 +457,7 @@ export class ClientConnection {
   }
 
   #closeIfDrained(): void {
-    if (this.#state === "leaving" && this.#streams.size === 0) this.#end(this.#reason ?? new Error("closed"));
+    if (this.#state === "draining" && this.#streams.size === 0) this.#end(this.#reason ?? new Error("closed"));
   }
 
   /** Queues an acknowledgement. The server controls how many are needed, so the queue is bounded. */
@@ -469,7 +469,7 @@ export class ClientConnection {
 
   #connectionLostError(error: Error | null): Error {
     const description =
-      this.#state === "greeting" ? "the connection was closed unexpectedly" : "the connection was lost";
+      this.#state === "handshake" ? "the connection was closed unexpectedly" : "the connection was lost";
     return new Error(
       error === null ? description : `${description}: ${error.message}`,
       error === null ? {} : { cause: error },
@@ -483,13 +483,14 @@ export class ClientConnection {
     this.#sender.queueControl(goAwayFrame(0, isPeerError ? error.code : ErrorCode.internalError, text));
     this.#sender.pump();
     // If the handshake failed, the bytes were probably not HTTP/2 frames, so the detailed error would be misleading.
-    if (this.#state === "greeting") return this.#end(new Error("the endpoint does not speak HTTP/2", { cause: error }));
+    if (this.#state === "handshake")
+      return this.#end(new Error("the endpoint does not speak HTTP/2", { cause: error }));
     this.#end(new Error(isPeerError ? `HTTP/2 protocol error from the server: ${text}` : text, { cause: error }));
   }
 
   #end(reason: Error): void {
     if (this.#state === "closed") return;
-    const wasDraining = this.#state === "leaving";
+    const wasDraining = this.#state === "draining";
     this.#state = "closed";
     this.#reason ??= reason;
     this.#connection.destroy();

@@ -1,7 +1,7 @@
 /**
  * The lifecycle of a server connection: handshake, keepalive and shutdown.
  *
- *     greeting ──▶ open ──▶ draining ──▶ lingering ──▶ closed
+ *     handshake ─▶ open ──▶ draining ──▶ lingering ──▶ closed
  *        │          ├────── on an error ─────▲           ▲
  *        └──────────┴─── destroyed or disconnected, from any state
  *
@@ -38,7 +38,7 @@ const DRAIN_PING = 2;
 
 export class Lifetime {
   readonly #options: LifetimeOptions;
-  #state: "greeting" | "open" | "draining" | "lingering" | "closed" = "greeting";
+  #state: "handshake" | "open" | "draining" | "lingering" | "closed" = "handshake";
   /** Streams with higher IDs are ignored. */
   #lastStream = MAX_STREAM_ID;
   #hasClientGoAway = false;
@@ -62,7 +62,7 @@ export class Lifetime {
   }
 
   get isHandshakeDone(): boolean {
-    return this.#state !== "greeting";
+    return this.#state !== "handshake";
   }
 
   acceptsStream(id: number): boolean {
@@ -71,7 +71,7 @@ export class Lifetime {
 
   /** Completes the handshake and starts the keepalive timer when the client's first SETTINGS frame arrives. */
   onSettings(): void {
-    if (this.#state !== "greeting") return;
+    if (this.#state !== "handshake") return;
     this.#state = "open";
     this.#timer.cancel();
     this.#startKeepaliveTimer(this.#options.limits.keepaliveIntervalMs);
@@ -83,7 +83,7 @@ export class Lifetime {
   }
 
   drain(): void {
-    if (this.#state === "greeting") return this.endDrain();
+    if (this.#state === "handshake") return this.endDrain();
     if (this.#state !== "open") return;
     this.#state = "draining";
     this.#options.sendControl(goAwayFrame(MAX_STREAM_ID, ErrorCode.noError, ""));
