@@ -58,7 +58,7 @@ assert client.get("pw/revoked") == (None, None)
 lock = client.lock("guard", ttl=10)
 assert lock.acquire(timeout=5) is True
 assert lock.is_acquired() is True
-# Debian's module cannot wait for a lock (it does not fit its own version of tenacity): take the lock's step by hand.
+# Debian's module cannot wait for a lock, because it is incompatible with Debian's tenacity. Try the lock's write directly.
 assert other.put_if_not_exists(lock.key, "mine") is False, "two hold the lock"
 assert lock.release() is True
 late = other.lock("guard", ttl=10)
