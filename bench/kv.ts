@@ -42,7 +42,7 @@ const { values } = parseArgs({
   options: {
     seconds: { type: "string", default: "5" },
     only: { type: "string", default: METHODS.join(",") },
-    levels: { type: "string", default: LOAD_LEVELS.map(levelName).join(",") },
+    rungs: { type: "string", default: LOAD_LEVELS.map(levelName).join(",") },
     "warm-up": { type: "string", default: "5" },
     repeat: { type: "string", default: "1" },
     check: { type: "boolean", default: false },
@@ -54,7 +54,7 @@ const warmUp = Number(values["warm-up"]);
 if (!(warmUp >= 0)) exitWithUsageError(`--warm-up is "${values["warm-up"]}": use a number from 0 up`);
 const repeat = parseIntegerOption("repeat", values.repeat);
 const methods = choose("--only", values.only, METHODS, (method) => method);
-const levels = choose("--rungs", values.levels, LOAD_LEVELS, levelName);
+const levels = choose("--rungs", values.rungs, LOAD_LEVELS, levelName);
 
 console.log(describeEnvironment());
 const folder = mkdtempSync(join(tmpdir(), "quorate-kv-"));

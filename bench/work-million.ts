@@ -39,12 +39,12 @@ const { values } = parseArgs({
   options: {
     messages: { type: "string", default: "1000000" },
     beside: { type: "string", default: "10000" },
-    messagesPerRun: { type: "string", default: "3000" },
+    turn: { type: "string", default: "3000" },
     repeat: { type: "string", default: "5" },
     check: { type: "boolean", default: false },
   },
 });
-const messagesPerRun = parseIntegerOption("turn", values.messagesPerRun, 2);
+const messagesPerRun = parseIntegerOption("turn", values.turn, 2);
 const depths = [
   parseIntegerOption("beside", values.beside, 2),
   parseIntegerOption("messages", values.messages, 2),
