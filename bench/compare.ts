@@ -17,7 +17,10 @@ import { isPrecise } from "./median.ts";
 import { installPacked } from "./packed.ts";
 import { formatNumber } from "./table.ts";
 
-/** Without --runs, the number of run pairs grows from MIN_RUNS until the ratio is precise, up to MAX_RUNS. */
+/**
+ * Without --runs, at least MIN_RUNS pairs of runs are measured. More follow until the ratio is precise, up to MAX_RUNS
+ * divided by the workload's `stretch`.
+ */
 const MIN_RUNS = 5;
 const MAX_RUNS = 32;
 

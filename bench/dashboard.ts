@@ -107,7 +107,7 @@ async function open(page: Page, url: string): Promise<Sample> {
   return await waitForLoad(page);
 }
 
-/** Times are taken in the browser, whose clock starts at navigation. */
+/** Waits until the page has loaded its data. Times are taken in the browser, whose clock starts at navigation. */
 function waitForLoad(page: Page): Promise<Sample> {
   return page.evaluate(`(async () => {
     while (!document.querySelector("main h1") || document.querySelector("[aria-busy=true]")) {

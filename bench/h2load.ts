@@ -52,8 +52,11 @@ export async function h2load(
 }
 
 /**
- * Parses the lines `finished in 5.00s, 1621.20 req/s, ...`, `... 8106 succeeded, 0 failed` and `time for request: 300us
- * 9ms 617us ...`.
+ * Parses these lines of h2load's output:
+ *
+ *     finished in 5.00s, 1621.20 req/s, ...
+ *     ... 8106 succeeded, 0 failed
+ *     time for request: 300us 9ms 617us ...
  */
 function parse(text: string): Measurement {
   const perSecond = /finished in [^,]+, ([\d.]+) req\/s/.exec(text)?.[1];

@@ -19,7 +19,7 @@ export class OpenLoopWriter {
     this.#running = this.#send();
   }
 
-  /** Throws unless the acknowledgements received after `since` span at least `ms`. */
+  /** Throws unless the acknowledgements received more than `LATE_MS` after `since` span at least `ms`. */
   assertSteady(ms: number, since: number = Number.NEGATIVE_INFINITY): void {
     const first = this.#acknowledged.find((at) => at > since + LATE_MS);
     if (first === undefined) throw new Error("nothing was acknowledged");

@@ -1,9 +1,10 @@
 /**
- * Two-phase and three-phase commit across PostgreSQL, MariaDB and a three-member Quorate cluster, compared with the same
+ * Compares two-phase and three-phase commit across PostgreSQL, MariaDB and a three-member Quorate cluster with the same
  * writes without a transaction. All writes are durable.
  *
- *   npm run bench -- transactions [--check] [--seconds 5] [--repeat 3] [--in-flight 1,16,128] [--only "PostgreSQL and MariaDB"]
- *   npm run bench -- transactions --protocols [--check]      only 2PC against 3PC, over all three stores, in short runs
+ *     npm run bench -- transactions [--check] [--seconds 5] [--repeat 3] [--in-flight 1,16,128]
+ *       [--only "PostgreSQL and MariaDB"]
+ *     npm run bench -- transactions --protocols [--check]      only 2PC against 3PC, over all three stores, in short runs
  *
  * "Prepared and committed by hand" runs both phases without recording a decision, so the difference from 2PC is the
  * coordinator's cost. Runs alternate between the variants, and the median is reported.

@@ -184,7 +184,10 @@ function reportRates(): void {
   checkTarget("dequeue", few.dequeued, many.dequeued);
 }
 
-/** Uses the median ratio of back-to-back runs, because background load varies less within a pair than between pairs. */
+/**
+ * Checks the large queue's rate against the small queue's. Uses the median ratio of back-to-back runs, because
+ * background load varies less within a pair than between pairs.
+ */
 function checkTarget(description: string, few: readonly number[], many: readonly number[]): void {
   const ratio = median(many.map((rate, index) => rate / (few[index] ?? rate)));
   const met = ratio >= MIN_RATIO;

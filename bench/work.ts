@@ -4,7 +4,7 @@
  *   npm run bench -- --work [--messages 6000] [--repeat 3] [--only "process|submit"] [--check]
  *
  * Runs alternate between the subjects, so that background load affects all of them equally. `--check` exits with code 1
- * if our queue processes fewer messages per second than BullMQ, with 1 or with 4 workers.
+ * if our queue processes fewer messages per second than BullMQ, with 1 or with 4 workers at a concurrency of 32.
  */
 import { parseArgs } from "node:util";
 import * as library from "../src/index.ts";

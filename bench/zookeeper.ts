@@ -1,8 +1,9 @@
 /**
- * Lock cycles per second on one ZooKeeper server, compared with kazoo. Each client has one session, and both use the
- * same layout. The server does not fsync, so that the disk does not hide the clients' cost.
+ * Measures lock acquire and release cycles per second on one ZooKeeper server, compared with kazoo. Each client has one
+ * session, and both use the same znode layout. The server does not fsync, so that the disk does not hide the clients'
+ * cost.
  *
- *   npm run bench -- zookeeper [--rounds 7] [--check]
+ *     npm run bench -- zookeeper [--rounds 7] [--check]
  */
 import { parseArgs } from "node:util";
 import { connect, type DistributedLock } from "../src/client/backends/zookeeper/index.ts";

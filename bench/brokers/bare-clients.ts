@@ -1,4 +1,4 @@
-/** The client libraries used directly, at the durability that Quorate provides. */
+/** Uses the RabbitMQ and Kafka client libraries directly, at the durability that Quorate provides. */
 import { Admin, Consumer, type Message, Producer } from "@platformatic/kafka";
 import { connect } from "amqplib";
 import { BODY, PARTITIONS, PREFETCH, type Subject } from "./subject.ts";
@@ -6,7 +6,10 @@ import { BODY, PARTITIONS, PREFETCH, type Subject } from "./subject.ts";
 const NAME = "bare";
 const COMMIT_EVERY = 10_000;
 
-/** A quorum queue, persistent and mandatory messages, publisher confirms, and one acknowledgement per message. */
+/**
+ * Uses RabbitMQ with a quorum queue, persistent and mandatory messages, publisher confirms, and one acknowledgement per
+ * message.
+ */
 export async function bareAmqp(url: string): Promise<Subject & AsyncDisposable> {
   const connection = await connect(url, { noDelay: true });
   const publisher = await connection.createConfirmChannel();
@@ -34,7 +37,10 @@ export async function bareAmqp(url: string): Promise<Subject & AsyncDisposable> 
   };
 }
 
-/** An idempotent producer with all acks, and a consumer that periodically commits what it has handled. */
+/**
+ * Uses Kafka with an idempotent producer with `acks=all`, and a consumer that periodically commits the offsets that it
+ * has handled.
+ */
 export async function bareKafka(url: string): Promise<Subject & AsyncDisposable> {
   const options = { clientId: NAME, bootstrapBrokers: [new URL(url).host] };
   const admin = new Admin(options);

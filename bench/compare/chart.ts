@@ -1,4 +1,4 @@
-/** An SVG bar chart of the speed ratios. */
+/** Renders an SVG bar chart of Quorate's speed relative to the systems that it is compared with. */
 import { median } from "../median.ts";
 import { meetsTarget, type Result, ratios } from "./results.ts";
 

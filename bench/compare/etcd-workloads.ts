@@ -1,4 +1,4 @@
-/** The workloads that run against etcd, with etcd's Go client on all three endpoints. */
+/** Defines the workloads that compare Quorate with etcd. They use etcd's Go client, connected to all three members. */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ClusterUnderTest } from "../../test/support/cluster.ts";
 import { goLoad, type LoadFlags } from "./go-load.ts";
@@ -51,7 +51,7 @@ function cold(unit: Workload["unit"], measure: (cluster: ClusterUnderTest) => Pr
   };
 }
 
-/** A workload that measures the highest RSS of any member, after writing `keys` keys. */
+/** Creates a workload that measures the highest RSS of any member, after writing `keys` keys. */
 function memory(keys: number): Kind {
   return cold("MiB", async (cluster) => {
     if (keys > 0) await fill(cluster, keys);

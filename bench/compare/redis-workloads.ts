@@ -1,4 +1,7 @@
-/** The workloads that run against libraries on one Redis with `appendfsync always`. Clients run in this process. */
+/**
+ * Defines the workloads that compare Quorate with BullMQ and redlock, which use one Redis server with `appendfsync
+ * always`. Clients run in this process.
+ */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Medians, ratios and verdicts of alternating runs. */
+/** Computes medians and ratios of alternating runs, checks them against the targets, and formats the result tables. */
 import { isPrecise, median, medianInterval } from "../median.ts";
 import { formatNumber } from "../table.ts";
 import type { Run, Workload } from "./workload.ts";

@@ -12,7 +12,7 @@ export interface Build {
 }
 
 export interface Setup {
-  /** The Quorate build to measure, or null to measure the workload's peer. */
+  /** The Quorate build to measure, or null to measure the system that it is compared with (`Workload.peer`). */
   readonly build: Build | null;
   /** The length of a run. Workloads with a backlog derive its size from this. */
   readonly seconds: number;

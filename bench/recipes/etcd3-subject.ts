@@ -32,7 +32,7 @@ interface Etcd3Campaign {
   resign(): Promise<void>;
 }
 
-/** The npm package `etcd3`, on etcd. */
+/** Creates the subject that uses the npm package `etcd3` with the etcd server at `endpoint`. */
 export async function etcd3Subject(endpoint: string): Promise<Subject> {
   const library = await importBenchPackage<Etcd3Package>("etcd3");
   return {

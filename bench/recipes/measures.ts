@@ -118,8 +118,8 @@ const leadershipTransfer: Workload = {
 export const UNCONTENDED = "lock, 1 client";
 
 /**
- * Gives each warm-up client its own lock, so that many calls run concurrently and the JIT compiler optimizes the code
- * quickly.
+ * A counter that gives each warm-up client its own lock name, so that many calls run concurrently and the JIT compiler
+ * optimizes the code quickly.
  */
 let warmUpLocks = 0;
 export const WARM_UP_WORKLOAD: Workload = concurrentWorkload("warm-up", 8, ({ lock }) =>

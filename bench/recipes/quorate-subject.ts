@@ -2,7 +2,7 @@ import { connect } from "../../src/client/api/connect.ts";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { type Client, PERMITS, type Subject, TTL_SECONDS } from "./subject.ts";
 
-/** The Quorate client library, connected to the Quorate or etcd server at `endpoint`. */
+/** Creates the subject that uses the Quorate client library with the Quorate or etcd server at `endpoint`. */
 export function quorateSubject(name: string, endpoint: string): Subject {
   return {
     name,

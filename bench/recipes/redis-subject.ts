@@ -67,7 +67,7 @@ export class RedisServer {
   }
 }
 
-/** The npm packages `redlock` (locks) and `ioredis` (INCR), on one Redis. */
+/** Creates the subject that uses the npm packages `redlock` (locks) and `ioredis` (INCR) with one Redis server. */
 export async function redisSubject(port: number): Promise<Subject> {
   const Redis = await importBenchPackage<IoRedis>("ioredis");
   const RedlockOf = await importBenchPackage<Redlock>("redlock");

@@ -93,7 +93,7 @@ export const BASELINE_METHODS: readonly WriteMethod[] = [
   },
 ];
 
-/** The method under test: `q.transaction` with the given protocol. */
+/** Returns the method under test: `q.transaction` with the given protocol. */
 export function coordinated(q: Quorate, protocol: "2pc" | "3pc"): WriteMethod {
   return {
     name: `q.transaction, ${protocol.toUpperCase()}`,

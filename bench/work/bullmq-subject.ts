@@ -29,7 +29,7 @@ interface BullWorker {
 }
 
 /**
- * BullMQ on one Redis server.
+ * Creates the subject that uses BullMQ with one Redis server.
  * @param keepResults whether completed jobs are retained, like tasks, or removed, like messages
  */
 export async function bullSubject(name: string, port: number, keepResults: boolean): Promise<Subject> {

@@ -41,7 +41,10 @@ function createPayloads(count: number): readonly Payload[] {
   return Array.from({ length: count }, (_, n) => ({ n, text: TEXT }));
 }
 
-/** @param senders number of concurrent senders of single messages */
+/**
+ * Creates a workload that sends one message per call.
+ * @param senders the number of concurrent send loops, which share one connection
+ */
 function enqueue(senders: number): Workload {
   return {
     name: senders === 1 ? "enqueue, one after the other" : `enqueue, ${senders} at once`,

@@ -6,7 +6,7 @@ type Endpoints = string | readonly string[];
 /** A long connect timeout, for heavily loaded machines. */
 const CONNECT_OPTIONS = { connectTimeoutMs: 60_000 };
 
-/** The subject for Quorate's queues. */
+/** Creates the subject for Quorate's queues. */
 export function queueSubject(name: string, endpoint: Endpoints, { connect, json }: typeof library): Subject {
   const codec = json<Payload>();
   return {
@@ -33,7 +33,7 @@ async function drainAndClose(worker: { drain(): Promise<void> }, q: library.Quor
   await q.close();
 }
 
-/** The subject for Quorate's tasks. Unlike a message, each task stores its result. */
+/** Creates the subject for Quorate's tasks. Unlike a message, each task stores its result. */
 export function taskSubject(name: string, endpoint: Endpoints, { connect }: typeof library): Subject {
   return {
     name,
