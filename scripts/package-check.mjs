@@ -83,7 +83,7 @@ test("import and require return the same module, with the same exports and names
   }
 });
 
-test("importing the library loads none of Node's slow modules", () => {
+test("requiring the library loads none of the built-in Node modules that are slow to load", () => {
   // Printing loads node:net, so the list is read first.
   app.write("loaded.cjs", 'require("quorate"); const text = process.moduleLoadList.join(); console.log(text);');
   const loaded = app.run(node, ["loaded.cjs"]).split(",");

@@ -42,7 +42,7 @@ export class Application {
     return spawnSync(command, args, { cwd: this.directory, env, encoding: "utf8", timeout: TIMEOUT_MS, ...options });
   }
 
-  /** Returns the output of a command that must succeed and exit by itself. */
+  /** Runs a command and returns its trimmed stdout. Throws unless it exits with code 0 within the timeout. */
   run(command, args, options) {
     const { status, error, stdout, stderr } = this.spawn(command, args, options);
     assert.equal(status, 0, `${command} ${args.join(" ")} failed: ${error ?? ""}\n${stdout}${stderr}`);

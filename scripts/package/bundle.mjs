@@ -37,7 +37,10 @@ const PROTOBUF_JSON = ["from-json", "to-json"].map((name) =>
   realpathSync(join(root, "node_modules/@bufbuild/protobuf/dist/esm", `${name}.js`)),
 );
 
-/** Runs first in each library file. It tests features because other runtimes report old Node versions. */
+/**
+ * Code that rejects an old Node. It runs first in each entry file and client chunk. It tests features because other
+ * runtimes report old Node versions.
+ */
 const NODE_CHECK = `if (globalThis.process?.versions?.node && !(Promise.withResolvers && process.getBuiltinModule))
 	throw new Error(\`quorate: Node \${process.versions.node} is too old: install Node ${manifest.engines.node.slice(2)} or newer\`);`;
 

@@ -33,7 +33,10 @@ function replaceModule(name, path, exportName, code) {
   }));
 }
 
-/** Checks that the sources use the constant that bundle.mjs defines. Without it, they look for package.json. */
+/**
+ * Checks that the sources use `BUILT_VERSION`, which bundle.mjs defines. Otherwise the bundled code would look for
+ * package.json to read the version.
+ */
 export function usesBuiltVersion() {
   const expected = "typeof BUILT_VERSION";
   return mustMatch("built-version", [expected], (found) => ({
@@ -41,7 +44,7 @@ export function usesBuiltVersion() {
   }));
 }
 
-/** Gives each module of the CLI the URL that it would have in dist/ without bundling. */
+/** Rewrites `import.meta.url` in each CLI module to the URL that the module would have in dist/ without bundling. */
 export function cliFileUrls() {
   const describe = (path) => `import.meta.url in src/${path}`;
   return mustMatch("cli-file-urls", CLI_FILES.map(describe), (found) => ({

@@ -1,6 +1,9 @@
 // Bundled into the package by `lazyBuiltins` in lazy-loading.mjs.
 
-/** Returns a proxy for the class or function that `load` returns, including its properties. */
+/**
+ * Returns a proxy for the class or function that `load` returns. `load` is not called until the proxy is called or
+ * constructed, or one of its properties is read.
+ */
 export function lazyFunction(load) {
   function placeholder() {}
   const proxy = new Proxy(placeholder, {

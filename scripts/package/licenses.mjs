@@ -5,8 +5,9 @@ import { join } from "node:path";
 const PACKAGE_DIRECTORY = /^.*node_modules[\\/](@[^\\/]+[\\/])?[^\\/]+/;
 
 /**
+ * Returns the text of the third-party licence file, with one section per dependency.
  * @param {readonly string[]} files paths of all bundled modules
- * @returns {string} one section per dependency
+ * @returns {string}
  */
 export function licenseNotices(files) {
   const packages = Map.groupBy(files, (file) => PACKAGE_DIRECTORY.exec(file)?.[0]);

@@ -30,7 +30,10 @@ export async function measureSizes(project) {
   };
 }
 
-/** @param {Record<string, number>} sizes the result of `measureSizes` */
+/**
+ * Throws if a number in the documentation differs from its measured value by more than `TOLERANCE`.
+ * @param {Record<string, number>} sizes the result of `measureSizes`
+ */
 export function compareWithDocs(sizes) {
   const page = readFileSync(join(root, PAGE), "utf8");
   const row = (label) => {

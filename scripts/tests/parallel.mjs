@@ -50,7 +50,10 @@ export async function runInParallel(stages, { cores, cwd, signal }, onFileEnd) {
   await Promise.all(Array.from({ length: slots }, (_, slot) => runSlot(slot)));
 }
 
-/** Returns the queues that a slot takes jobs from, in order of preference. All cores but one prefer CPU-bound jobs. */
+/**
+ * Returns the queues that a slot takes jobs from, in order of preference. Only the first `cores` slots take CPU-bound
+ * jobs, and all but the last of those prefer them.
+ */
 function kindsOf(slot, cores) {
   if (slot >= cores) return ["ioBound"];
   return slot < cores - 1 ? ["cpuBound", "ioBound"] : ["ioBound", "cpuBound"];

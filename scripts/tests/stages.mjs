@@ -21,6 +21,7 @@ const OTHER_TARGETS = ["embedded", "etcd", "etcd-current"];
  */
 
 /**
+ * Returns all stages of the checkout.
  * @param {string} root the checkout's directory
  * @param {readonly string[]} engines engine names, the default first
  * @param {NodeJS.ProcessEnv} env if it sets an engine or a target, stages for the others are omitted

@@ -90,7 +90,7 @@ test("an unknown suite, option or path is an error", () => {
   }
 });
 
-/** Creates a package without exports. */
+/** Creates a package whose entry point is an empty module. */
 function emptyPackage(t) {
   const directory = mkdtempSync(join(tmpdir(), "quorate-suites-"));
   t.after(() => rmSync(directory, { recursive: true }));

@@ -1,5 +1,6 @@
-// Uses every entry point, and each part that is loaded on first use. Runs under Node, in bundles and in jest.
-// esbuild cannot turn a `require` of a Node module into ES module output, hence `getBuiltinModule`.
+// Uses `quorate`, `quorate/core` and `quorate/testing`, including parts that are loaded on first use. Runs under Node,
+// in bundles and in jest. esbuild cannot turn a `require` of a Node module into ES module output, hence
+// `getBuiltinModule`.
 const assert = process.getBuiltinModule("node:assert/strict");
 const { Resolver } = process.getBuiltinModule("node:dns/promises");
 const { mkdtempSync } = process.getBuiltinModule("node:fs");

@@ -1,4 +1,5 @@
-// Certificates and JWT logins need libraries that are loaded on first use, in the worker's script and in the chunks.
+// Tests certificates and JWT logins. They need libraries that are loaded on first use, both in the embedded member's
+// worker script and in the bundle's chunks.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { X509Certificate } from "node:crypto";

@@ -1,4 +1,4 @@
-// Short-lived processes and the CLI share a data directory, with no long-running host.
+// Tests that short-lived processes and the CLI can share a data directory without a long-running process to host it.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtempSync } from "node:fs";
