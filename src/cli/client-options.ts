@@ -51,7 +51,7 @@ export interface LibraryContext<Q = Quorate> extends CommandContext {
   readonly call?: CallOptions;
 }
 
-/** The type of `withQuorate`, for any client. */
+/** A function like `withQuorate` that passes a client of type `Q` to `run`. */
 export type Connector<Q> = <T>(
   terminal: Terminal,
   command: Command,

@@ -162,7 +162,11 @@ export interface NamedBackend extends BackendEntry {
   readonly source: string;
 }
 
-/** Returns null for Quorate and etcd endpoints. A backend URL is never split at its commas. */
+/**
+ * Returns the backend that `--endpoints` names, or null for Quorate and etcd endpoints and with `--data-dir`. A backend
+ * URL is never split at its commas.
+ * @throws QuorateError USAGE for a Kafka URL
+ */
 export function backendOf(command: Command, terminal: Terminal): NamedBackend | null {
   if (dataDirOf(command) !== null) return null;
   const { text, source } = valueOf(command, terminal, "endpoints");

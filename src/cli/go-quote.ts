@@ -56,7 +56,7 @@ const MAX_WORDS = 100;
 /**
  * Splits a line at whitespace. A word that begins with " is a Go string literal, and one that begins with ' is a raw
  * string. Quotes inside a word are ordinary characters.
- * @throws usageError on an unterminated quote or too many words
+ * @throws usageError on an unterminated quote, an invalid escape sequence or too many words
  */
 export function splitWords(line: string): ByteString[] {
   const words: ByteString[] = [];

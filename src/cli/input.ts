@@ -42,7 +42,10 @@ export function readMessage(terminal: Terminal): Promise<Buffer> {
   return readStdin(terminal, MESSAGE_LIMIT);
 }
 
-/** Reads one message per line. Input in an 8-bit encoding other than UTF-8 is split at LF, and otherwise unchanged. */
+/**
+ * Reads one message per line. Returns strings for Unicode text. Input in another 8-bit encoding is split at LF and
+ * returned as raw bytes, with a warning.
+ */
 export async function readMessageLines(terminal: Terminal): Promise<readonly (string | Buffer)[]> {
   const bytes = await bufferLines(terminal);
   // A byte order mark or a NUL byte at the start indicates Unicode text, in which invalid bytes mean corruption.
@@ -69,7 +72,10 @@ async function decodeLines(bytes: Buffer): Promise<readonly string[]> {
   return lines;
 }
 
-/** Applies the limits to the raw bytes, which take a fraction of the time and memory of decoded lines. */
+/**
+ * Reads all of standard input, enforcing the byte and line limits. The limits are checked before decoding, because raw
+ * bytes take a fraction of the time and memory of decoded lines.
+ */
 async function bufferLines(terminal: Terminal): Promise<Buffer> {
   checkKnownSize(terminal, LINES_LIMIT);
   const chunks: Uint8Array[] = [];

@@ -14,7 +14,7 @@ test("other spellings of a double, and equal keys in different objects, are acce
   assert.deepEqual(parseExactJson(text, "input", assert.fail), JSON.parse(text));
 });
 
-test("rejects input that parsing would alter, and names the offending value", () => {
+test("rejects inexact integers, out-of-range numbers, excessive nesting and invalid JSON", () => {
   const cases: [string, RegExp][] = [
     ['{"id":9007199254740993}', /9007199254740993, which would become 9007199254740992/],
     ["9223372036854775808", /would become 9223372036854776000/],
@@ -28,7 +28,7 @@ test("rejects input that parsing would alter, and names the offending value", ()
     assert.throws(() => parseExactJson(text, "input", assert.fail), { code: "USAGE", message });
 });
 
-test("a rounded fraction or a duplicate key is accepted with one warning", () => {
+test("a rounded fraction or a duplicate key is accepted with a warning", () => {
   const cases: [string, RegExp][] = [
     ["[0.12345678901234567890123, 3.14159265358979323846]", /^input has .* rounded to 0.12345678901234568$/],
     ['{"a":[],"\\u0061":2}', /^input has .* twice in one object; the later value is used$/],

@@ -6,8 +6,10 @@ import type { Json } from "./format/json.ts";
 const MAX_DEPTH = 1_000;
 
 /**
+ * Parses JSON, and checks for values that parsing would alter.
  * @param warn called for the first duplicate key or rounded fraction
- * @throws QuorateError `USAGE` for invalid JSON, or an integer or exponent that a double cannot represent
+ * @throws QuorateError `USAGE` for invalid JSON, nesting deeper than `MAX_DEPTH`, a number that would overflow or round
+ * to 0, or an integer that would be rounded
  */
 export function parseExactJson(text: string, name: string, warn: (message: string) => void): Json {
   try {
@@ -21,7 +23,10 @@ export function parseExactJson(text: string, name: string, warn: (message: strin
   }
 }
 
-/** Returns a warning, or null. Leaves syntax errors to `JSON.parse`. */
+/**
+ * Returns a warning about the first duplicate key or rounded fraction, or null. Throws on excessive nesting and on
+ * other inexact numbers. Leaves syntax errors to `JSON.parse`.
+ */
 function checkTokens(text: string, name: string): string | null {
   let change: string | null = null;
   const token = /["{}[\]:]|-?\d+(?:\.\d+)?(?:e[+-]?\d+)?/gi;

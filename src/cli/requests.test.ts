@@ -10,7 +10,7 @@ test("converts range options into the protocol's key and range end", () => {
   assert.deepEqual(keyRange("", undefined, { fromKey: true }), { key: "\0", rangeEnd: "\0" });
 });
 
-test("rejects conflicting options", () => {
+test("rejects conflicting options, unknown sort options and a put without a value", () => {
   const refusals: readonly (readonly [() => unknown, RegExp])[] = [
     [() => keyRange("a", "b", { prefix: true }), /^range_end and --prefix are mutually exclusive/],
     [

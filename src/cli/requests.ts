@@ -116,7 +116,10 @@ function parseChoice<T>(flag: string, text: string, values: Readonly<Record<stri
   return value;
 }
 
-/** @throws usageError on conflicting options */
+/**
+ * Builds the request for a `get`.
+ * @throws usageError on conflicting options, or an unknown `--sort-by` or `--order` value
+ */
 export function getRequest(key: ByteString, rangeEnd: ByteString | undefined, options: GetOptions): RangeRequest {
   const { keysOnly = false, countOnly = false, printValueOnly = false } = options;
   if (keysOnly && countOnly) throw usageError("--keys-only and --count-only are mutually exclusive: use only one");
@@ -146,7 +149,7 @@ export function getRequest(key: ByteString, rangeEnd: ByteString | undefined, op
 }
 
 /**
- * @param value null if no value was given
+ * @param value the value to write, or null if none was given
  * @throws usageError on conflicting options, or if a required value is missing
  */
 export function putRequest(key: ByteString, value: ByteString | null, options: PutOptions): PutRequest {

@@ -34,8 +34,8 @@ function hasRead(pid: number): boolean {
 }
 
 /**
- * Whether the shell may read standard input: its script has a `while read` loop, or it has no script file because it is
- * interactive or reads its script from the pipe.
+ * Whether the shell may read standard input: its script or `-c` command has a `while read` or `until read` loop, its
+ * script file cannot be read, or it has no script file because it is interactive or reads its script from the pipe.
  */
 function mayReadStdin(pid: number): boolean {
   const words = contents(pid, "cmdline").split("\0").slice(1, -1);

@@ -11,6 +11,7 @@ export function hasRunUserCode(): boolean {
 }
 
 /**
+ * Imports `file` and returns its default export.
  * @param expected what the file should export, for the error message
  * @throws QuorateError `USAGE` if the file cannot be run or has no default export
  */

@@ -48,7 +48,9 @@ export function rethrowWithFlags(error: unknown): never {
   throw error;
 }
 
-/** If another backend is selected, rejects the named options, which only a Quorate or etcd cluster supports. */
+/**
+ * Throws a usage error if `--endpoints` names a backend other than Quorate or etcd and one of the named options is set.
+ */
 export function rejectOnBackends(command: Command, terminal: Terminal, names: readonly string[]): void {
   const backend = backendOf(command, terminal);
   const name = names.find((one) => command.getOptionValue(one) !== undefined);

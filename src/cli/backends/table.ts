@@ -1,4 +1,7 @@
-/** The backends that `--endpoints` can name. Each is imported on first use, so that other commands start as fast without it. */
+/**
+ * The backends that `--endpoints` can name. Each is imported on first use, so that it does not slow the start-up of
+ * commands that do not need it.
+ */
 import type { backendOfUrl } from "../../client/connection/backend-schemes.ts";
 import type { TlsOptions } from "../../client/connection/grpc/options.ts";
 import type { UserCredentials } from "../../client/connection/remote/options.ts";

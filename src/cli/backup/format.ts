@@ -102,7 +102,10 @@ export class BackupWriter {
   }
 }
 
-/** Reads a whole backup and verifies its checksum. @throws QuorateError as `readBackup` */
+/**
+ * Reads a whole backup and verifies its checksum.
+ * @throws QuorateError USAGE in the same cases as `readBackup`
+ */
 export async function verifyBackup(lines: AsyncIterable<string>, name: string): Promise<BackupMetadata> {
   const reader = readBackup(lines, name);
   for (;;) {

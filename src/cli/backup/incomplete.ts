@@ -13,8 +13,8 @@ export interface Shortfall {
 }
 
 /**
- * Calls `save` with `path`. If data is missing, saves to `path.partial` instead when `path` exists, and throws after
- * saving.
+ * Calls `save` with `path`. If data is missing, throws after saving, and never overwrites a file: if `path` exists,
+ * saves to the first unused name of `path.partial`, `path.partial-2` and so on.
  * @throws QuorateError CALL naming the missing data and the file that was written
  */
 export async function saveUnlessIncomplete<Saved extends { readonly keys: number }>(

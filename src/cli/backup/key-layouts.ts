@@ -1,4 +1,7 @@
-/** The keys of primitives whose state depends on more than a key and its value. See docs/internals/backup.md. */
+/**
+ * Recognizes the keys that need special handling in a backup, such as latch counts, wait queues and prepared
+ * transactions. Their state depends on more than the key and its value. See docs/internals/backup.md.
+ */
 
 import { hasCode } from "../../client/context/operation-context.ts";
 import { parseServiceKey } from "../../client/discovery/registry/keys.ts";

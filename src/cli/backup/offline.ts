@@ -1,4 +1,4 @@
-/** `--data-dir` of `backup` and `snapshot save`: reads a stopped member's directory without changing it. */
+/** Implements `--data-dir` for `backup` and `snapshot save`: reads a stopped member's directory without changing it. */
 import type { Command } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
 import type { Keyspace } from "../../server/state-machine/keyspace.ts";
@@ -14,8 +14,8 @@ export interface OfflineState {
 }
 
 /**
- * Returns null if the command must use a running member: `--data-dir` is not set, or the directory is shared and has a
- * host.
+ * Reads the directory that `--data-dir` names. Returns null if the command must use a running member instead: the flag
+ * is not set, or the directory is shared and a running process hosts it.
  */
 export async function readOffline(terminal: Terminal, command: Command): Promise<OfflineState | null> {
   const directory = dataDirOf(command);

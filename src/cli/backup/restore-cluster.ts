@@ -1,4 +1,7 @@
-/** The steps of `quorate restore`: check the target, raise its revision, write the keys, then add users and roles. */
+/**
+ * Runs the steps of `quorate restore`: checks the target cluster, raises its revision, writes the keys, then adds users
+ * and roles.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Store } from "../../client/connection/store.ts";
 import { Kv } from "../../client/kv/kv.ts";

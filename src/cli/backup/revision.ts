@@ -66,8 +66,8 @@ function clockRevision(nowMs: number): number {
 }
 
 /**
- * Returns the amount to add to the clock-based revision. It is 0 unless the cluster was ahead of the clock, as after a
- * manual bump.
+ * Returns the amount to add to the clock-based revision. It is 0 unless the saved revision was ahead of the clock-based
+ * revision when the file was saved, for example because it had been raised manually.
  */
 function offsetOf({ revision, savedAt = EARLIEST_MS }: SavedRevision): number {
   const lead = Math.max(0, revision + 1 - clockRevision(Math.max(savedAt, EARLIEST_MS)));

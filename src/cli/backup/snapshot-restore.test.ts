@@ -96,7 +96,7 @@ test("unusable input is refused before anything is written", async () => {
   assert.equal((await restore(fixture.subarray(0, -32), { skipHashCheck: true })).keys, 2);
 });
 
-test("the members of one restore share a token secret, and another restore of the file has its own", async () => {
+test("the members of one restore share a token secret, and other restores of the same file get different secrets", async () => {
   const secretOf = async (options: Partial<SnapshotRestoreOptions>): Promise<string> => {
     const dataDir = newPath();
     await restore(fixture, { dataDir, bumpRevision: 100, ...options });

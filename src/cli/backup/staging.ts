@@ -36,8 +36,9 @@ export async function requireEmpty(disk: Disk, { directory, flag }: Target): Pro
 }
 
 /**
- * Stages the files inside the directory, because a mount point cannot be renamed. Until the identity file is in place, a member
- * refuses to start there.
+ * Calls `write` with a staging directory, then moves the files into the target directory. The staging directory is
+ * inside the target, because the target may be a mount point, which cannot be renamed. Until the identity file is in
+ * place, a member refuses to start there.
  */
 export async function populate<T>(disk: Disk, target: Target, write: (staging: string) => Promise<T>): Promise<T> {
   const { directory } = target;

@@ -61,7 +61,10 @@ function savedRole(role: string, granted: readonly Permission[]): SavedRole {
   return { role, permissions };
 }
 
-/** Adds users, roles and grants, then enables authentication if it was enabled. Existing users keep their passwords. */
+/**
+ * Adds users, roles and grants. Existing users keep their passwords. If authentication was enabled in the backup,
+ * enables it, provided that root has the saved password.
+ */
 export async function restoreUsers(admin: Admin, { authEnabled, users, roles }: ClusterState): Promise<void> {
   const { client, warn } = admin;
   await restoreRoles(admin, roles);

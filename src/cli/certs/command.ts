@@ -1,4 +1,4 @@
-/** `quorate certs`. */
+/** Implements `quorate certs`, which creates a CA and TLS certificates for members and users. */
 import { X509Certificate } from "node:crypto";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";

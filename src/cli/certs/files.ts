@@ -18,8 +18,10 @@ export async function writePair(path: string, { cert, key }: KeyPair): Promise<v
 }
 
 /**
+ * Reads and validates the CA in `path.crt` and `path.key`.
  * @returns null if neither file exists
- * @throws QuorateError `USAGE` if the CA cannot sign
+ * @throws QuorateError `USAGE` if one file is missing or invalid, the key does not match, or the certificate has
+ * expired or is not a CA certificate
  */
 export function readCa(path: string): KeyPair | null {
   if (existingFiles(path).length === 0) return null;

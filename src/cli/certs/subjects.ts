@@ -19,7 +19,10 @@ export interface Subject {
   readonly hosts?: readonly string[];
 }
 
-/** @throws QuorateError `USAGE` */
+/**
+ * Parses the values of `--member` and `--user`.
+ * @throws QuorateError `USAGE` for an invalid or duplicate name, or an invalid host
+ */
 export function parseSubjects(members: readonly string[], users: readonly string[]): Subject[] {
   const subjects = [...members.map(parseMember), ...users.map(parseUser)];
   // Some file systems ignore case.

@@ -79,7 +79,10 @@ export class ClusterClient {
     );
   }
 
-  /** A server-streaming call with backpressure. If an endpoint fails, `consume` starts again with the next one. */
+  /**
+   * Makes a server-streaming call with backpressure. If an endpoint becomes unavailable and the method is safe to
+   * repeat, `consume` is called again with the next endpoint's responses.
+   */
   download<Request, Response>(
     method: Method<Request, Response>,
     request: Request,

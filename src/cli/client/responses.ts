@@ -1,4 +1,4 @@
-/** The responses of a server-streaming call, received no faster than they are consumed. */
+/** Reads the responses of a server-streaming call with backpressure. */
 import { Readable } from "node:stream";
 import { CallFailure, type Channel, type StreamEvents } from "../../client/connection/channel.ts";
 import { GrpcStatus } from "../../errors.ts";
@@ -11,7 +11,10 @@ import type { Method } from "../../shared/wire/methods.ts";
  */
 const MIN_IDLE_MS = 60_000;
 
-/** @param timeoutMs limits the wait for each response, not the whole call */
+/**
+ * Makes the call and yields its responses.
+ * @param timeoutMs limits the wait for each response, not the whole call; it is raised to at least `MIN_IDLE_MS`
+ */
 export async function* responsesOf<Request, Response>(
   channel: Channel,
   method: Method<Request, Response>,

@@ -1,4 +1,4 @@
-/** `alarm list|disarm`. */
+/** Implements `quorate alarm list` and `quorate alarm disarm`. */
 import type { Command } from "commander";
 import {
   AlarmRequest_AlarmAction as AlarmAction,

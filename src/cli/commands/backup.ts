@@ -1,4 +1,4 @@
-/** The `backup` and `restore` subcommands. */
+/** Implements the `backup` and `restore` subcommands. */
 import { createReadStream } from "node:fs";
 import { stat } from "node:fs/promises";
 import type { Command } from "commander";

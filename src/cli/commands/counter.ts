@@ -1,4 +1,4 @@
-/** `counter get|add|set`. */
+/** Implements the `quorate counter` subcommands: `get`, `add` and `set`. */
 import { type Command, InvalidArgumentError } from "commander";
 import type { CallOptions } from "../../client/connection/store.ts";
 import type { DistributedCounter } from "../../client/coordination/interfaces.ts";

@@ -1,4 +1,4 @@
-/** `elect`. */
+/** Implements `quorate elect`, which joins, observes or lists a leader election. */
 import type { Command } from "commander";
 import type { ElectedLeader } from "../../client/coordination/interfaces.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";

@@ -1,4 +1,4 @@
-/** `endpoint status|health|hashkv`. */
+/** Implements the `quorate endpoint` subcommands: `status`, `health` and `hashkv`. */
 import type { Command } from "commander";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";

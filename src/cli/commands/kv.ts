@@ -1,4 +1,4 @@
-/** `get`, `put`, `del`, `txn` and `compaction`. */
+/** Implements the `get`, `put`, `del`, `txn` and `compaction` subcommands. */
 import type { Command } from "commander";
 import { decodeText } from "../../shared/node/text-reader.ts";
 import { byteString, byteStringOfText } from "../../shared/wire/byte-string.ts";

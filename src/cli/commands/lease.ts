@@ -1,4 +1,4 @@
-/** `lease grant|revoke|keep-alive|timetolive|list`. */
+/** Implements the `quorate lease` subcommands: `grant`, `revoke`, `keep-alive`, `timetolive` and `list`. */
 import { type Command, InvalidArgumentError } from "commander";
 import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
 import { byteString } from "../../shared/wire/byte-string.ts";

@@ -1,4 +1,6 @@
-/** `lock`. */
+/**
+ * Implements `quorate lock`, which runs a command while holding a distributed lock, or lists the holders and waiters.
+ */
 import type { Command } from "commander";
 import type { Quorate } from "../../client/api/quorate.ts";
 import type { Acquirable } from "../../client/coordination/interfaces.ts";

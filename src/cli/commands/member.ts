@@ -1,4 +1,4 @@
-/** `member list|add|remove|promote|update`. */
+/** Implements the `quorate member` subcommands: `list`, `add`, `remove`, `promote` and `update`. */
 import { type Command, Option } from "commander";
 import type { Member } from "../../shared/wire/gen/etcdserverpb/cluster_pb.ts";
 import type { ResponseHeader } from "../../shared/wire/gen/etcdserverpb/header_pb.ts";

@@ -1,4 +1,4 @@
-/** `move-leader`. */
+/** Implements `quorate move-leader`, which transfers leadership to another member. */
 import type { Command } from "commander";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { StatusResponse } from "../../shared/wire/gen/etcdserverpb/maintenance_pb.ts";

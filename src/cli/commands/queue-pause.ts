@@ -1,4 +1,4 @@
-/** `pause` and `resume`, for queues and task types. */
+/** Implements the `pause` and `resume` subcommands of `quorate queue` and `quorate task`. */
 import type { Command } from "commander";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { backendOf } from "../client-settings.ts";

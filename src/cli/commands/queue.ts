@@ -1,7 +1,8 @@
 /**
- * `queue list|stats|send|receive|dead|replay|drop|pause|resume`.
+ * Implements the `quorate queue` subcommands, which send, receive and count messages and manage dead letters.
  *
- * Scripts parse the output, so it keeps the older field names `token` and `inLines`.
+ * Scripts parse the output, so it keeps the older field names `token` (the message ID) and `inLines` (the number of
+ * messages in message groups).
  */
 
 import { setImmediate as nextIteration } from "node:timers/promises";

@@ -1,4 +1,4 @@
-/** `schedule list|add|remove|trigger`. */
+/** Implements the `quorate schedule` subcommands: `list`, `add`, `remove` and `trigger`. */
 import { type Command, Option } from "commander";
 import type { Missed, Schedule, ScheduleOptions } from "../../client/work/schedules/schedules.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";

@@ -1,4 +1,4 @@
-/** `semaphore`. */
+/** Implements `quorate semaphore`, which runs a command while holding permits, or lists the holders and waiters. */
 import type { Command } from "commander";
 import type { DistributedSemaphore } from "../../client/coordination/interfaces.ts";
 import { rejectOnBackends } from "../backends/settings.ts";

@@ -107,8 +107,8 @@ export function addServicesRegister(services: Command, terminal: Terminal): void
 }
 
 /**
- * Starts the child command, if any, and keeps the instance registered until it exits or a signal arrives. Returns the
- * exit code.
+ * Starts the child command, if any, and keeps the instance registered until the command exits. Without a command, keeps
+ * it registered until a signal arrives. Returns the exit code.
  */
 async function run(
   context: LibraryContext,

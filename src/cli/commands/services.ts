@@ -1,4 +1,4 @@
-/** `services list|watch|register|drain|maintenance|resume`. */
+/** Implements the `quorate services` subcommands, except `register`, which is in `services-register.ts`. */
 import type { Command } from "commander";
 import { type Instance, type InstanceFilter, matchesFilter } from "../../client/discovery/registry/instance.ts";
 import type { Services } from "../../client/discovery/registry/services.ts";

@@ -1,4 +1,4 @@
-/** `task retry` and `task remove`. */
+/** Implements `quorate task retry` and `quorate task remove`, which act on failed tasks. */
 import type { Command } from "commander";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";

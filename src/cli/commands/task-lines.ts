@@ -1,4 +1,4 @@
-/** `task submit --lines`: one task for each line of JSON. */
+/** Implements `quorate task submit --lines`. */
 import type { Command } from "commander";
 import { identifier } from "../../client/kv/names.ts";
 import type { SubmitOptions, TaskSubmission } from "../../client/work/tasks/options.ts";
@@ -11,7 +11,10 @@ import { parseExactJson } from "../json-input.ts";
 import { type Terminal, warn } from "../terminal.ts";
 import { escapeText, jsonText, tabSeparated } from "./work-arguments.ts";
 
-/** Parses every line first, so that bad input submits nothing. */
+/**
+ * Submits one task for each line of JSON on standard input. All lines are parsed first, so that nothing is submitted if
+ * one is invalid.
+ */
 export async function submitLines(
   terminal: Terminal,
   command: Command,

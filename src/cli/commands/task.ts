@@ -1,4 +1,4 @@
-/** `task submit|status|result|cancel|list|retry|remove|pause|resume`. */
+/** Implements the `quorate task` subcommands, which submit, inspect and manage background tasks. */
 import { type Command, Option } from "commander";
 import type { TaskDetails, TaskHandle, TaskStatus } from "../../client/work/tasks/handle.ts";
 import type { TaskSummary } from "../../client/work/tasks/list.ts";

@@ -1,4 +1,4 @@
-/** `template`. */
+/** Implements `quorate template`, which renders config files from keys and services. */
 import type { Command } from "commander";
 import type { Quorate } from "../../client/api/quorate.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";

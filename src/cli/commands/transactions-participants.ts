@@ -17,8 +17,9 @@ import { defaultExportOf } from "../user-module.ts";
 const EXPECTED = 'an array of participants, such as [postgres("orders", url), mariadb("stock", url)]';
 
 /**
- * The cluster is added as the participant "kv" if it is reachable. This does not use `q.transactions.use()`, which would
- * start recovering the transactions that the operator only wants to see.
+ * Calls `run` with operations on the participants that `file` exports. The cluster is added as the participant "kv" if
+ * it is reachable. This does not use `q.transactions.use()`, which would start recovering the transactions that the
+ * operator only wants to see.
  */
 export async function withParticipants<T>(
   file: string,

@@ -1,5 +1,6 @@
 /**
- * `auth enable|disable|status`, `user …` and `role …`: authentication and access control. The output matches etcdctl's.
+ * Implements the `auth`, `user` and `role` subcommands, which manage authentication and access control. The output
+ * matches etcdctl's.
  */
 import { type Command, Option } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
@@ -241,8 +242,8 @@ export function addRole(program: Command, terminal: Terminal): void {
           throw usageError(`${JSON.stringify(access)} is not a permission: use read, write or readwrite`);
         const range = rangeOf(keys, options);
         const { header } = await client.call(methods.roleGrantPermission, { name, perm: { permType, ...range } });
-        // A grant replaces the previous grant on its range, so also revoke the older form with an empty start key,
-        // which may have allowed more.
+        // A grant replaces the previous grant on its range. Earlier releases stored this range with an empty start key,
+        // which servers treat as a separate grant, so revoke that one too: it may allow more access.
         if (keys[0] === "")
           await client
             .call(methods.roleRevokePermission, { role: name, ...withEmptyKey(range) })
@@ -300,7 +301,10 @@ async function readCredentials(
 
 type PermissionRange = Pick<Permission, "key" | "rangeEnd">;
 
-/** Like etcdctl, sends an empty key as "\0", the lowest key: etcd 3.7 rejects an empty one. */
+/**
+ * Converts the key arguments into a permission's key range. Like etcdctl, sends an empty key as "\0", the lowest key,
+ * because etcd 3.7 rejects an empty one.
+ */
 function rangeOf([key = "", end]: readonly string[], options: Readonly<Record<string, unknown>>): PermissionRange {
   const range = keyRange(byteStringOfText(key), end === undefined ? undefined : byteStringOfText(end), options);
   return { key: bytesOf(range.key === "" ? "\0" : range.key), rangeEnd: bytesOf(range.rangeEnd) };

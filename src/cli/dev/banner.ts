@@ -4,7 +4,10 @@ import { clientUrl, type DevSettings, type MemberPlan } from "./layout.ts";
 
 const DEFAULT_PORT = 2379;
 
-/** @param command the command that runs quorate from the user's working directory, for use in the examples */
+/**
+ * Returns the text of the banner.
+ * @param command the command that runs quorate from the user's working directory, for use in the examples
+ */
 export function banner(plans: readonly MemberPlan[], settings: DevSettings, command: string): string {
   const count = plans.length === 1 ? "1 member" : `${plans.length} members`;
   const endpoints = plans.map((plan) => `127.0.0.1:${plan.clientPort}`).join(",");

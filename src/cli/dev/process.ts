@@ -87,6 +87,7 @@ function rotateLargeLog(path: string): void {
 
 /**
  * Returns the text of the last `quorate: …` error line after byte offset `from` in the log, or null if there is none.
+ * Searches only the last 64 KiB.
  */
 function lastErrorMessage(path: string, from: number): string | null {
   const tail = Buffer.alloc(64 * 1024);

@@ -125,7 +125,7 @@ test("restarts a crashed member with exponential backoff, which resets after 30 
   assert.deepEqual(fixture.takeOutput(), ["trouble: m1 exited with code 1: the disk failed; restarting in 0.5 s"]);
 });
 
-test("a configuration error on the first start is reported with the member's message and is not retried", async () => {
+test("a configuration error on the first start is reported with the member's name and message", async () => {
   const fixture = new Fixture(3);
   fixture.member("m2").events.ended({ code: 2, signal: null, reason: "m2's folder belongs to another cluster" });
   assert.equal(await fixture.supervisor.configError, "m2: m2's folder belongs to another cluster");

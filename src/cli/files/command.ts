@@ -1,4 +1,4 @@
-/** `files put|get|ls|rm|verify|gc`. */
+/** Defines the `files` subcommands: put, get, ls, rm, verify and gc. */
 import { type Command, Option } from "commander";
 import type { FileListOptions, FileVerifyOptions, FileVerifyReport } from "../../client/files/types.ts";
 import { warnIgnored } from "../argument-checks.ts";

@@ -1,4 +1,4 @@
-/** The results of the `files` subcommands in each output format. */
+/** Formats the results of the `files` subcommands as plain text, tables or JSON. */
 import type { FileGcReport, FileInfo, FileVerifyReport } from "../../client/files/types.ts";
 import type { Output } from "../client-options.ts";
 import { escapeText } from "../commands/work-arguments.ts";

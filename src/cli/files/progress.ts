@@ -1,4 +1,4 @@
-/** The progress of a transfer, shown only if standard error is a terminal. */
+/** Shows the progress of a transfer, but only if standard error is a terminal. */
 import { ProgressLine, progressText } from "../format/progress-line.ts";
 import type { Terminal } from "../terminal.ts";
 
@@ -14,7 +14,7 @@ export class Progress implements Disposable {
     this.#line = new ProgressLine(terminal);
   }
 
-  /** Draws a bar if the total is known. */
+  /** Shows the bytes transferred and the rate, with a bar if the total is known. Redraws are throttled. */
   show(bytes: number, total?: number): void {
     const now = performance.now();
     if (!this.#line.isLive || (now - this.#drawnAt < REDRAW_MS && bytes !== total)) return;

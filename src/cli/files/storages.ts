@@ -1,4 +1,4 @@
-/** The values of `--storage`. */
+/** Converts `--storage` values to file storages. */
 import { directory, type FileStorage, hdfs, s3 } from "../../client/backends/files/index.ts";
 import { redactUrl } from "../../client/drivers/url.ts";
 import { usageError } from "../failure.ts";

@@ -1,4 +1,4 @@
-/** `files put` and `files get`. Both stream, so their memory use does not depend on the file's size. */
+/** Implements `files put` and `files get`. Both stream, so their memory use does not depend on the file's size. */
 import { type FileHandle, open } from "node:fs/promises";
 import { Readable } from "node:stream";
 import type { FileInfo, FileWriteOptions } from "../../client/files/types.ts";
@@ -70,7 +70,7 @@ async function* chunksOf(file: FileHandle): AsyncGenerator<Uint8Array> {
   }
 }
 
-/** @param to a local file, which is replaced only after the whole download is verified, or `-` */
+/** @param to `-` for standard output, or a local file, which is replaced only after the whole download is verified */
 export async function download({ files, terminal, signal }: FilesContext, path: string, to: string): Promise<FileInfo> {
   const file = await files.get(path, { signal });
   if (file === null) throw noSuchFile(files, path);

@@ -1,6 +1,6 @@
 /**
- * `-w json` in etcdctl's format: the same field names, base64 keys and values, no empty fields, and 64-bit integers as
- * unquoted numbers. As with etcdctl, `JSON.parse` loses precision on those.
+ * Formats `-w json` output as etcdctl does: the same field names, base64 keys and values, no empty fields, and 64-bit
+ * integers as unquoted numbers. As with etcdctl, `JSON.parse` loses precision on those integers.
  */
 import type { WatchBatch } from "../../client/connection/store.ts";
 import type { ResponseHeader as WireHeader } from "../../shared/wire/gen/etcdserverpb/header_pb.ts";

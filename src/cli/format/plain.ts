@@ -1,6 +1,6 @@
 /**
- * `-w plain`, which etcdctl calls "simple". Keys and values are written as raw bytes, one per line, so that they can be
- * piped.
+ * Formats `-w plain` output, which etcdctl calls "simple". Keys and values are written as raw bytes, one per line, so
+ * that they can be piped.
  */
 import type {
   ByteString,

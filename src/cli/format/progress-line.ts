@@ -1,5 +1,5 @@
 /**
- * Progress output. On a terminal, one line is updated in place. Otherwise, each update is printed on a new line.
+ * Shows progress. On a terminal, one line is updated in place. Otherwise, each update is printed on a new line.
  *
  *     resize 17  ████████████░░░░░░░░ 60 %  3 of 5 pages
  */

@@ -1,6 +1,6 @@
 /**
- * `-w table`: human-readable output. Keys and values are shown as text, and unprintable bytes are escaped so that they
- * never reach the terminal.
+ * Formats human-readable output for `-w table`. Keys and values are shown as text, and unprintable bytes are escaped so
+ * that they never reach the terminal.
  */
 import Table from "cli-table3";
 import { escapeControls } from "../../shared/node/control-characters.ts";
@@ -16,7 +16,7 @@ import type {
 } from "../../shared/wire/kv.ts";
 import { hexEscaped, type PlainOptions, plainDefaults } from "./plain.ts";
 
-/** A bordered table without colours. Control characters in cells are escaped, except line breaks and tabs. */
+/** Renders a bordered table without colours. Control characters in cells are escaped, except line breaks and tabs. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const result = new Table({ head: [...head], style: { head: [], border: [] } });
   for (const row of rows) result.push(row.map((cell) => escapeControls(cell, { multiline: true })));

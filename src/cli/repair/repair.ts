@@ -19,8 +19,9 @@ export interface RepairOptions {
 }
 
 /**
- * Resolves to whether the output has every acknowledged write.
- * @throws QuorateError USAGE or DATA_DIR for unsuitable directories; DATA_CORRUPT if nothing can be recovered
+ * Rebuilds a member in `options.output`. Resolves to true if it is known to have every acknowledged write.
+ * @throws QuorateError USAGE or DATA_DIR for unsuitable directories; DATA_CORRUPT if the start of the log is lost and
+ * nothing was applied
  */
 export async function repair(directories: readonly string[], options: RepairOptions): Promise<boolean> {
   const { output, skipMissing, print } = options;

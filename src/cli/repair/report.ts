@@ -1,4 +1,4 @@
-/** The text that `quorate repair` prints. */
+/** Formats the report that `quorate repair` prints. */
 import type { MissingEntries, Rebuilt } from "../../server/member/repair/rebuild.ts";
 import type { Salvaged } from "../../server/member/repair/salvage.ts";
 import type { RepairedMember } from "../../server/member/repair/write-member.ts";

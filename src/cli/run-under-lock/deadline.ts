@@ -15,8 +15,8 @@ export interface DeadlineEvents {
 }
 
 /**
- * Tracks the time until which a lease is guaranteed to be valid. Each renewal extends it, and a graceful shutdown must
- * start before it.
+ * Tracks the time until which a lease is guaranteed to be valid. Each renewal extends this deadline, and a graceful
+ * shutdown must start before the deadline.
  */
 export class Deadline implements Disposable {
   readonly #ownership: Pick<Ownership, "lease" | "clock">;

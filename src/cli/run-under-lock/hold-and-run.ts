@@ -1,6 +1,6 @@
 /**
- * The logic shared by `lock`, `semaphore` and `elect`: acquire a resource, hold it while a command runs or until
- * Ctrl-C, and release it.
+ * Implements the steps shared by `lock`, `semaphore` and `elect`: acquire a resource, hold it while a command runs or
+ * until Ctrl-C, and release it.
  */
 import type { Command } from "commander";
 import type { CallOptions } from "../../client/connection/store.ts";
@@ -97,8 +97,8 @@ async function acquire<Q, H extends HeldLock>(
 }
 
 /**
- * Returns true if `--timeout` has elapsed. A TIMEOUT error alone is not enough, because a single request can time out
- * earlier.
+ * Returns true if the error is a TIMEOUT and `--timeout` has elapsed. The error alone is not enough, because a single
+ * request can time out earlier.
  */
 function isAcquireTimeout(error: unknown, { timeout }: HoldOptions, startedAt: number): boolean {
   return hasCode(error, "TIMEOUT") && timeout !== undefined && performance.now() - startedAt >= timeout;

@@ -16,7 +16,10 @@ export interface Ownership {
   readonly leaseId: bigint;
   readonly lease: BackendHold["lease"];
   readonly clock: Clock;
-  /** Reports a deletion by another client that `hold.signal` would miss, until `signal` is aborted. */
+  /**
+   * Calls `report` if another client deletes the hold's key, which `hold.signal` does not detect. Stops watching when
+   * `signal` is aborted.
+   */
   readonly onEviction?: (signal: AbortSignal, report: (why: string) => void) => void;
 }
 

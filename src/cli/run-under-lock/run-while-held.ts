@@ -36,7 +36,8 @@ export interface RunOptions {
 
 /**
  * Resolves when every process in the command's group has exited.
- * @returns the command's exit code, or `ExitCode.lost` if ownership was lost
+ * @returns the command's exit code, or `ExitCode.lost` if ownership was lost, the lease was about to expire, or a
+ * release was requested
  */
 export async function runWhileHeld(
   { hold, lease, clock, onEviction }: Ownership,

@@ -1,4 +1,4 @@
-/** The command line of `serve`, in the syntax of Go's `flag` package. */
+/** Parses the command line of `serve`, in the syntax of Go's `flag` package. */
 import { CONFIG_FILE_FLAG, flagNamed, settingName } from "./flags.ts";
 import { goBoolean } from "./go-values.ts";
 

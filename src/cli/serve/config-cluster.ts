@@ -1,4 +1,4 @@
-/** The settings that identify a member: its name, URLs and initial cluster. */
+/** Reads the settings that identify a member: its name, URLs and initial cluster. */
 import type { InitialMember } from "../../server/member/bootstrap.ts";
 import type { MemberOptions } from "../../server/member/member-options.ts";
 import { usageError } from "../failure.ts";
@@ -83,7 +83,10 @@ function advertised(
   return urls;
 }
 
-/** Reads `name=url,name=url`. A repeated name gives a member several URLs. @throws usageError */
+/**
+ * Parses `name=url,name=url`. A repeated name gives a member several URLs.
+ * @throws usageError if an entry is malformed or a URL is repeated
+ */
 export function parseInitialCluster(source: string, text: string): InitialMember[] {
   const members = new Map<string, string[]>();
   const owners = new Map<string, string>();

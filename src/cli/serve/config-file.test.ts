@@ -50,7 +50,7 @@ test("parses JSON with lists and numbers", () => {
   assert.deepEqual(read(""), {});
 });
 
-describe("rejects invalid input and reports the line", () => {
+describe("rejects invalid input with a usage error", () => {
   const cases: readonly (readonly [string, string, RegExp])[] = [
     ["no colon", "name m1", /^q\.yaml:1: expected a mapping of settings: write name: value lines$/],
     ["nested", "a: 1\npeer:\n  cert-file: x", /^q\.yaml:2: peer does not support nested settings/],

@@ -55,7 +55,10 @@ export interface FileEntry {
   readonly line: number;
 }
 
-/** @param source the flag or variable that names the file. @throws usageError */
+/**
+ * @param source the flag or variable that names the file
+ * @throws usageError if the file cannot be read or parsed
+ */
 export function readConfigFile(path: string, source: string): FileEntry[] {
   let text: string;
   try {

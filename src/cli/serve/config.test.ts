@@ -89,7 +89,7 @@ describe("sources of settings", () => {
     assert.equal(config.snapshotCount, 5000);
   });
 
-  test("every flag is read from the command line, the environment and the file", () => {
+  test("every flag except the discovery flags is read from the command line, the environment and the file", () => {
     for (const { name, kind, fallback = "0" } of flags.filter((flag) => !discoveryFlags.includes(flag))) {
       const text =
         nonDefaultValues[name] ??
@@ -145,7 +145,7 @@ describe("sources of settings", () => {
   });
 });
 
-describe("rejects an invalid setting with its name, its value and how to fix it", () => {
+describe("rejects an invalid setting with a one-line usage error", () => {
   const cluster = "m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380";
   const m1 = { name: "m1", "initial-advertise-peer-urls": "http://10.0.0.1:2380" };
   const cases: readonly (readonly [string, ConfigInput, RegExp])[] = [

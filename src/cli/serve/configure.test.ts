@@ -164,7 +164,7 @@ test("a member with data starts with outdated bootstrap flags, and skips discove
   }
 });
 
-test("etcd's data is never silently replaced by an empty store", async () => {
+test("existing etcd data is an error in --data-dir or when invoked as etcd, and otherwise a warning", async () => {
   write("default.etcd/member/snap/db");
   for (const line of ["--data-dir default.etcd", "--as-etcd"])
     assert.match((await read(line)).problems.join(), /holds etcd's data.*quorate backup/);

@@ -18,7 +18,10 @@ export interface Configuration {
   readonly config: ServeConfig;
   readonly problems: readonly string[];
   readonly notices: readonly Parameters<Notify>[];
-  /** Returns the options that discovery replaces, if this is a new member that uses it. */
+  /**
+   * Runs discovery and returns the options that it overrides. Returns none if the member already has data or discovery
+   * is not configured.
+   */
   readonly discover: (notify: Notify) => Promise<Partial<ServeConfig>>;
 }
 
@@ -101,8 +104,8 @@ function holdsEtcdData(directory: string): boolean {
 }
 
 /**
- * `--initial-cluster` may list this member's address under a different URL. That URL is then used, because member IDs
- * are derived from it.
+ * If `--initial-cluster` lists this member under other URLs that resolve to the same addresses, advertises those URLs
+ * instead, because member IDs are derived from them.
  */
 async function withListedPeerUrls(settings: Settings): Promise<Settings> {
   const {

@@ -1,5 +1,6 @@
 /**
- * DNS lookups during bootstrap: `--discovery-srv`, and matching different peer URLs that resolve to the same address.
+ * Performs the DNS lookups for bootstrap: reads the SRV records of `--discovery-srv`, and matches different peer URLs
+ * that resolve to the same address.
  */
 import dns from "node:dns/promises";
 import type { InitialMember } from "../../server/member/bootstrap.ts";
@@ -19,7 +20,7 @@ async function addressesOf(url: string): Promise<string[]> {
   return found.map(({ address }) => address);
 }
 
-/** Returns the `candidates` that resolve to the same address as one of `urls`. */
+/** Returns the `candidates` that have the same scheme, port and resolved address as one of `urls`. */
 export async function matchingUrls(candidates: readonly string[], urls: readonly string[]): Promise<string[]> {
   if (urls.every((url) => candidates.includes(url))) return [...urls];
   const matches = await Promise.all(candidates.map((one) => Promise.all(urls.map((url) => isSameAddress(one, url)))));
@@ -27,8 +28,8 @@ export async function matchingUrls(candidates: readonly string[], urls: readonly
 }
 
 /**
- * One member per SRV record. Other members are named by their URL until they publish their names.
- * @throws usageError if a lookup fails or no record points to `self`
+ * Returns one member per SRV record. Other members are named by their URL until they publish their names.
+ * @throws usageError if a lookup fails, or unless exactly one record points to `self`
  */
 export async function membersFromSrv(domain: string, suffix: string, self: InitialMember): Promise<InitialMember[]> {
   const recordName = (service: string): string => `_${service}${suffix === "" ? "" : `-${suffix}`}._tcp.${domain}`;

@@ -1,4 +1,7 @@
-/** etcd's v3 discovery protocol: new members register in another cluster, and the first `size` of them bootstrap. */
+/**
+ * Implements etcd's v3 discovery protocol: new members register in another cluster, and the first `size` of them
+ * bootstrap the new cluster.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type ConnectOptions, connect } from "../../client/api/connect.ts";
 import type { Kv } from "../../client/kv/kv.ts";

@@ -1,8 +1,9 @@
 /**
- * `ETCD_*` variables and the file that `ETCD_CONFIG_FILE` names: the settings with the lowest precedence.
+ * Reads the `ETCD_*` variables and the file that `ETCD_CONFIG_FILE` names. These settings have the lowest precedence.
  *
- * They may be meant for another program, and the first release ignored them. So unknown ones are warnings, and a member
- * that was created without them keeps its data directory, addresses and cluster. Notices never contain their values.
+ * They may be meant for another program, and Quorate's first release ignored them. Unknown settings therefore cause
+ * only warnings, and a member that was created without them keeps its data directory, addresses and cluster. Notices
+ * never contain their values.
  */
 import { realpathSync } from "node:fs";
 import { QuorateError } from "../../errors.ts";
@@ -92,7 +93,7 @@ interface ExistingMember {
   readonly reason: string;
 }
 
-/** Null if the member has no data yet. */
+/** Determines which of etcd's settings an existing member must ignore. Returns null if the member has no data yet. */
 async function existingMember(own: Settings, merged: Settings): Promise<ExistingMember | null> {
   const [ownDir, mergedDir] = [dataDirOf(own), dataDirOf(merged)];
   const ownData = await readIdentityFile(nodeDisk, ownDir);

@@ -374,7 +374,7 @@ export const flags: readonly Flag[] = [
 /** This setting is accepted only on the command line and in the environment, not in the config file itself. */
 export const CONFIG_FILE_FLAG = "config-file";
 
-/** `--listen-client-urls` → `QUORATE_LISTEN_CLIENT_URLS`. */
+/** Returns a flag's environment variable: `listen-client-urls` becomes `QUORATE_LISTEN_CLIENT_URLS`. */
 export function variableOf(name: string): string {
   return `QUORATE_${name.toUpperCase().replaceAll("-", "_")}`;
 }

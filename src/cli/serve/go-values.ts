@@ -1,4 +1,4 @@
-/** Values in the syntax of Go's `flag` package. Each function returns null for invalid text. */
+/** Parses values in the syntax of Go's `flag` package. Each function returns null for invalid text. */
 
 export function goBoolean(text: string): boolean | null {
   if (/^(?:1|t|true)$/i.test(text)) return true;

@@ -38,7 +38,7 @@ const MIN_HEAP_MIB = 64;
 /** By default glibc gives each of V8's compiler threads its own arena, and each arena keeps its freed memory. */
 export const MALLOC_DEFAULTS: Readonly<Record<string, string>> = { MALLOC_ARENA_MAX: "1" };
 
-/** The old generation's size for a process that may use `bytes` in total. */
+/** Returns the old generation's size in MiB for a process that may use `bytes` in total. */
 export function oldSpaceMib(bytes: number): number {
   const mib = bytes / MIB;
   const outside = RESERVED_MIB + Math.min(mib / 4, MAX_BUFFERS_MIB);

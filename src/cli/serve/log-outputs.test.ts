@@ -22,7 +22,7 @@ test("a file that is listed under several names receives each line once", (t) =>
   assert.deepEqual([readFileSync(a, "utf8"), readFileSync(b, "utf8")], ["old\nnew\n", "new\n"]);
 });
 
-test("unusable files and invalid rotation settings are rejected with an error that names them", (t) => {
+test("an unusable file or invalid rotation settings cause an error that names the flag", (t) => {
   assert.throws(() => openLogOutputs({ logOutputs: [directory(t)] }), /--log-outputs: cannot open ".*quorate-log-/);
   for (const logRotationConfigJson of ["{", "[]", "1", '{"maxsize":"1"}', '{"maxage":0.5}', '{"compress":1}']) {
     assert.throws(

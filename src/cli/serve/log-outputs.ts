@@ -1,4 +1,4 @@
-/** The destinations of `--log-outputs`. Once open, an output that fails never stops the member. */
+/** Opens the destinations of `--log-outputs`. Once open, an output that fails never stops the member. */
 import { fstatSync, openSync } from "node:fs";
 import { connect } from "node:net";
 import { resolve } from "node:path";
@@ -74,7 +74,10 @@ export function descriptorOutput(descriptor: number, failed: (error: unknown) =>
   return (line) => void destination.write(line);
 }
 
-/** journald's stream protocol, as in sd_journal_stream_fd(3). Lines go to `stderr` if journald is unavailable. */
+/**
+ * Writes lines to journald with the stream protocol of sd_journal_stream_fd(3). Lines go to `stderr` instead if that is
+ * already connected to the journal, or if journald is unavailable or falls behind.
+ */
 export function journalOutput(socketPath: string, stderr: LogOutput): LogOutput {
   const prefixed = (line: string, level: LogLevel): string => `<${SYSLOG_PRIORITIES[level]}>${line}`;
   const { dev, ino } = fstatSync(2);

@@ -1,4 +1,7 @@
-/** Size-based log rotation, with etcd's settings and file names: `etcd.log` becomes `etcd-2026-01-31T10-00-00.000.log`. */
+/**
+ * Rotates a log file by size, with etcd's settings and file names: `etcd.log` becomes
+ * `etcd-2026-01-31T10-00-00.000.log`.
+ */
 import {
   appendFileSync,
   closeSync,

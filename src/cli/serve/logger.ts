@@ -1,4 +1,4 @@
-/** A member's logger, built on pino. Writes JSON or human-readable lines. */
+/** Creates a member's logger, which uses pino to write JSON or human-readable lines. */
 import { pino } from "pino";
 import type { Logger } from "../../environment.ts";
 import { isError } from "../../errors.ts";
@@ -42,7 +42,7 @@ export function createLogger(options: LoggerOptions): Logger {
   return { debug: method("debug"), info: method("info"), warn: method("warn"), error: method("error") };
 }
 
-/** Where `callee` was called from, as `directory/file:line`. */
+/** Returns the location from which `callee` was called, as `directory/file:line`. */
 function callerOf(callee: Logger["info"]): string {
   const trace = { stack: "" };
   Error.captureStackTrace(trace, callee);

@@ -1,4 +1,4 @@
-/** Problems and notices found while reading the configuration. */
+/** Reports the problems and notices found while reading the configuration. */
 import { QuorateError } from "../../errors.ts";
 import { usageError } from "../failure.ts";
 

@@ -82,7 +82,7 @@ function setLast(settings: Map<string, Setting>, name: string, setting: Setting,
   settings.set(name, setting);
 }
 
-/** `QUORATE_LISTEN_CLIENT_URLS` → `listen-client-urls`. */
+/** Returns a variable's flag name: `QUORATE_LISTEN_CLIENT_URLS` becomes `listen-client-urls`. */
 export function nameOf(variable: string): string {
   return variable
     .slice(variable.indexOf("_") + 1)
@@ -101,7 +101,10 @@ function isForeign(variable: string): boolean {
   return isServiceLink(variable);
 }
 
-/** Whether Kubernetes sets this variable in every container, for a service of the namespace. */
+/**
+ * Returns true if the name looks like a service link variable, which Kubernetes sets in every container for each
+ * service in the namespace.
+ */
 export function isServiceLink(variable: string): boolean {
   if (nameOf(variable) === "socket-reuse-port") return false;
   return /_(?:SERVICE_HOST|SERVICE_PORT(?:_.+)?|PORT|PORT_\d+_(?:TCP|UDP|SCTP)(?:_.+)?)$/.test(variable);

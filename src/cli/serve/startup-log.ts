@@ -1,4 +1,4 @@
-/** Log lines that show which settings a member runs with, once flags, variables, file and defaults are combined. */
+/** Logs a member's effective settings and its readiness at startup. */
 import type { Logger } from "../../environment.ts";
 import { isTlsUrl } from "../../shared/wire/urls.ts";
 import type { ServeConfig } from "./config.ts";

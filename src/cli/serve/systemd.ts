@@ -1,5 +1,5 @@
 /**
- * systemd's readiness protocol, sd_notify(3).
+ * Implements systemd's readiness protocol, sd_notify(3).
  *
  * By default systemd accepts `READY=1` only from the service's main process, on a Unix datagram socket, which Node
  * cannot create. So the process replaces itself with Perl or Python, which connects the socket and replaces itself with

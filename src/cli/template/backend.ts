@@ -1,4 +1,4 @@
-/** The backend that `template` reads from: a Quorate or etcd cluster, or Consul. */
+/** Reads the data for `template` from its backend: a Quorate or etcd cluster, or Consul. */
 import type { Quorate } from "../../client/api/quorate.ts";
 import type { ConsulServices } from "../../client/backends/consul/services/services.ts";
 import { listAndWatch } from "../../client/kv/list-and-watch.ts";

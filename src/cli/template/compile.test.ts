@@ -40,7 +40,7 @@ describe("templates", () => {
     assert.equal(render("<%= 0 %><%= false %><%= nothing() ?? '-' %>"), "0false-");
   });
 
-  test("report errors with the line number and how to fix them", () => {
+  test("report errors with the file name, the line number and the cause", () => {
     assert.match(renderError("a\nb\n<%= missing() %>"), /^web\.eta:3: missing is not defined$/);
     assert.match(renderError("a\n<%= nothing() %>"), /^web\.eta:2: cannot print undefined: add \?\? "…"/);
     assert.match(renderError("<%= list() %>"), /^web\.eta:1: cannot print an array: print individual values/);

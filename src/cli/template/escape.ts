@@ -18,7 +18,10 @@ export function identifier(text: string): string {
   return `${name}__${createHash("sha256").update(text).digest("hex").slice(0, HASH_DIGITS)}`;
 }
 
-/** Quotes text as one argument of an nginx directive. @throws if nginx cannot express the text */
+/**
+ * Quotes text as one argument of an nginx directive.
+ * @throws TypeError if the text contains `$` or NUL, which nginx cannot escape
+ */
 export function quoteNginx(text: string): string {
   if (PLAIN_WORD.test(text)) return text;
   if (text.includes("$") || text.includes("\0")) {
@@ -27,7 +30,10 @@ export function quoteNginx(text: string): string {
   return doubleQuoted(text);
 }
 
-/** Quotes text as one argument of an HAProxy keyword. @throws if HAProxy cannot express the text */
+/**
+ * Quotes text as one argument of an HAProxy keyword.
+ * @throws TypeError if the text is empty or contains NUL
+ */
 export function quoteHaproxy(text: string): string {
   if (PLAIN_WORD.test(text)) return text;
   if (text === "" || text.includes("\0")) {

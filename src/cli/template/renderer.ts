@@ -122,8 +122,8 @@ export class Renderer implements Disposable {
   }
 
   /**
-   * @returns "retry" after a failure that may be temporary; "invalid" if a template failed to render, which only a
-   * change in the data can fix
+   * @returns "retry" after a failure that may be temporary, or if `signal` is aborted; "invalid" if a template failed
+   * to render, which only a change in the data can fix; otherwise "done"
    */
   async #update(signal: AbortSignal): Promise<"done" | "retry" | "invalid"> {
     const texts = await this.#render(signal);
