@@ -188,7 +188,7 @@ export class Quorate implements AsyncDisposable {
     return new Counter(this.#writers, name);
   }
 
-  /** Like `counter(name)`, with the same value, but batches concurrent additions. */
+  /** Returns a counter that shares its value with `counter(name)`, but batches concurrent additions. */
   highRateCounter(name: string): HighRateCounter {
     return highRateCounters.get(this, name, () => new HighRateCounter(this.#writers, name));
   }

@@ -65,7 +65,8 @@ export async function start(options: StartOptions = {}): Promise<Quorate> {
     pick<EmbeddedMemberOptions>(checked, EMBEDDED_MEMBER),
   );
   const store = await startStore(pick(checked, START_STORE));
-  // Other members may have joined a member that listens for peers, and they cannot read files on its disk.
+  // Files are stored locally by default only for a standalone member. If it listens for peers, other members may have
+  // joined, and they cannot read files on its disk.
   if (initialCluster.length === 1 && listenPeerUrls.length === 0) storeFilesIn(dataDir, store);
   return new Quorate(store, pick(checked, QUORATE));
 }
