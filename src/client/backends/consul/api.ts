@@ -1,4 +1,4 @@
-/** Consul's HTTP API on one or more agents: failover, retries, errors and blocking queries. */
+/** Calls Consul's HTTP API on one or more agents. Handles failover, retries, error mapping and blocking queries. */
 import type { AgentOptions } from "node:https";
 import { setTimeout as delay } from "node:timers/promises";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -68,8 +68,8 @@ export class ConsulApi {
   readonly #closed = new AbortController();
   #agent: string;
   /**
-   * Until this time, a rejected token is treated as an outage. It is 0 before the token is first accepted, and Infinity
-   * while it is being accepted.
+   * Until this time, a rejected token is treated as an outage. It is 0 before the token is first accepted, Infinity
+   * after a successful request, and `TOKEN_GRACE_MS` after the first rejection that follows.
    */
   #tokenTrustedUntil = 0;
 
@@ -111,8 +111,8 @@ export class ConsulApi {
   }
 
   /**
-   * A blocking query: returns when the result has changed since `index`, and sometimes when it has not. With index 0 it
-   * returns at once. It retries during an outage, and polls if too many queries are open.
+   * Runs a blocking query, which returns when the result has changed since `index`, and sometimes when it has not. With
+   * index 0 it returns at once. It retries during an outage, and polls if too many queries are open.
    */
   watch<T>(
     path: string,
@@ -143,8 +143,8 @@ export class ConsulApi {
   }
 
   /**
-   * Blocking queries are shared and never cancelled, because the agent counts a cancelled query's connection until its
-   * wait time ends.
+   * Returns an identical open query or starts a new one. Returns undefined if too many are open. Blocking queries are
+   * shared and never cancelled, because the agent counts a cancelled query's connection until its wait time ends.
    */
   #blockingQuery(path: string, query: Record<string, string>): Promise<ApiResponse<unknown>> | undefined {
     const key = JSON.stringify([this.#agent, path, query]);

@@ -19,7 +19,7 @@ import {
 import { ConsulSession, type SessionTerms } from "./session.ts";
 
 const LOCK_DELAY_POLL_MS = 500;
-/** A hold is watched only after this time, so that short holds do not use a connection. */
+/** A holder starts to watch its key only after this delay, so that briefly held locks do not use a connection. */
 const WATCH_AFTER_MS = 100;
 
 /** How a lock or a semaphore is stored. */

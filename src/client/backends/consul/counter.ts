@@ -1,7 +1,7 @@
 /**
- * Counters, changed by compare-and-swap. Each write also stores its ID in a receipt key that belongs to the client's
- * session, so the client can find out whether a write with a lost response was applied. A client has one write in
- * flight per counter, which combines all updates that were waiting.
+ * Implements counters with compare-and-swap. Each write also stores its ID in a receipt key that belongs to the
+ * client's session, so the client can find out whether a write with a lost response was applied. A client has one write
+ * in flight per counter, which combines all updates that were waiting.
  */
 import { randomUUID } from "node:crypto";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
@@ -62,7 +62,7 @@ export class Counters {
     };
   }
 
-  /** Deletes the receipts. */
+  /** Destroys the session, which deletes its receipt keys. */
   async close(): Promise<void> {
     await (await this.#session)?.destroy();
   }

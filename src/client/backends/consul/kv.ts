@@ -4,7 +4,7 @@ import type { OperationContext } from "../../context/operation-context.ts";
 import { leaseLost, permissionDenied } from "../../drivers/errors.ts";
 import type { ApiResponse, ConsulApi } from "./api.ts";
 
-/** The largest value that fits in Consul's 512 KiB transaction limit after base64 encoding. */
+/** The size limit for a value. It keeps the base64-encoded value within Consul's 512 KiB transaction limit. */
 const MAX_VALUE_BYTES = 256 * 1024;
 
 export interface Entry {

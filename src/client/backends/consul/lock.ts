@@ -1,4 +1,4 @@
-/** Locks and elections: one key that the holder's session has locked, as in `consul lock`. */
+/** Implements locks and elections as one key that the holder's session has locked, as `consul lock` does. */
 import { mismatch } from "../../coordination/errors.ts";
 import type { ElectedLeader } from "../../coordination/interfaces.ts";
 import type { ElectionDriver, LeaderClaim, LockDriver } from "../../drivers/driver.ts";

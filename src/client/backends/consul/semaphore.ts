@@ -1,6 +1,6 @@
 /**
- * The semaphore of `consul lock -n`. The key `.lock` lists the holders' sessions. Each holder also locks a key named
- * after its session; a listed session without that key has ended.
+ * Implements a semaphore in the format of `consul lock -n`. The key `.lock` lists the holders' sessions. Each holder
+ * also locks a key named after its session; a listed session without that key has ended.
  */
 import { mismatch } from "../../coordination/errors.ts";
 import type { LockDriver } from "../../drivers/driver.ts";

@@ -50,7 +50,7 @@ const PROTOCOL_REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/Parse Error/, "check the port, and whether it needs https://"],
 ];
 
-/** The remedy for a connection failure that retrying does not fix. */
+/** Returns the remedy for a connection failure that retrying does not fix, or undefined for any other error. */
 export function protocolRemedy(error: unknown): string | undefined {
   return PROTOCOL_REMEDIES.find(([symptom]) => symptom.test(reasonOf(error)))?.[1];
 }

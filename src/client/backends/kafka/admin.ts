@@ -1,4 +1,4 @@
-/** Creates and describes topics. */
+/** Creates, describes and deletes topics, and looks up their offsets. */
 
 import type { OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
@@ -29,7 +29,7 @@ export const LATEST = -1;
 const SAFE_REPLICAS = 3;
 const DEFAULT_MAX_MESSAGE_BYTES = 1_048_588;
 
-/** Returns 0 if the topic does not exist. */
+/** Returns the topic's number of partitions, or 0 if it does not exist. */
 export async function countPartitions(cluster: Cluster, topic: string): Promise<number> {
   try {
     return (await cluster.leaders(topic, 0)).length;
@@ -39,7 +39,7 @@ export async function countPartitions(cluster: Cluster, topic: string): Promise<
   }
 }
 
-/** Like `countPartitions`, but looks under both of the topic's names. */
+/** Like `countPartitions`, but also tries `spec.fallbackName`. If the topic has that name, sets `spec.name` to it. */
 export async function locateTopic(cluster: Cluster, spec: TopicSpec): Promise<number> {
   const count = await countPartitions(cluster, spec.name);
   if (count > 0 || spec.fallbackName === undefined) return count;
@@ -51,7 +51,10 @@ export async function locateTopic(cluster: Cluster, spec: TopicSpec): Promise<nu
   return found;
 }
 
-/** Creates the topic if needed, and returns its number of partitions. @throws QuorateError `MISMATCH` */
+/**
+ * Creates the topic if needed, and returns its number of partitions.
+ * @throws QuorateError `MISMATCH` if `spec.partitions` is set and differs
+ */
 export async function ensureTopic(cluster: Cluster, spec: TopicSpec): Promise<number> {
   if ((await locateTopic(cluster, spec)) === 0) await createTopic(cluster, spec);
   const { length } = await cluster.leaders(spec.name);
@@ -131,7 +134,9 @@ export async function maxBatchBytes(cluster: Cluster, topic: string): Promise<nu
   return Number(result?.configs[0]?.value ?? DEFAULT_MAX_MESSAGE_BYTES);
 }
 
-/** The first offset at or after `timestamp` (-1 if none), indexed by partition. `only` selects partitions. */
+/**
+ * Returns the first offset at or after `timestamp` (-1 if none), indexed by partition. `only` selects the partitions.
+ */
 export function listOffsets(
   cluster: Cluster,
   name: string,

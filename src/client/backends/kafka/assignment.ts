@@ -1,4 +1,7 @@
-/** A member's partitions during one generation of its group: heartbeats, fetching and offset commits. */
+/**
+ * Manages a member's partitions during one generation of its group: sends heartbeats, fetches records and commits
+ * offsets.
+ */
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
@@ -15,8 +18,8 @@ const HEARTBEAT_MS = 500;
 const COMMIT_DELAY_MS = 50;
 const METADATA_POLL_MS = 1_000;
 /**
- * How often offsets are committed again. Kafka would expire the replay topic's idle offset, because the group does not
- * subscribe to that topic.
+ * How often an unchanged offset is committed again. Otherwise Kafka would expire the replay topic's idle offset,
+ * because the group does not subscribe to that topic.
  */
 const RECOMMIT_MS = 3_600_000;
 /** Held messages are aborted after this fraction of the session timeout, before the coordinator can reassign them. */

@@ -1,4 +1,4 @@
-/** Broker discovery, routing and retries. */
+/** Discovers brokers, routes requests to them, and retries failed requests. */
 import type { API, ConnectionOptions } from "@platformatic/kafka";
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
@@ -67,7 +67,10 @@ export class Cluster {
     if (code !== 0) throw this.errorOf(code, action, detail);
   }
 
-  /** Repeats an idempotent operation, with fresh metadata, while it fails with `UNAVAILABLE`. */
+  /**
+   * Repeats an idempotent operation, with fresh metadata, while it fails with `UNAVAILABLE`. Gives up after
+   * `RETRY_TIMEOUT_MS`, or when `ctx` ends.
+   */
   async retry<T>(ctx: OperationContext, attempt: () => Promise<T>): Promise<T> {
     const backoff = this.backoff();
     const deadline = nodeClock.now() + RETRY_TIMEOUT_MS;
@@ -94,7 +97,7 @@ export class Cluster {
     }
   }
 
-  /** The live brokers, and the one that accepts administrative requests. */
+  /** Returns the live brokers, and the one that accepts administrative requests. */
   async describe(): Promise<{ readonly brokers: readonly Broker[]; readonly controller: Broker }> {
     const { brokers, controllerId } = await this.any(this.peer.metadataV10.api, [], false);
     const controller = brokers.find(({ nodeId }) => nodeId === controllerId) ?? brokers[0];

@@ -13,8 +13,8 @@ export function addressOf({ host, port }: Broker): string {
 }
 
 /**
- * One connection per broker, opened on demand. A broker serves a connection's requests one at a time, so requests that
- * block (fetch, join, produce) need their own instance.
+ * Keeps one connection per broker, opened on demand. A broker serves a connection's requests one at a time, so requests
+ * that block (fetch, join, produce) need their own instance of this class.
  */
 export class Connections implements Disposable {
   readonly #peer: Peer;

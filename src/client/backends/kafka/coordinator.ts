@@ -1,4 +1,7 @@
-/** Requests to a consumer group's coordinator, in Kafka's classic group protocol. No method retries. */
+/**
+ * Sends requests to a consumer group's coordinator, in Kafka's classic group protocol. Failed requests are not retried,
+ * except that `join` starts over after a rebalance or when it needs a member ID.
+ */
 import type { API, joinGroupV5, syncGroupV3 } from "@platformatic/kafka";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode } from "../../context/operation-context.ts";
@@ -90,10 +93,10 @@ export class Coordinator implements Disposable {
     this.#check((await this.#send(api, this.#group, generation, this.#memberId, null)).errorCode, "stay in");
   }
 
-  /** Best effort: the session timeout removes a member that could not leave. */
+  /** Leaves the group and ignores failures, because the session timeout removes a member that could not leave. */
   async leave(): Promise<void> {
     if (this.#memberId === "" || this.#broker === null) return;
-    // A pending join would block this member's own connection.
+    // Use the shared connection, because a pending join would block this member's own connection.
     const { control, peer } = this.#cluster;
     using ctx = this.#cluster.context("leaving the group", { timeoutMs: LEAVE_TIMEOUT_MS });
     const left = control.send(this.#broker, peer.leaveGroupV3.api, this.#group, [{ memberId: this.#memberId }]);

@@ -1,4 +1,7 @@
-/** A group's dead letters are the live keys of a compacted topic. Replayed letters go to a second topic of the group. */
+/**
+ * Manages a group's dead letters, which are the live keys of a compacted topic. Replayed letters go to a second topic
+ * of the group.
+ */
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -22,7 +25,9 @@ const INDEX_MAX_AGE_MS = 3_600_000;
 interface Index {
   readonly topicId: string | null;
   readonly createdAt: number;
-  /** The record of each letter, by the offset of its message. */
+  /**
+   * The key and offset of each letter's record in the dead-letter topic, keyed by the offset of the original message.
+   */
   readonly letters: Map<string, { readonly key: string; readonly offset: number }>;
   start: number;
   end: number;

@@ -1,4 +1,4 @@
-/** Names and offsets as they are stored. `docs/backends/kafka.md` documents them; they must not change. */
+/** Defines the stored format of names and offsets. It is documented in `docs/backends/kafka.md` and must not change. */
 import { createHash } from "node:crypto";
 import { badValue } from "../../../shared/arguments/check.ts";
 

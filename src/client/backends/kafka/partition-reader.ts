@@ -3,7 +3,7 @@ import type { Peer } from "./peer.ts";
 import { AT, decodeBatch, type StoredRecord } from "./records.ts";
 import type { Fetched } from "./requests.ts";
 
-/** The fetched, unread records of one partition, without transaction markers and aborted transactions. */
+/** Buffers the fetched, unread records of one partition. Skips transaction markers and aborted transactions. */
 export class PartitionReader {
   readonly topic: string;
   readonly partition: number;
@@ -28,7 +28,7 @@ export class PartitionReader {
     this.fetchOffset = offset;
   }
 
-  /** Every record before this offset has been read. Skips the gaps that compaction and transactions leave. */
+  /** The offset before which every record has been read. It skips the gaps that compaction and transactions leave. */
   get position(): number {
     return this.#peek()?.offset ?? this.fetchOffset;
   }

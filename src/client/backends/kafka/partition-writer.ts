@@ -1,6 +1,6 @@
 /**
- * The unconfirmed records of one partition. One batch is in flight at a time, and a retry sends identical bytes, so the
- * broker stores each record once and in order.
+ * Holds the unconfirmed records of one partition. One batch is in flight at a time, and a retry sends identical bytes,
+ * so the broker stores each record once and in order.
  */
 
 import { hasCode } from "../../context/operation-context.ts";
@@ -40,8 +40,8 @@ export class PartitionWriter {
   #epoch = 0;
   #sequence = 0;
   /**
-   * The maximum number of records per batch. Halved whenever the broker rejects a batch, until the invalid record is
-   * isolated.
+   * The maximum number of records per batch. It is halved whenever the broker rejects a batch for an invalid record,
+   * until that record is isolated, and doubled after each confirmed batch.
    */
   #maxRecords = Infinity;
 
@@ -57,7 +57,10 @@ export class PartitionWriter {
     this.#queue.push(outgoing);
   }
 
-  /** The current batch, or a new one. Null if there is nothing to send. */
+  /**
+   * Returns the unconfirmed batch, or builds a new one. Returns null if there is nothing to send, or no producer ID
+   * yet.
+   */
   batch(peer: Peer, maxBytes: number): Buffer | null {
     const { producerId } = this;
     if (this.#bytes !== null || producerId === null) return this.#bytes;
@@ -99,7 +102,10 @@ export class PartitionWriter {
     for (const outgoing of this.#takeBatch()) outgoing.reject(reason);
   }
 
-  /** Rejects the records whose deadline is not after `now`. */
+  /**
+   * Rejects the queued records whose deadline is not after `now`. The current batch is rejected only once all of its
+   * records have expired.
+   */
   expire(now: number, error: unknown): void {
     if (this.#batch.every(({ deadline }) => deadline <= now)) this.#failBatch(error);
     this.#queue = withoutExpired(this.#queue, now, error);

@@ -50,7 +50,7 @@ export const AT = {
 export const NO_HEADERS: readonly Header[] = [];
 const LOG_APPEND_TIME = 0b1000;
 
-/** An upper bound on the encoded size. */
+/** Returns an upper bound on the record's encoded size, in bytes. */
 export function sizeOf(record: KafkaRecord): number {
   // Length, attributes, timestamp delta and offset delta.
   return 5 + 1 + 10 + 5 + contentSize(record);
@@ -90,7 +90,10 @@ export function encodeBatch(peer: Peer, records: readonly KafkaRecord[], sequenc
   return batch;
 }
 
-/** Yields copies of the records at or after the offset `from`. @throws QuorateError `MALFORMED` */
+/**
+ * Yields copies of the records at or after the offset `from`.
+ * @throws QuorateError `MALFORMED`
+ */
 export function* decodeBatch(
   peer: Peer,
   batch: Buffer,
@@ -151,7 +154,10 @@ function zigzag(value: number): number {
   return value < 0 ? -2 * value - 1 : 2 * value;
 }
 
-/** Zigzag varints and length-prefixed bytes. Avoids bit shifts, because timestamp deltas can exceed 32 bits. */
+/**
+ * Reads and writes zigzag varints and length-prefixed bytes. Avoids bit shifts, because timestamp deltas can exceed 32
+ * bits.
+ */
 class Cursor {
   at: number;
   readonly #buffer: Buffer;

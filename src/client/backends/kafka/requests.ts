@@ -1,4 +1,4 @@
-/** Produce and Fetch requests that carry record batches as raw bytes. */
+/** Sends Produce and Fetch requests that carry record batches as raw bytes. */
 import type { fetchV11, produceV7, Reader } from "@platformatic/kafka";
 import { BROKER_TIMEOUT_MS, type Cluster } from "./cluster.ts";
 import type { Broker, Connections } from "./connections.ts";

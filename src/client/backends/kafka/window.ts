@@ -5,8 +5,8 @@ import { type StoredRecord, sizeOf } from "./records.ts";
 /** Approximate heap cost of an entry, in addition to its record's bytes. */
 const ENTRY_BYTES = 400;
 /**
- * How many records with busy keys a normal search skips. Reading far past a busy key makes records outlive the young
- * generation, which multiplies the heap's size.
+ * How many records a normal search skips because an earlier record with the same key is unfinished (the key is busy).
+ * Reading far past a busy key makes records outlive V8's young generation, which multiplies the heap's size.
  */
 const LOOKAHEAD = 8;
 
@@ -20,7 +20,9 @@ export interface Entry {
   nextOfKey: Entry | null;
 }
 
-/** The records of a partition from its oldest unfinished one onward. Releases one record per key at a time. */
+/**
+ * Holds the records of a partition from its oldest unfinished one onward. Delivers only one record per key at a time.
+ */
 export class Window {
   readonly reader: PartitionReader;
   readonly #budget: Budget;

@@ -1,6 +1,6 @@
 /**
- * The permission check that `connect` runs. Without it, a missing `update` or `watch` permission would surface only
- * once a lock is held or contended.
+ * Checks the client's permissions and namespace during `connect`. Without this check, a missing `update` or `watch`
+ * permission would surface only once a lock is held or contended.
  */
 
 import { hasCode } from "../../context/operation-context.ts";

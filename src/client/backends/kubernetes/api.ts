@@ -1,4 +1,4 @@
-/** Authenticated JSON requests and watch streams to one API server, and the translation of its errors. */
+/** Sends authenticated JSON requests and watches to one API server, and translates its errors. */
 import type { AgentOptions } from "node:https";
 import { isDeepStrictEqual } from "node:util";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";

@@ -1,4 +1,4 @@
-/** Locks and elections on the Leases of one namespace. */
+/** Implements locks and elections with the Leases of one namespace. */
 import type { Capabilities, ElectedLeader } from "../../coordination/interfaces.ts";
 import type { Backend, ElectionDriver, LeaderClaim, LockDriver } from "../../drivers/driver.ts";
 import type { Api } from "./api.ts";

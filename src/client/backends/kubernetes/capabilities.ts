@@ -3,7 +3,7 @@ import type { Capabilities } from "../../coordination/capabilities.ts";
 /** Extra time for the watch event of the last renewal to arrive, and for the requests that take over the Lease. */
 const TAKEOVER_DELAY_MS = 1_000;
 
-/** The `leaseDurationSeconds` for a TTL. */
+/** Returns the `leaseDurationSeconds` for a TTL. */
 export function durationSecondsOf(sessionTtlMs: number): number {
   return Math.ceil(sessionTtlMs / 1_000);
 }

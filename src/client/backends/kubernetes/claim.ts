@@ -44,7 +44,7 @@ export class LeaseClaim implements LeaderClaim {
 
   async acquire(ctx: OperationContext): Promise<Grant | null> {
     this.#checkSize(this.#request.value);
-    // A get comes first, because the list that starts a watch may have to wait for the server's cache.
+    // Read the Lease first, because the list request that starts a watch may have to wait for the server's cache.
     for (;;) {
       const state = await this.#resource.read(ctx);
       if (!this.#isAvailable(state)) return this.#request.blocking ? await this.#takeWhenFree(ctx) : null;
@@ -91,7 +91,8 @@ export class LeaseClaim implements LeaderClaim {
       renewTime: time,
       value: this.#request.value,
     };
-    // Observers have already seen the token of a write whose response was lost.
+    // If an earlier write succeeded but its response was lost, keep its fencing token, which observers have already
+    // seen.
     const fence = this.#ownRecord(lease) === null ? undefined : holderOf(lease, primitive)?.fence;
     try {
       // Not aborted with `ctx`: release needs the outcome.
@@ -126,12 +127,15 @@ export class LeaseClaim implements LeaderClaim {
     return false;
   }
 
-  /** Releases the Lease. Returns false if `lease` is outdated. */
+  /**
+   * Releases the Lease, or cancels this claim's unconfirmed write if that could still apply. Returns false if `lease`
+   * is outdated.
+   */
   async #leave(lease: LeaseObject, { signal }: OperationContext): Promise<boolean> {
     const resource = this.#resource;
     if (this.#ownRecord(lease) !== null) {
       const released = withHolder(lease, resource.primitive, null);
-      // After a deletion, a delayed create request would succeed.
+      // Keep the Lease if a write is unconfirmed: after a deletion, a delayed create request would succeed.
       if (isDisposable(released) && this.#unconfirmed === null) return await resource.remove(released, signal);
       return (await resource.write(released, signal)) !== null;
     }

@@ -1,4 +1,4 @@
-/** The headers and TLS settings of a request. Files are read each time, because the kubelet rotates them. */
+/** Loads the headers and TLS settings for a request. Files are read each time, because the kubelet rotates them. */
 import { readFileSync } from "node:fs";
 import type { AgentOptions, RequestOptions } from "node:https";
 import { Trust } from "../../../shared/node/trust.ts";

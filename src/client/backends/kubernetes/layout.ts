@@ -1,9 +1,10 @@
 /**
- * How holders are stored in a Lease. `docs/backends/kubernetes.md` documents this format, which must stay readable.
+ * Defines how holders are stored in a Lease. `docs/backends/kubernetes.md` documents this format, which later versions
+ * must still be able to read.
  *
- * A lock and an election of one name must both exclude client-go on the Lease of that name, but not each other. So each
- * records its holder in its own annotation, and `spec` shows the one that wrote last. client-go keeps annotations when it
- * takes a Lease over, so they count only while `spec.holderIdentity` is one of theirs.
+ * A lock and an election with the same name share one Lease. Both must exclude client-go, but not each other. So each
+ * records its holder in its own annotation, and `spec` shows the holder that wrote last. client-go keeps annotations
+ * when it takes a Lease over, so the annotations are valid only while `spec.holderIdentity` matches a holder in them.
  */
 import { createHash } from "node:crypto";
 import { mismatch } from "../../coordination/errors.ts";
@@ -46,7 +47,7 @@ export interface HolderRecord {
 
 export interface Holder {
   readonly record: HolderRecord;
-  /** 0 for a native client. */
+  /** The fencing token, or 0 if the holder is not a Quorate client. */
   readonly fence: bigint;
 }
 
@@ -79,7 +80,9 @@ export function microTime(ms: number): string {
   return new Date(ms).toISOString().replace("Z", "000Z");
 }
 
-/** The holder that excludes other contenders for `primitive`, whether or not it has expired. */
+/**
+ * Returns the holder that excludes other contenders for `primitive`, even if it has expired, or null if there is none.
+ */
 export function holderOf(lease: LeaseObject, primitive: Primitive): Holder | null {
   const { holderIdentity, leaseDurationSeconds, acquireTime = "", renewTime = "" } = lease.spec ?? {};
   if (!holderIdentity) return null;
@@ -90,7 +93,9 @@ export function holderOf(lease: LeaseObject, primitive: Primitive): Holder | nul
   return { fence: 0n, record: { holderIdentity, leaseDurationSeconds, acquireTime, renewTime, value: holderIdentity } };
 }
 
-/** When the holder last wrote, by the server's wall clock and rounded down to a second. NaN if unknown. */
+/**
+ * Returns when the holder last wrote, in ms by the server's wall clock and rounded down to a second, or NaN if unknown.
+ */
 export function writtenAt(lease: LeaseObject, primitive: Primitive): number {
   const isNative = !isHeldByQuorate(lease);
   const isHolders = ({ fieldsV1 = {} }: ManagedFields): boolean =>
@@ -99,7 +104,10 @@ export function writtenAt(lease: LeaseObject, primitive: Primitive): number {
   return times.length === 0 ? Number.NaN : Math.max(...times);
 }
 
-/** Sets or removes the holder of `primitive`. A new holder has no `fence` yet: it is the version of this write. */
+/**
+ * Returns a copy of the Lease with the holder of `primitive` set, or removed if `record` is null. Omit `fence` for a
+ * new holder: its fencing token will be the `resourceVersion` of this write.
+ */
 export function withHolder(
   lease: LeaseObject,
   primitive: Primitive,
@@ -136,7 +144,7 @@ export function withCancellation(lease: LeaseObject, id: string): LeaseObject {
   });
 }
 
-/** The `resourceVersion` of a stored Lease as a fencing token. */
+/** Returns the `resourceVersion` of a stored Lease as a fencing token. */
 export function versionOf({ metadata: { name, resourceVersion = "" } }: LeaseObject): bigint {
   if (/^\d+$/.test(resourceVersion)) return BigInt(resourceVersion);
   throw mismatch(`Lease "${name}"`, `resourceVersion "${resourceVersion}"`, "a number");

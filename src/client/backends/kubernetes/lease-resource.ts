@@ -1,4 +1,4 @@
-/** Reads, watches and conditional writes of the Lease behind one lock or election. */
+/** Reads, watches and conditionally writes the Lease of one lock or election. */
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";

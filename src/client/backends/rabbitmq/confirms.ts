@@ -1,4 +1,4 @@
-/** A channel in confirm mode, and the outcome of each message published on it. */
+/** Publishes messages on a channel in confirm mode, and tracks the outcome of each. */
 import type { ConfirmChannel, Message } from "amqplib";
 import type { QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";

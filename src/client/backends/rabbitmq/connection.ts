@@ -74,7 +74,10 @@ export function closeChannel(channel: Channel): Promise<void> {
   });
 }
 
-/** amqplib makes a system call for every message and acknowledgement. Corking its socket makes one for each burst. */
+/**
+ * Corks the socket, so that a burst of writes needs one system call. amqplib would otherwise make one for every message
+ * and acknowledgement.
+ */
 function coalesceWrites({ connection }: ChannelModel): void {
   // The socket is not part of amqplib's documented API.
   const socket = "stream" in connection ? connection.stream : undefined;

@@ -20,8 +20,8 @@ export interface ConsumerSettings<T> {
   readonly attempts: number;
   readonly prefetch: number;
   /**
-   * Whether a message's last attempt after a crash runs in isolation. A caller of `receive` may need more messages
-   * before it settles one, so it cannot isolate.
+   * Whether a message's last attempt after a crash runs in isolation. Isolation is not possible with `receive`, whose
+   * caller may need more messages before it settles one.
    */
   readonly isolates: boolean;
 }

@@ -1,6 +1,7 @@
 /**
- * AMQP cannot browse a queue. A scan takes messages without acknowledging them and then returns them, so a crash loses
- * none. The messages are invisible during a scan, so only one scan may run at a time. Across clients, an exclusive queue serves as the lock.
+ * Scans a dead-letter queue. AMQP cannot browse a queue, so a scan takes messages without acknowledging them and then
+ * requeues them; a crash loses none. The messages are invisible during a scan, so only one scan may run at a time.
+ * Across clients, an exclusive queue serves as the lock.
  */
 import type { Channel, Message } from "amqplib";
 import type { OperationContext } from "../../context/operation-context.ts";
@@ -11,7 +12,7 @@ import type { Layout } from "./layout.ts";
 import type { Topology } from "./topology.ts";
 
 const RETURN_POLL_MS = 10;
-/** Limits the polling for returned messages, because a native consumer may take them. */
+/** Limits how often a scan polls for the requeued messages to reappear, because another AMQP consumer may take them. */
 const RETURN_POLLS = 300;
 
 /** Both "stop" and "remove" end the scan. */

@@ -52,7 +52,10 @@ export class Dialer {
     };
   }
 
-  /** Tries each host once, starting with the last that worked. */
+  /**
+   * Connects to the first reachable host. Tries each host at most once, starting with the last that worked. An error
+   * other than `UNAVAILABLE` or `TIMEOUT`, such as a refused login, is thrown without trying further hosts.
+   */
   async dial(until: EndSignal): Promise<Connection> {
     const amqp = await loadPeer<typeof Amqp>("amqplib");
     const failures: unknown[] = [];

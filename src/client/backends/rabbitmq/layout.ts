@@ -15,7 +15,9 @@ import { badValue } from "../../../shared/arguments/check.ts";
 export const TICK_MS = 100;
 /** Ten years, which is also RabbitMQ's largest TTL. */
 const MAX_DELAY_MS = 315_360_000_000;
-/** The maximum name length. AMQP allows 255 bytes, which must include Quorate's prefixes. */
+/**
+ * The longest queue name that is used without hashing. AMQP allows 255 bytes, which must include Quorate's prefixes.
+ */
 const MAX_NAME_BYTES = 200;
 
 export interface Route {

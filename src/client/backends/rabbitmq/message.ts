@@ -9,7 +9,7 @@ import type { Route } from "./layout.ts";
 import { attemptOf, deadProperties, headersOf, messageIdOf, requeuedProperties, sentAtOf } from "./properties.ts";
 import type { Subscription } from "./subscription.ts";
 
-/** A message as the broker delivered it. */
+/** A message as the broker delivered it, with its queue and subscription. */
 export interface Delivered {
   readonly context: QueueContext;
   readonly subscription: Subscription;
@@ -64,7 +64,10 @@ export function deadLetter(delivered: Delivered, attempts: number, reason: strin
   return move(delivered, delivered.context.layout.toDead, deadProperties(delivered.raw, attempts, reason));
 }
 
-/** Publishes a copy, and acknowledges the original once the copy is confirmed. A failure in between leaves both. */
+/**
+ * Publishes a copy, and acknowledges the original once the copy is confirmed. A failure in between leaves both. If the
+ * broker refuses the copy, falls back to a delay queue or to rejecting the original, where possible.
+ */
 export async function move(delivered: Delivered, route: Route, properties: Options.Publish): Promise<void> {
   const { context, subscription, raw } = delivered;
   using ctx = context.broker.context(context.description);

@@ -27,7 +27,10 @@ export class Publisher {
     this.#description = description;
   }
 
-  /** Resolves when every message is stored. @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `UNAVAILABLE` */
+  /**
+   * Resolves when every message is stored.
+   * @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `UNAVAILABLE`
+   */
   async publish(batch: Batch, ctx: OperationContext): Promise<void> {
     if ((await this.offer(batch, ctx)).length > 0) throw publishRejected(this.#description);
   }

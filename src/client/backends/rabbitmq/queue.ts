@@ -30,7 +30,10 @@ import type { QueueContext } from "./context.ts";
 import { RabbitDeadLetters } from "./dead-letters.ts";
 import { checkHeaders, newProperties } from "./properties.ts";
 
-/** The limit per `sendAll` call: the second batch is written while the first is being confirmed. */
+/**
+ * The maximum number of unconfirmed batches per `sendAll` call. The second batch is written while the first is being
+ * confirmed.
+ */
 const BATCHES_IN_FLIGHT = 2;
 
 export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {

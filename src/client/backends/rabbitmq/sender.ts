@@ -1,4 +1,7 @@
-/** Admits new messages. The client enforces `maxLength`, because a limit on the broker would also refuse retries. */
+/**
+ * Sends new messages if the queue has capacity. The client enforces `maxLength`, because a limit on the broker would
+ * also refuse retries.
+ */
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { queueFull } from "../../work/errors.ts";
 import type { Batch } from "./batch.ts";
@@ -7,7 +10,7 @@ import { publishRejected } from "./errors.ts";
 import type { Publisher } from "./publisher.ts";
 import type { Topology } from "./topology.ts";
 
-/** How long a count stays valid, and the polling interval of a full queue. */
+/** How long a measured queue length stays valid, and the polling interval of a full queue. */
 const RECOUNT_MS = 250;
 
 export class Sender {

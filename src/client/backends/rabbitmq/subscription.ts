@@ -61,7 +61,10 @@ export class Subscription {
     await this.#change(this.#add(prefetch));
   }
 
-  /** Moves the window towards `prefetch`, unless deliveries are paused. */
+  /**
+   * Moves the prefetch window towards `prefetch` by adding or cancelling one AMQP consumer. Ignores small changes, and
+   * has no effect on the window while deliveries are paused or another resize is in flight.
+   */
   resize(prefetch: number): void {
     if (this.#wanted === 0) return;
     this.#wanted = prefetch;
@@ -149,7 +152,10 @@ export class Subscription {
     while (this.#credits.length > 0) await this.#cancelLast();
   }
 
-  /** Lets the queue catch up with this channel. Returns its number of ready messages. */
+  /**
+   * Makes a round trip to the queue and waits `QUIET_MS`, so that acknowledgements and deliveries in flight can arrive.
+   * Returns the queue's number of ready messages.
+   */
   async #roundTrip(): Promise<number> {
     const { messageCount } = await this.#channel.checkQueue(this.#queue);
     await sleep(QUIET_MS);

@@ -31,7 +31,10 @@ function deadLetterTo(exchange: string, routingKey?: string): object {
 }
 
 export class Topology {
-  /** Whether the main queue is known to have our arguments, so that the broker keeps what a consumer rejects. */
+  /**
+   * Whether the main queue is known to have Quorate's arguments, so that the broker dead-letters the messages that a
+   * consumer rejects.
+   */
   keepsRejected = false;
   readonly #broker: Broker;
   readonly #layout: Layout;
@@ -55,7 +58,10 @@ export class Topology {
     this.#levels = -1;
   }
 
-  /** Declares from the main queue upwards, so that every level has a complete route before it is used. */
+  /**
+   * Declares the main and dead-letter queues and then the first `levels` delay levels, lowest first, so that every
+   * level has a complete route before it is used.
+   */
   async ensure(levels = 0): Promise<void> {
     while (!this.has(levels)) {
       this.#declaring ??= this.#declareNext().finally(() => {
@@ -140,7 +146,7 @@ export class Topology {
     });
   }
 
-  /** Returns false if the queue exists and this user may not configure it. */
+  /** Declares a durable queue. Returns false if the queue exists and this user may not configure it. */
   async #declare(queue: string, settings: object): Promise<boolean> {
     try {
       await this.#run((channel) => channel.assertQueue(queue, { durable: true, arguments: settings }));

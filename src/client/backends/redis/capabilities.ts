@@ -3,7 +3,7 @@ import type { Capabilities } from "../../coordination/capabilities.ts";
 /** Extra takeover time to allow for the waiter's timer and its request. */
 const WAKE_DELAY_MS = 100;
 
-/** The capabilities of a Redis client with this TTL. */
+/** Returns the capabilities of a Redis client with this session TTL. */
 export function redisCapabilities(sessionTtlMs: number): Capabilities {
   return {
     backend: "redis",

@@ -18,7 +18,7 @@ export function lockKeys(prefix: string, name: string): { readonly lock: string;
   return { lock, queue: `${prefix}${RESERVED}queue:{${tagFor(lock)}}:${escaped}` };
 }
 
-/** A hash tag that selects the slot of `key`. */
+/** Returns a hash tag that selects the slot of `key`. */
 function tagFor(key: string): string {
   if (!key.includes("}")) return key;
   return /^[^{]*\{([^}]+)\}/.exec(key)?.[1] ?? numericTag(slotOf(key));

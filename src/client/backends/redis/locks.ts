@@ -13,7 +13,10 @@ import { QueueEntry, type Resource } from "./queue-entry.ts";
 import { ACQUIRE_LOCK, RELEASE_LOCK, RENEW_LOCK } from "./scripts/lock.ts";
 
 const MAX_BATCH_SIZE = 256;
-/** After this long, the next member asks the server again, in case the key was deleted or lost. */
+/**
+ * When the lock passes within a batch, a grant older than this is confirmed with the server again, in case the key was
+ * deleted or lost.
+ */
 const CONFIRMATION_MS = 5;
 
 /** The locks of one client. */
@@ -49,7 +52,10 @@ export class Locks {
     return batch.join();
   }
 
-  /** Resolves when the batch after `previous` may send its request. The senders handle failures. */
+  /**
+   * Resolves when the batch after `previous` may send its request. Ignores failures of the earlier requests, which
+   * their own callers handle.
+   */
   async #collect(name: string, previous: Batch): Promise<void> {
     await previous.queued();
     await nextIteration();

@@ -1,4 +1,4 @@
-/** The client's side of the wait queue in `scripts/queue.ts`. */
+/** Implements the client side of the wait queue in `scripts/queue.ts`. */
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { mismatch } from "../../coordination/errors.ts";

@@ -4,12 +4,12 @@ import { keyOf } from "./keys.ts";
 import { QueueEntry, type Resource } from "./queue-entry.ts";
 import { ACQUIRE_PERMITS, RELEASE_PERMITS, RENEW_PERMITS } from "./scripts/semaphore.ts";
 
-/** The semaphore or election stored at `key`. */
+/** Returns the scripts and key of the semaphore or election stored at `key`. */
 export function permitsAt(key: string): Resource {
   return { keys: [key], acquire: ACQUIRE_PERMITS, renew: RENEW_PERMITS, release: RELEASE_PERMITS };
 }
 
-/** A FIFO semaphore with weighted permits. */
+/** Returns the driver of a FIFO semaphore with weighted permits. */
 export function semaphoreDriver(context: Context, name: string, limit: number): LockDriver {
   const resource = permitsAt(keyOf(context.connection.keyPrefix, "semaphore", name));
   return {

@@ -41,7 +41,10 @@ export class ZooKeeperBackend implements Backend, Context {
     return zooKeeperCapabilities(this.#session.ttlMs);
   }
 
-  /** Retries until `ctx` ends, because servers refuse connections during a leader election. */
+  /**
+   * Connects and checks access to the root znode. Retries transient failures until `ctx` ends, because servers refuse
+   * connections during a leader election.
+   */
   async open(ctx: OperationContext, recordCause: (cause: unknown) => void): Promise<this> {
     try {
       for (;;) {
@@ -104,7 +107,10 @@ export class ZooKeeperBackend implements Backend, Context {
     return pathOf(this.#settings.chroot, name);
   }
 
-  /** Creates the chroot if needed. ZooKeeper accepts any digest password, so only an ACL can reveal a wrong one. */
+  /**
+   * Creates the chroot if it is missing, or else checks that this client may access it. ZooKeeper accepts any digest
+   * password, so only an ACL can reveal a wrong one.
+   */
   async #checkRoot(connection: Connection): Promise<void> {
     const { protocol, chroot, credentials } = this.#settings;
     const root = chroot || "/";

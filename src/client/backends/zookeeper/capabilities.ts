@@ -1,6 +1,6 @@
 import type { Capabilities } from "../../coordination/capabilities.ts";
 
-/** The capabilities of a client with the given negotiated session timeout. */
+/** Returns the capabilities of a client with the given negotiated session timeout. */
 export function zooKeeperCapabilities(sessionTtlMs: number): Capabilities {
   return {
     backend: "zookeeper",
@@ -17,7 +17,10 @@ export function zooKeeperCapabilities(sessionTtlMs: number): Capabilities {
   };
 }
 
-/** Clients cannot read `tickTime`, but by default a session timeout is at least two ticks. */
+/**
+ * Returns an upper bound for the server's `tickTime`. Clients cannot read it, but by default a session timeout is at
+ * least two ticks.
+ */
 export function maxTickMs(sessionTtlMs: number): number {
   return sessionTtlMs / 2;
 }

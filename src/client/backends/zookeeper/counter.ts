@@ -14,7 +14,10 @@ import { CreateMode, NO_DATA, type Request, Status } from "./protocol.ts";
 import type { Session } from "./session.ts";
 import { confirmWithQuorum, createPath, parentOf, readNode } from "./znodes.ts";
 
-/** Curator stores a Java long. kazoo's limit keeps the text below the 4,300 digits that Python parses. */
+/**
+ * The counter's width in bits, by dialect. Curator stores a Java long. The limit for kazoo keeps the decimal text below
+ * the 4,300 digits that Python parses.
+ */
 const BITS = { curator: 64, kazoo: 8_192 } as const;
 
 interface Update {
@@ -76,7 +79,7 @@ export class ZooKeeperCounter implements CounterDriver {
     this.#queues.delete(this.#path);
   }
 
-  /** Returns the updates that need another attempt. */
+  /** Applies a batch of updates with one compare-and-set. Returns the updates that need another attempt. */
   async #attempt(batch: readonly Update[]): Promise<Update[]> {
     const session = this.#context.session();
     const connection = await session.connect();
@@ -121,7 +124,7 @@ export class ZooKeeperCounter implements CounterDriver {
     }
   }
 
-  /** Returns whether `write` was applied. */
+  /** Commits `write` together with a receipt znode. Returns whether it was applied. */
   async #commit(session: Session, connection: Connection, write: Request): Promise<boolean> {
     const { protocol } = connection;
     const receipt = `${this.#path}/~receipt-${randomUUID()}`;

@@ -5,7 +5,7 @@ import { Status } from "./protocol.ts";
 
 export const SESSION = "the ZooKeeper session";
 
-/** The error for a status that the caller did not expect. */
+/** Creates the error for a status that the caller did not expect. */
 export function statusError(status: number, path: string): QuorateError {
   const znode = `znode ${JSON.stringify(path)}`;
   switch (status) {

@@ -12,8 +12,8 @@ export type ZooKeeperDialect = "curator" | "kazoo";
 export type Role = "lock" | "read" | "write" | "candidate" | "queue" | "permit";
 
 /**
- * The text between a znode's ID and its sequence number, in each dialect. Several roles share one, so our IDs also
- * contain the role's code. That keeps a lock and an election of the same name independent.
+ * The marker between a znode's ID and its sequence number, in each dialect. Several roles share a marker, so Quorate's
+ * IDs also contain the role's code. That keeps a lock and an election of the same name independent.
  */
 const ROLES: Record<Role, Record<ZooKeeperDialect | "code", string>> = {
   lock: { code: "1", curator: "-lock-", kazoo: "__lock__" },
@@ -24,7 +24,10 @@ const ROLES: Record<Role, Record<ZooKeeperDialect | "code", string>> = {
   permit: { code: "6", curator: "-lease-", kazoo: "" },
 };
 
-/** "quor" in ASCII. It is followed by four digits for the size of a semaphore, `f`, the role code and random digits. */
+/**
+ * The hexadecimal ASCII codes of "quor". In an ID, it is followed by four hexadecimal digits for the size of a
+ * semaphore, `f`, the role code and random digits.
+ */
 const ID_PREFIX = "71756f72";
 /** Matches an ID that Quorate generated. It has an `f` where the native clients' random UUIDs always have a `4`. */
 const OWN_ID = new RegExp(`^(?:_c_)?${ID_PREFIX}-?([0-9a-f]{4})-?f([0-9])`);
@@ -51,7 +54,7 @@ export function storedLimit(limit: number): number {
   return Math.min(limit, 0xffff);
 }
 
-/** The children that have one of `roles` in either dialect, oldest first. */
+/** Returns the children that have one of `roles` in either dialect, oldest first. */
 export function entriesOf(children: readonly string[], roles: readonly Role[]): Entry[] {
   const entries: Entry[] = [];
   for (const name of children) {

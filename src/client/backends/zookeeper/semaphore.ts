@@ -1,4 +1,7 @@
-/** The semaphore of Curator and kazoo: the first waiter in a queue waits for a free permit, takes it, and leaves. */
+/**
+ * Implements the semaphore of Curator and kazoo: the first waiter in a queue waits for a free permit, takes it, and
+ * leaves the queue.
+ */
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { mismatch } from "../../coordination/errors.ts";
@@ -70,7 +73,10 @@ export class SemaphoreClaim implements Claim {
     }
   }
 
-  /** Counts the other holders. @throws QuorateError `MISMATCH` if one uses another size or dialect */
+  /**
+   * Counts the other holders.
+   * @throws QuorateError `MISMATCH` if a holder uses another semaphore size or dialect
+   */
   async #countOthers(connection: Connection, watch?: Watch): Promise<number> {
     const { description } = this.#request;
     const other = this.#dialect === "curator" ? "kazoo" : "curator";

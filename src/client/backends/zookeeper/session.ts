@@ -44,7 +44,7 @@ export class Session {
     this.#serverIndex = randomInt(settings.servers.length);
   }
 
-  /** The negotiated timeout. */
+  /** The negotiated session timeout, or the requested one before the first connection. */
   get ttlMs(): number {
     return this.#terms.timeOut;
   }
@@ -58,7 +58,7 @@ export class Session {
     return this.#lease;
   }
 
-  /** Returns the connection. If there is none, tries each server once. */
+  /** Returns the connection. If there is none, connects to the first reachable server, trying each at most once. */
   connect(): Promise<Connection> {
     if (this.#end !== null) return Promise.reject(this.#end);
     if (this.#connecting === null && this.#connection?.ended === false) return Promise.resolve(this.#connection);

@@ -1,7 +1,7 @@
 /**
- * How an instance is stored: a Consul service with two TTL checks. `service:ID` passes while the process is alive, and
- * `service:ID:state` while the instance is up. The state and its reason are in `Meta`, because an agent delays changes
- * of a check's output by minutes.
+ * Defines how an instance is stored: as a Consul service with two TTL checks. `service:ID` passes while the process is
+ * alive, and `service:ID:state` passes while the instance is up. The state and its reason are in `Meta`, because an
+ * agent delays changes of a check's output by minutes.
  */
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
@@ -80,7 +80,7 @@ export function checkLimits({ id, label }: LocalInstance, { zone = "", metadata 
   }
 }
 
-/** The body of `agent/service/register`. New checks start as critical. */
+/** Returns the request body for `agent/service/register`. New checks start as critical. */
 export function definitionOf(local: LocalInstance, owner: string, ttlMs: number): object {
   const { address, port, weight, zone, tags, metadata, state, reason } = local.record;
   const serviceId = serviceIdOf(local);

@@ -49,7 +49,9 @@ function idOf({ Service }: HealthEntry): string {
   return Service.Meta?.[META.id] || Service.ID;
 }
 
-/** The random number that identifies a registration, or 0 for a service that another client registered. */
+/**
+ * Returns the random number that identifies a registration, or 0 for a service that was not registered through Quorate.
+ */
 export function ownerOf({ Meta }: CatalogService): bigint {
   const owner = Meta?.[META.owner] ?? "";
   return /^[0-9a-f]+$/.test(owner) ? BigInt(`0x${owner}`) : 0n;

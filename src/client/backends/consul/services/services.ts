@@ -1,4 +1,7 @@
-/** `q.services` on Consul: `agent-publisher.ts` writes instances as `definition.ts` describes, and `catalog.ts` reads them. */
+/**
+ * Implements `q.services` on Consul. `agent-publisher.ts` writes instances in the format of `definition.ts`, and
+ * `catalog.ts` reads them.
+ */
 import { checkOptions, invalidArgument } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";

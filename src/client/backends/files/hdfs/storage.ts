@@ -1,4 +1,7 @@
-/** HDFS through WebHDFS. The object `<folder>/<object>` is the file `<root>/<folder>/<shard>/<object>`. */
+/**
+ * Stores objects in HDFS through WebHDFS. The object `<folder>/<object>` is the file
+ * `<root>/<folder>/<shard>/<object>`.
+ */
 import { createHash, randomUUID } from "node:crypto";
 import type { Readable } from "node:stream";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";

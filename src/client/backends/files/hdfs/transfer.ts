@@ -1,6 +1,6 @@
 /**
- * One upload to or download from a DataNode, which closes the connection afterwards. `fetch` cannot do this, because a
- * DataNode sends `100 Continue` without being asked.
+ * Performs one upload to or download from a DataNode, which closes the connection afterwards. `fetch` cannot be used,
+ * because a DataNode sends an unsolicited `100 Continue`.
  */
 import { once } from "node:events";
 import { Agent, type ClientRequest, type IncomingMessage, request } from "node:http";

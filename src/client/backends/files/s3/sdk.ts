@@ -1,4 +1,7 @@
-/** The parts of `@aws-sdk/client-s3` that the storage uses. Published types must not import an optional peer. */
+/**
+ * The parts of `@aws-sdk/client-s3` that the storage uses. They are declared here because published types must not
+ * import an optional peer dependency.
+ */
 import type { Readable } from "node:stream";
 
 interface ObjectKey {

@@ -1,6 +1,7 @@
 /**
- * S3 and compatible servers. An object's key is `<prefix>/<name>`. An unfinished multipart upload is listed as a
- * temporary object, and deleting that object aborts it, so garbage collection frees the parts that a crash left.
+ * Stores objects in S3 or a compatible server. An object's key is `<prefix>/<name>`. An unfinished multipart upload is
+ * listed as a temporary object, and deleting that object aborts it, so garbage collection frees the parts that a crash
+ * left.
  */
 import { createHash } from "node:crypto";
 import type { Readable } from "node:stream";

@@ -6,7 +6,10 @@ type ClusterNode = readonly [host: string | null, port: number];
 /** An entry of `CLUSTER SLOTS`. */
 type SlotRange = readonly [first: number, last: number, primary: ClusterNode, ...replicas: ClusterNode[]];
 
-/** Reads the slot map of a Redis Cluster. It is read again after a redirection or a failure. */
+/**
+ * Reads the slot map of a Redis Cluster, and returns a topology that reads it again after a `MOVED` redirection or a
+ * failure.
+ */
 export async function discoverCluster(pool: LinkPool, seeds: readonly string[]): Promise<Topology> {
   const owners = Array.from<string | undefined>({ length: SLOT_COUNT });
   let nodes: readonly string[] = [];

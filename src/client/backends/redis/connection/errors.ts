@@ -30,7 +30,7 @@ const WRONG_TOPOLOGY: readonly (readonly [RegExp, string])[] = [
 /** The cause with which a link is closed when its server stops responding. */
 export class ServerSilentError extends Error {}
 
-/** The text of the error reply behind `error`, or null if Redis did not reply. */
+/** Returns the text of the Redis error reply in `error` or its causes, or null if Redis did not reply. */
 export function replyOf(error: unknown): string | null {
   if (!isError(error)) return null;
   if (error instanceof QuorateError) return replyOf(error.cause);
@@ -39,7 +39,7 @@ export function replyOf(error: unknown): string | null {
   return REPLY.test(text) && !("code" in error) ? text : replyOf(error.cause);
 }
 
-/** The error for an error reply of `server`. */
+/** Converts an error reply of `server` to a `QuorateError`. */
 export function errorFromReply(server: string, reply: string): QuorateError {
   // The library's error is not used as the cause, because ioredis attaches the arguments of AUTH to it.
   const cause = new Error(reply);
@@ -68,7 +68,7 @@ export function errorFromReply(server: string, reply: string): QuorateError {
   return error("DATABASE_REFUSED", GrpcStatus.aborted);
 }
 
-/** The error for a command that was not sent, because `cause` ended the connection. */
+/** Creates the error for a command that was not sent, because `cause` ended the connection. */
 export function notConnected(server: string, cause: unknown): QuorateError {
   const reply = replyOf(cause);
   if (reply !== null) return errorFromReply(server, reply);
@@ -89,7 +89,7 @@ export function notConnected(server: string, cause: unknown): QuorateError {
   return unavailable(`cannot reach ${server}: ${reason}`, cause instanceof ServerSilentError ? cause : undefined);
 }
 
-/** A one-line description of a socket error. */
+/** Returns a one-line description of a socket error. */
 export function reasonOf(cause: unknown): string {
   if (cause instanceof AggregateError) return cause.errors.map(reasonOf).join(", ");
   if (!isError(cause)) return String(cause);

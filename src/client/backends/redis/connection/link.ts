@@ -2,7 +2,10 @@ import type { QuorateError } from "../../../../errors.ts";
 import type { Reply } from "./connection.ts";
 import { errorFromReply, notConnected, outcomeUnknown, reasonOf, replyOf, ServerSilentError } from "./errors.ts";
 
-/** Silence is counted in ticks, so that a stall of this process is not blamed on the server. */
+/**
+ * Response timeouts are counted in timer ticks of this length, so that a stall of this process is not mistaken for an
+ * unresponsive server.
+ */
 const TICK_MS = 500;
 const RESPONSE_TICKS = 6;
 const CONNECT_TICKS = 20;

@@ -25,7 +25,7 @@ type Kind = "server" | "cluster" | "sentinel";
 /** Options that disable legacy mode, client-side caching and per-command timers. */
 const PLAIN = { commandOptions: { timeout: undefined }, clientSideCache: undefined, legacyMode: false };
 
-/** A transport to one server. `create` is `createClient`, or a client's `duplicate`. */
+/** Creates a transport to one server. `create` is `createClient`, or a client's `duplicate`. */
 export function nodeRedisTransport(
   create: (options: object) => NodeRedisClient,
   options: { readonly socket?: object | undefined; readonly [option: string]: unknown },

@@ -2,7 +2,10 @@
 
 export const SLOT_COUNT = 16_384;
 
-/** The CRC-16 (XMODEM) of the key's hash tag, or of the whole key if it has none, modulo the number of slots. */
+/**
+ * Returns a key's hash slot: the CRC-16 (XMODEM) of its hash tag, or of the whole key if it has none, modulo the number
+ * of slots.
+ */
 export function slotOf(key: string): number {
   const open = key.indexOf("{");
   const close = open < 0 ? -1 : key.indexOf("}", open);

@@ -77,7 +77,10 @@ export class Subscriptions {
     });
   }
 
-  /** The libraries track channels themselves, so a change waits until the previous one is confirmed. */
+  /**
+   * Runs `change` after the channel's previous subscribe or unsubscribe has finished, because the client libraries keep
+   * their own record of subscribed channels. A transient failure closes the link.
+   */
   #inOrder(channel: string, link: Link, change: () => Promise<unknown>): void {
     const done: Promise<unknown> = (this.#changes.get(channel) ?? Promise.resolve())
       .then(change)

@@ -11,7 +11,10 @@ const STAGGER_MS = 250;
 export interface Topology {
   /** The links to the data servers. */
   readonly pool: LinkPool;
-  /** Returns the last known address of the primary for `key`. Without a key, returns any reachable server. */
+  /**
+   * Returns the last known address of the primary for `key`. Without a key, returns the address of a server that was
+   * last known to be reachable.
+   */
   addressOf(key?: string): string;
   /** Refreshes the addresses of the primaries in the background. Called after a command has failed. */
   refresh(): void;
@@ -53,8 +56,8 @@ export function singleAddress(pool: LinkPool, address: string): Topology {
 }
 
 /**
- * Tries the servers in order and returns the first response. If all fail, rejects with a permanent error if there is
- * one.
+ * Tries the servers in order, starting the next after a failure or `STAGGER_MS`, and returns the first response. If all
+ * fail, rejects with a permanent error if there is one, or else with the last error.
  */
 export function firstResponse<T>(addresses: readonly string[], request: (address: string) => Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {

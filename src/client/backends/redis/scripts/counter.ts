@@ -56,18 +56,26 @@ end
 /** Returns the value, or nil. */
 export const READ_COUNTER: Script = script("return redis.call('HGET', KEYS[1], 'value')");
 
-/** Third argument: the amount. Returns the new value, or `{value}` if the stored value is not a number. */
+/**
+ * Adds the third argument to the counter. Returns the new value, or `{value}` if the stored value is not an integer.
+ */
 export const ADD: Script = script(`${DEDUPLICATE}${SUM}
 local total = sum(value, ARGV[3])
 return commit(total, total)
 `);
 
-/** Third argument: the new value. Returns the previous value. */
+/**
+ * Sets the counter to the third argument. Returns the previous value, or `{value}` without writing if the stored value
+ * is not an integer.
+ */
 export const SET: Script = script(`${DEDUPLICATE}
 return commit(ARGV[3], value)
 `);
 
-/** Further arguments: limit, window in ms. Returns '0' if the request is admitted, or else the ms left in the window. */
+/**
+ * Counts a request against a rate limit. The third and fourth arguments are the limit and the window in ms. Returns '0'
+ * if the request is admitted, or else the ms left in the window.
+ */
 export const ADMIT: Script = script(`${DEDUPLICATE}
 if tonumber(value) >= tonumber(ARGV[3]) then return int(math.max(call('PTTL', key), 0) + 1) end
 commit(int(value + 1), '0')

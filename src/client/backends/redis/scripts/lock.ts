@@ -79,7 +79,10 @@ do
 end
 `;
 
-/** Keys: queue, lock. Further argument: the number of tokens to reserve. */
+/**
+ * Acquires the lock or joins its queue. Keys: queue, lock. Arguments: those described in `queue.ts`, then the number of
+ * fencing tokens to reserve.
+ */
 export const ACQUIRE_LOCK: Script = script(`${FAST_PATHS}${HOLDER}${HAND_OVER}
 local ttl = tonumber(ARGV[2])
 if not holder and not handOver() then
@@ -99,7 +102,10 @@ if first == id and string.sub(holder, 1, 8) ~= 'quorate:' then reply[2] = math.m
 return reply
 `);
 
-/** Key: lock. Arguments: ID, TTL. Returns 1 if the caller holds the lock. With one key, it also runs during a slot migration. */
+/**
+ * Renews the lock. Key: lock. Arguments: ID, TTL. Returns 1 if the caller holds the lock. The script uses only one key,
+ * so it can run during a slot migration.
+ */
 export const RENEW_LOCK: Script = script(`${HOLDER}
 return holds() and redis.call('PEXPIRE', key, ARGV[2]) or 0
 `);

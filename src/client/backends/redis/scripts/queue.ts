@@ -33,7 +33,10 @@ local micros = time[1] * 1000000 + time[2]
 local now = math.floor(micros / 1000)
 `;
 
-/** Expects the caller's ID, `<client>.<number>`, in `ARGV[1]`. The empty ID is the list's sentinel. */
+/**
+ * Defines the wait queue's Lua functions. Expects the caller's ID, `<client>.<number>`, in `ARGV[1]`. The empty ID is
+ * the list's sentinel.
+ */
 export const QUEUE: string = `${PRELUDE}
 local state, id = KEYS[1], ARGV[1]
 local header = call('HMGET', state, 'next:', 'fence', 'expires', 'unsaved')

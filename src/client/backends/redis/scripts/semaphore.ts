@@ -73,8 +73,8 @@ admitWaiters()
 `;
 
 /**
- * Further arguments: permits, limit and, for a candidate, its value.
- * Returns `{'limit', stored limit}` if the limits differ.
+ * Acquires permits or joins the queue. Arguments: those described in `queue.ts`, then permits, limit and, for a
+ * candidate, its value. Returns `{'limit', stored limit}` if the limits differ while permits are held.
  */
 export const ACQUIRE_PERMITS: Script = script(`${PERMITS}
 local deadline, label, permits = now + ARGV[2], ARGV[4], tonumber(ARGV[5])
@@ -98,7 +98,7 @@ grant(id, fence, deadline, permits, label)
 return fence
 `);
 
-/** Arguments: ID, TTL. Returns 1 if the caller holds permits. */
+/** Extends a holder's deadline. Arguments: ID, TTL. Returns 1 if the caller holds permits. */
 export const RENEW_PERMITS: Script = script(`${PERMITS}
 local holder = findHolder(id)
 if not holder then return 0 end
@@ -114,7 +114,10 @@ admitWaiters()
 return holder and 1 or 0
 `);
 
-/** Arguments: ID, value, and a version that keeps a delayed request from undoing a later one. Returns 1 if the caller is the leader. */
+/**
+ * Sets the leader's value. Arguments: ID, value, and a version that keeps a delayed request from undoing a later one.
+ * Returns 1 if the caller is the leader.
+ */
 export const PROCLAIM: Script = script(`${PERMITS}
 if not findHolder(id) then return 0 end
 if tonumber(ARGV[3]) > (tonumber(call('HGET', state, 'version')) or 0) then
