@@ -1,4 +1,7 @@
-/** `docs/errors.md` and `KnownErrorCode` list exactly the codes that the sources use. */
+/**
+ * Checks that `docs/errors.md` and `KnownErrorCode` list exactly the error codes that the sources use, plus the retired
+ * ones.
+ */
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { describe, test } from "node:test";
@@ -18,7 +21,7 @@ interface CodeUsage {
 
 const root = new URL("../../../", import.meta.url);
 
-/** `deadlineExceeded` → `DEADLINE_EXCEEDED`. */
+/** Converts a name such as `deadlineExceeded` to `DEADLINE_EXCEEDED`. */
 function toUpperSnakeCase(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase();
 }

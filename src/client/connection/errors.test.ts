@@ -23,7 +23,7 @@ describe("an error response from a member", () => {
     assert.deepEqual(remoteError(99, "x"), { code: "UNKNOWN", status: 2, retryable: false });
   });
 
-  test("leaves a write's outcome unknown only for errors that can occur after the proposal", () => {
+  test("leaves a write's outcome unknown for exactly the listed etcd errors", () => {
     const unknownOutcome = Object.entries(etcdErrors)
       .filter(([, make]) => classifyFailure(CallFailure.answered(make().status, make().message)).mayTakeEffect)
       .map(([name]) => name);
@@ -45,7 +45,7 @@ describe("an error response from a member", () => {
   });
 });
 
-test("the table in errors.ts lists every store error with the correct retryable flag", () => {
+test("the table in errors.ts lists every store error, and its retryable column matches the errors of storeErrors", () => {
   const source = readFileSync(new URL("./errors.ts", import.meta.url), "utf8");
   const rows = new Map(
     Array.from(source.matchAll(/^ \* \| `([A-Z_]+)` \|.*\| (yes|no)[^|]*\|$/gm), ([, code = "", retryable]) => [

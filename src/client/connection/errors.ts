@@ -63,7 +63,10 @@ export const storeErrors = {
     new QuorateError("NO_LEADER", GrpcStatus.unavailable, `${description}: no reachable member has a leader`, {
       cause,
     }),
-  /** Ends a watch whose events were compacted. `needed` is the first revision that it has not delivered. */
+  /**
+   * Creates the error that ends a watch whose events were compacted. `needed` is the first revision that the watch has
+   * not delivered.
+   */
   compacted: (needed: number, compactRevision: number): QuorateError =>
     new QuorateError(
       "COMPACTED",

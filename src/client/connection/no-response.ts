@@ -1,6 +1,6 @@
 /**
- * Failures of calls that got no usable response from the member, for any transport. Each records whether the request
- * may have arrived. `endpoint` is used only in the error message.
+ * Creates the failures of calls that got no usable response from the member, for any transport. Each records whether
+ * the request may have arrived. `endpoint` is used only in the error message.
  */
 import { GrpcStatus, isError } from "../../errors.ts";
 import { CallFailure } from "./channel.ts";

@@ -17,8 +17,8 @@ const OTHER_LIMITS: Readonly<Record<string, string>> = {
 };
 
 /**
- * Creates the error for a request that exceeds the client's own limit. `size` is undefined if reading stopped at
- * `clientLimit`.
+ * Creates the error for a request that exceeds the client's own limit. `size` is undefined if it is known only to
+ * exceed `clientLimit`.
  */
 export function requestOverClientLimit(size: number | undefined, clientLimit: number): CallFailure {
   const actual = size === undefined ? `more than ${formatByteSize(clientLimit)}` : formatByteSize(size);

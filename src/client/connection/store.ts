@@ -154,10 +154,14 @@ export interface Store extends AsyncDisposable {
   /** Discards the history before `revision`. */
   compact(revision: number, options?: CallOptions): Promise<ResponseHeader>;
 
-  /** Grants a lease. @param id 0n lets the store choose. With your own ID you can query it after an unknown outcome. */
+  /**
+   * Grants a lease.
+   * @param id the lease ID, or 0n to let the store choose. With your own ID, you can query the lease after an unknown
+   * outcome.
+   */
   grantLease(ttlSeconds: number, id?: LeaseId, options?: CallOptions): Promise<LeaseGrant>;
   revokeLease(id: LeaseId, options?: CallOptions): Promise<void>;
-  /** Renews a lease once. Calls in the same event-loop iteration share a stream. */
+  /** Renews a lease once. Concurrent renewals normally share one stream. */
   keepLeaseAlive(id: LeaseId, options?: CallOptions): Promise<LeaseRenewal>;
   leaseState(id: LeaseId, withKeys: boolean, options?: CallOptions): Promise<LeaseState>;
 

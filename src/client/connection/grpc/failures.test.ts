@@ -6,7 +6,7 @@ import { failureOf, failureOfFault } from "./failures.ts";
 
 const ENDPOINT = "127.0.0.1:2379";
 
-test("a Go context error from etcd becomes UNAVAILABLE and causes a failover", () => {
+test("a Go context error from etcd becomes UNAVAILABLE and is classified for a retry on another member", () => {
   for (const text of ["context deadline exceeded", "context canceled"]) {
     const failure = failureOf(GrpcStatus.unknown, text, ENDPOINT);
     assert.equal(failure.code, "UNAVAILABLE");
@@ -16,7 +16,7 @@ test("a Go context error from etcd becomes UNAVAILABLE and causes a failover", (
   }
 });
 
-test("any other error with the status UNKNOWN keeps that code and is not retried", () => {
+test("an unrecognized error with the status UNKNOWN keeps that code and is classified as not retryable", () => {
   const failure = failureOf(GrpcStatus.unknown, "something else", ENDPOINT);
   assert.equal(failure.code, "UNKNOWN");
   assert.equal(classifyFailure(failure).remedy, "none");

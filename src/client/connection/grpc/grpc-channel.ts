@@ -151,7 +151,7 @@ export class GrpcChannel implements Channel {
     for (const stream of this.#streams) stream.lose(reason);
   }
 
-  /** Returns the encoded request, or a failure if it cannot be encoded or is too large. */
+  /** Returns the encoded request, or a `CallFailure` if it cannot be encoded or is too large. */
   #encode<Request>(method: Method<Request, unknown>, request: Request): Uint8Array | CallFailure {
     let bytes: Uint8Array;
     try {

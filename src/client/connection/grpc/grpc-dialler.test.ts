@@ -227,7 +227,7 @@ describe("a failed connection attempt reports the reason", () => {
     await assert.rejects(dial("nowhere.invalid:2379"), isFailure("UNAVAILABLE", false, /host name not found/));
   });
 
-  test("when the server never completes the handshake, and closes the socket", async () => {
+  test("when the server never completes the handshake, and the client closes the socket", async () => {
     const address = silent.address();
     assert.ok(address !== null && typeof address === "object");
     const closed: Promise<unknown>[] = [];

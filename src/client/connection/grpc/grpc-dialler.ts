@@ -112,8 +112,8 @@ function addressDialler(config: DialConfig, ip: string): Dialler {
 }
 
 /**
- * Runs `openChannel` with a timeout. If the attempt fails, the signal passed to `openChannel` is aborted, and it must
- * close its sockets.
+ * Runs `openChannel` with a timeout. If the attempt fails, times out or is cancelled, the signal passed to
+ * `openChannel` is aborted, and `openChannel` must then close its sockets.
  */
 async function dialWithTimeout(
   { endpoint: { authority } }: DialConfig,
@@ -196,7 +196,10 @@ function handshake(
 
 let context: { readonly slab: Slab; readonly flushScheduler: FlushScheduler } | null = null;
 
-/** Returns the slab and flush scheduler that all connections in the process share. They are created on first use. */
+/**
+ * Returns the buffer allocator (`Slab`) and flush scheduler that all connections in the process share. They are created
+ * on first use.
+ */
 function sharedContext(): { readonly slab: Slab; readonly flushScheduler: FlushScheduler } {
   context ??= { slab: new Slab(), flushScheduler: new FlushScheduler(nodeClock) };
   return context;

@@ -31,7 +31,10 @@ export function encryptionOf({ ca, cert, key, serverName, insecureSkipVerify = f
   }
 }
 
-/** Connects to `ip` or the Unix socket, and emits `secureConnect` once the certificate is verified against the endpoint's host. */
+/**
+ * Connects with TLS to `ip` or to the endpoint's Unix socket. The socket emits `secureConnect` once the certificate is
+ * verified against `serverName` or else the endpoint's host. `insecureSkipVerify` skips that check.
+ */
 export function connectEncrypted({ host, port, path }: Endpoint, ip: string, encryption: Encryption): TLSSocket {
   const { context, trust, serverName, insecureSkipVerify } = encryption;
   // SNI does not allow IP addresses. Without a server name, Node verifies the certificate against the IP address.

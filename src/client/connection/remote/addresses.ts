@@ -25,7 +25,10 @@ export class Addresses {
     return [...this.#byEndpoint.values()].flat();
   }
 
-  /** Resolves the names again in the background. */
+  /**
+   * Resolves the host names again in the background. Skips a name that is being resolved, or was resolved within
+   * `RESOLVE_INTERVAL_MS`.
+   */
   refresh(): void {
     for (const endpoint of this.#byEndpoint.keys()) void this.#resolve(endpoint);
   }

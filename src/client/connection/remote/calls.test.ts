@@ -44,7 +44,7 @@ describe("member selection", () => {
     );
   });
 
-  test("the store leaves a member that responds but has no leader", async () => {
+  test("the store fails over from a member that responds but has no leader, and does not use it for the next write", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     const store = world.store(members);
@@ -234,7 +234,7 @@ describe("a write", () => {
 });
 
 describe("a read", () => {
-  test("is retried after every error that another member might not return", async () => {
+  test("is retried after UNAVAILABLE, INTERNAL, a timeout, a leader change, a stopping member and too many requests", async () => {
     const errors = [
       failure("UNAVAILABLE", GrpcStatus.unavailable, true),
       errorResponse(etcdErrors.timeout()),

@@ -148,7 +148,8 @@ export class Calls {
 
   /**
    * Returns the timeout of this attempt. A read reserves half of the remaining time for other members, in case this one
-   * is frozen. A write gets all of it, because it cannot be retried after a timeout.
+   * is frozen, unless this is the last untried member or the half is below `MIN_ATTEMPT_MS`. A write gets all the
+   * remaining time, because it cannot be retried after a timeout.
    */
   #attemptMs({ isRead }: Pick<CallKind, "isRead">, ctx: OperationContext, tried: number): number {
     const { remainingMs } = ctx;

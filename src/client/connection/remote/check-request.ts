@@ -5,7 +5,8 @@ const MIN_INT64 = -(2n ** 63n);
 const MAX_UINT64 = 2n ** 64n - 1n;
 
 /**
- * Rejects the fields of a raw request that the wire encoding would truncate.
+ * Rejects a raw request if the wire encoding would truncate a field: a string with a character above U+00FF, or a
+ * bigint that does not fit in 64 bits.
  * @throws QuorateError INVALID_ARGUMENT
  */
 export function checkRequest(request: object, call: string): void {

@@ -43,7 +43,8 @@ export class CheckedChannel implements Channel {
     this.#identity = identity;
     this.#credentials = credentials;
     this.#isAdmitted = isAdmitted;
-    // Only the channel that revealed the change is known to lead to the new cluster.
+    // Report the channel as lost after a cluster change, unless its own response revealed the change. Only that channel
+    // is known to be connected to the new cluster.
     this.#unlisten = identity.onChange((reason) => {
       if (!this.#isObserving) this.#onLost?.(reason);
     });

@@ -42,7 +42,8 @@ const BY_CODE: Readonly<Record<string, FailureClass>> = {
   NOT_CAPABLE: retryLater,
   // Returned before the proposal (processInternalRaftRequestOnce in v3_server.go).
   TOO_MANY_REQUESTS: retryLater,
-  // etcd returns it only for reads (read/read.go) and lease lookups. That is not documented, so a write's outcome is unknown.
+  // etcd returns this error only for reads (read/read.go) and lease lookups. That is not documented, so a write's
+  // outcome is treated as unknown.
   LEADER_CHANGED: lost,
   // Returned while waiting for the result of a proposal (processInternalRaftRequestOnce, parseProposeCtxErr in server.go).
   SERVER_STOPPED: { mayTakeEffect: true, remedy: "elsewhere", suspectReason: "stopping" },

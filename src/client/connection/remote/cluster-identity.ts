@@ -36,7 +36,7 @@ export class ClusterIdentity {
     return this.#generation;
   }
 
-  /** Returns a function that removes the listener. */
+  /** Calls `listener` whenever a new generation starts. Returns a function that removes the listener. */
   onChange(listener: (reason: QuorateError) => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
@@ -51,8 +51,8 @@ export class ClusterIdentity {
   }
 
   /**
-   * Records the header of a response.
-   * @param minRevision for a linearizable response, the value of `revision` when its request was sent
+   * Records the header of a response, and starts a new generation if the header proves that the cluster has changed.
+   * @param minRevision for a linearizable response, the value of `this.revision` when its request was sent
    */
   observe(clusterId: bigint, revision: number, minRevision = 0): void {
     if (clusterId === 0n) return;
@@ -62,7 +62,7 @@ export class ClusterIdentity {
     if (evidence !== null) this.invalidate(clusterChanged(evidence));
   }
 
-  /** Starts a new generation. */
+  /** Starts a new generation and notifies the listeners. */
   invalidate(reason: QuorateError): void {
     this.#generation++;
     for (const listener of Array.from(this.#listeners)) listener(reason);

@@ -1,4 +1,4 @@
-/** The members of a cluster, and the status that each one reports. Needs no quorum and writes nothing. */
+/** Lists the members of a cluster with the status that each one reports. Needs no quorum and writes nothing. */
 import type { Clock } from "../../../environment.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import type { OperationContext } from "../../context/operation-context.ts";

@@ -116,7 +116,7 @@ describe("a read", () => {
 describe("a transaction", () => {
   const readOnly: TxnRequest = { compare: [], success: [{ type: "range", request: rangeRequest("a") }], failure: [] };
 
-  test("that only reads uses the consistency option, regardless of its ranges' serializable fields", async () => {
+  test("that only reads follows the consistency option", async () => {
     const lagging = new LaggingMember();
     lagging.memberRevision = 3;
     const revisionOf = async (consistency: "linearizable" | "serializable"): Promise<number> =>

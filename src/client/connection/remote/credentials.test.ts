@@ -103,7 +103,7 @@ test("no token is sent while authentication is disabled, and the store logs in o
   await world.runUntil(store.range(rangeRequest("a")));
 });
 
-test("a slow login may use the full timeout of the call that waits for it", async () => {
+test("a slow login may take longer than the minimum login timeout if the waiting call's timeout allows it", async () => {
   const world = new StoreFixture();
   const { member } = memberWithAuth(world);
   member.on(

@@ -1,4 +1,4 @@
-/** Behaviour of etcd's watch and lease services that needs virtual time or an exact order of events. */
+/** Tests behaviour with etcd's watch and lease services that needs virtual time or an exact order of events. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrpcStatus } from "../../../errors.ts";
@@ -44,7 +44,7 @@ test("a proxy gets no progress requests, and a watch that it refuses during an o
   await assert.rejects(world.runUntil(done), { code: "COMPACTED", message: /ID changed/ });
 });
 
-test("ErrNotPrimary moves renewals and later calls to another member", async () => {
+test("after ErrNotPrimary, the renewal succeeds on retry and the next write goes to another member", async () => {
   const world = new StoreFixture();
   const members = [1, 2].map((number) => new AddressedMember(number, world.clock));
   const store = world.store(members);

@@ -1,11 +1,12 @@
 /**
- * Lease renewals. All renewals share one stream, on which the member responds in request order.
+ * Sends lease renewals. All renewals share one stream, on which the member responds in request order.
  *
  * If the stream fails or a response takes too long, every pending renewal on it fails. Renewals are safe to retry on
  * another member.
  *
- * etcd's gRPC proxy forwards only the first request for a lease on a stream. It then renews the lease on its own schedule,
- * even for a client that hangs, and delays responses by up to a third of the TTL. So there each renewal has its own stream.
+ * etcd's gRPC proxy forwards only the first request for a lease on a stream. It then renews the lease on its own
+ * schedule, even for a client that hangs, and delays responses by up to a third of the TTL. Through the proxy, each
+ * renewal therefore has its own stream.
  */
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus } from "../../../errors.ts";
@@ -70,7 +71,10 @@ export class KeepAlives {
     this.#stream = null;
   }
 
-  /** The proxy responds to MemberList itself, without a header. */
+  /**
+   * Checks in the background whether the connection is to etcd's gRPC proxy, and if so closes its shared stream. The
+   * proxy responds to MemberList itself, without a header.
+   */
   #detectProxy(connected: Connected, token: string, timeoutMs: number): void {
     this.#isProxy.set(connected, false);
     connected.channel.call(memberList, {}, { timeoutMs, metadata: metadataOf(token, false) }).then(
@@ -87,7 +91,7 @@ export class KeepAlives {
   }
 }
 
-/** A failure that is retried and does not count against the member. */
+/** Creates a failure that is retried and does not cause the member to be suspected. */
 function interrupted(): CallFailure {
   return new CallFailure("CANCELLED", GrpcStatus.cancelled, "the keep-alive stream was closed", {
     mayHaveArrived: true,

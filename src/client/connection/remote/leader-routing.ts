@@ -22,7 +22,10 @@ export class LeaderRouting {
     this.#clock = clock;
   }
 
-  /** Looks for the leader in the background, once per term. */
+  /**
+   * Looks for the leader in the background and moves calls to it, at most once per term and once per
+   * `SURVEY_INTERVAL_MS`. Does nothing if there is only one member address.
+   */
   route(term: number): void {
     if (term === this.#routedTerm || this.#members.size < 2 || this.#clock.now() < this.#nextSurveyAt) return;
     this.#routedTerm = term;

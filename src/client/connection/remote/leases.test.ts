@@ -24,7 +24,7 @@ const countStreams = (members: readonly ScriptedMember[]): number =>
   members.reduce((sum, { streams }) => sum + streams.length, 0);
 
 describe("a renewal", () => {
-  test("returns the time at which its request was sent, and the TTL from that time", async () => {
+  test("returns the time at which its request was sent and the new TTL, which is 0 for a missing lease", async () => {
     const world = new StoreFixture();
     const members = twoMembers(world);
     for (const member of members) serveRenewals(member, world, 300);

@@ -24,7 +24,10 @@ export class Leases {
   readonly #identity: ClusterIdentity;
   readonly #readRevision: (ctx: OperationContext) => Promise<void>;
 
-  /** @param readRevision makes a linearizable read, whose header `identity` observes */
+  /**
+   * @param readRevision makes a linearizable read, so that `identity` can detect a restored cluster from the response
+   * header
+   */
   constructor(
     calls: Calls,
     clock: Clock,

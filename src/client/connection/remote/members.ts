@@ -57,7 +57,10 @@ export class Members {
     return this.#moves;
   }
 
-  /** Switches to the member at `address` once it is connected. Calls in flight and open streams are not affected. */
+  /**
+   * Connects to the member at `address` and switches to it, unless the attempt fails or the member is suspected. Calls
+   * in flight and open streams are not affected.
+   */
   prefer(address: string): void {
     const member = this.#order.find(({ dialler }) => dialler.address === address);
     if (member === undefined || member === this.#order[0]) return;

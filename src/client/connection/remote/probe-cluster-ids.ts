@@ -26,7 +26,7 @@ export interface SurveyOptions {
   readonly signal: AbortSignal;
 }
 
-/** Statuses of a server that works but does not serve this request. */
+/** Statuses which mean that the server is running but refuses this request. */
 const REFUSALS: ReadonlySet<GrpcStatus> = new Set([
   GrpcStatus.unknown,
   GrpcStatus.invalidArgument,

@@ -92,11 +92,14 @@ export class RemoteStore implements ObservedStore {
   readonly #watches: Watches;
   readonly #states = new States();
   readonly #routing: LeaderRouting;
-  /** The term of the latest response. */
+  /** The Raft term in the latest response to a key-value request. */
   #term = 0;
   #isCheckingRevision = false;
 
-  /** Starts connecting immediately. @throws QuorateError `INVALID_ARGUMENT` for an invalid option */
+  /**
+   * Starts connecting immediately.
+   * @throws QuorateError `INVALID_ARGUMENT` for an invalid option
+   */
   constructor(options: RemoteStoreOptions) {
     const { clock, random, diallers } = options;
     if (diallers.length === 0) throw storeErrors.invalidArgument("no endpoints given: pass at least one");
@@ -258,7 +261,7 @@ export class RemoteStore implements ObservedStore {
   }
 
   /**
-   * Waits for the first connection.
+   * Waits until the store is connected to a member.
    * @throws QuorateError `UNAVAILABLE` with each endpoint's error, `CLUSTER_MISMATCH`, `ABORTED`, `CLOSED`
    */
   async connected(options: CallOptions = {}): Promise<void> {
@@ -298,7 +301,9 @@ export class RemoteStore implements ObservedStore {
     await this.#calls.call(methods.range, rangeRequest(key || "\0", { countOnly: true }), LINEARIZABLE_READ, ctx);
   }
 
-  /** Runs `#readRevision` in the background, and retries until the cluster responds. */
+  /**
+   * Runs `#readRevision` in the background unless a check is already in flight. Tries again after a retryable error.
+   */
   #checkRevision(key: string = this.#identity.readableKey): void {
     if (this.#isCheckingRevision) return;
     this.#isCheckingRevision = true;

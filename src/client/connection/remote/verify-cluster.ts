@@ -16,7 +16,7 @@ import type { Credentials } from "./credentials.ts";
 import type { RemoteLimits } from "./options.ts";
 import { identify, type MemberReport, type SurveyOptions, survey } from "./probe-cluster-ids.ts";
 
-/** How long the first survey waits for the remaining addresses once a majority agrees. */
+/** How long the startup check waits for the remaining addresses once a majority has reported the same cluster. */
 const STRAGGLER_MS = 50;
 
 export interface ClusterVerifierOptions {
@@ -34,10 +34,13 @@ export interface ClusterVerifierOptions {
 export class ClusterVerifier {
   readonly #options: ClusterVerifierOptions;
   readonly #closing = new AbortController();
-  /** The IDs of clusters that had a leader at the same time as ours, each with its `CLUSTER_MISMATCH` error. */
+  /**
+   * The IDs of clusters that had a leader at the same time as the store's cluster, each with its `CLUSTER_MISMATCH`
+   * error.
+   */
   readonly #foreignClusters = new Map<bigint, QuorateError>();
   #firstSurvey: Promise<void> | null = null;
-  /** The leader according to the first survey. */
+  /** The member that reported itself as the leader during the startup check, or null. */
   #firstLeader: MemberReport | null = null;
 
   constructor(options: ClusterVerifierOptions) {
@@ -94,7 +97,11 @@ export class ClusterVerifier {
     if (isReconnection && (report.revision < identity.revision || credentials.hasUser)) checkRevision();
   }
 
-  /** Resolves when the store may start. Addresses that respond later are still compared. */
+  /**
+   * Runs the startup check, which compares the cluster of every address with that of `first`. Resolves when all
+   * addresses have responded or failed, `STRAGGLER_MS` after a majority agrees, or after half of `dialTimeoutMs`.
+   * Addresses that respond later are still compared.
+   */
   async #surveyFirst(first: MemberReport, identifyAgain: () => Promise<MemberReport | null>): Promise<void> {
     const { diallers, clock, limits, onClusterMismatch } = this.#options;
     const { promise: enough, resolve } = Promise.withResolvers<void>();
@@ -113,7 +120,7 @@ export class ClusterVerifier {
     for (const timer of timers) timer.cancel();
   }
 
-  /** @throws QuorateError CLUSTER_MISMATCH unless the candidate's cluster has replaced ours */
+  /** @throws QuorateError CLUSTER_MISMATCH unless the candidate's cluster has replaced the store's cluster */
   async #assertReplacement(candidate: MemberReport): Promise<void> {
     const { diallers, identity } = this.#options;
     const refusal = this.#foreignClusters.get(candidate.clusterId);

@@ -88,7 +88,7 @@ describe("a silent stream", () => {
     assert.deepEqual(batches, ["6:a"]);
   });
 
-  test("gets a longer timeout each time it is replaced, until an event resets the timeout", async () => {
+  test("is replaced at increasing intervals, and more often again after an event", async () => {
     const { world, members, streams, stream } = watchFixture();
     consume(world.store(members, { watchSilenceMs: 1_000 }).watch(watchRequest("a", { startRevision: 5 })));
     await world.advance(8_000);

@@ -160,7 +160,10 @@ export class WatchStream {
     }
   }
 
-  /** Returns the ID to send in the create request. */
+  /**
+   * Records a pending create request for `entry`, or for a probe if it is null. Returns the watch ID to send in the
+   * request.
+   */
   #expectCreation(entry: Entry | null): number {
     const chosenId = this.#nextId++;
     this.#creating.push({ chosenId, sentAt: this.#ports.clock.now(), entry });

@@ -152,7 +152,7 @@ describe("a watch", () => {
     assert.deepEqual(batches, ["20:a"]);
   });
 
-  test("ends with the member's reason if it is rejected, whatever ID the rejection has, and other watches continue", async () => {
+  test("that the member rejects ends with the member's reason, even if the rejection has the wrong watch ID, and other watches continue", async () => {
     const { world, members } = watchFixture();
     const store = world.store(members);
     for (const member of members) {
@@ -281,7 +281,7 @@ describe("a watch stream", () => {
     );
   });
 
-  test("that fails repeatedly is reopened with increasing backoff", async () => {
+  test("that fails repeatedly is reopened with backoff, fewer than 20 times in 10 s", async () => {
     const world = new StoreFixture();
     const [member] = world.members("a:1");
     assert.ok(member !== undefined);

@@ -111,7 +111,10 @@ export class Watches {
     for (const watch of this.#removeAll()) watch.end(reason === null ? null : error, error);
   }
 
-  /** Ends all watches at once, because the history that they follow was replaced. */
+  /**
+   * Ends all watches with `COMPACTED` and discards their buffered batches, because the cluster was replaced or
+   * restored.
+   */
   invalidate(reason: QuorateError): void {
     const error = historyLost(reason);
     for (const watch of this.#removeAll()) {

@@ -1,6 +1,6 @@
 /**
- * Injects faults between one `MemoryStore` and its server. The contract in `store.ts` allows a real store to show each
- * of them.
+ * Injects faults between one `MemoryStore` and its server. The contract in `store.ts` allows each of these faults in a
+ * real store.
  */
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";

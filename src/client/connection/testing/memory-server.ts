@@ -34,7 +34,10 @@ export class MemoryServer {
     return { clusterId: 1n, memberId: 1n, revision: this.keyspace.revision, raftTerm: 1 };
   }
 
-  /** Applies a command. @throws QuorateError the error that a member would return, in which case nothing has changed */
+  /**
+   * Applies a command.
+   * @throws QuorateError the error that a member would return, in which case nothing has changed
+   */
   execute(command: Command): SuccessfulResult {
     if (command.type === "compact") this.hub.publish();
     const result = this.keyspace.apply(encodeCommand(command));

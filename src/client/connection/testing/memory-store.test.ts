@@ -82,7 +82,7 @@ test("a lease expires after its TTL and its keys are deleted, unless it is renew
   assert.equal((await world.runUntil(store.leaseState(id, false))).ttlSeconds, -1);
 });
 
-test("a long lease causes no timer events before it expires", async () => {
+test("a 700 s lease causes no timer events while more than 10 s remain, and still expires", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const { id } = await world.runUntil(store.grantLease(700));

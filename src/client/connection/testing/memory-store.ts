@@ -247,7 +247,9 @@ export class MemoryStore implements Store {
     return { ...result, header: this.#server.header };
   }
 
-  /** Runs a read. While the cluster is unreachable, the read waits until its timeout. */
+  /**
+   * Runs a read. While the cluster is unreachable, the read waits until it is reachable again or the call times out.
+   */
   #read<T>(options: CallOptions, run: () => T, onSent: () => void = () => undefined): Promise<T> {
     return this.#call(options, (call) => {
       const attempt = (): void => {
@@ -310,8 +312,8 @@ export class MemoryStore implements Store {
 
   /**
    * Runs a call with its timeout and signal.
-   * @param start starts the call. Returns a function that creates the error for a timeout, or null for the default. If
-   * that function is `outcomeUnknown`, it also applies when the call is aborted or the store is closed.
+   * @param start starts the call, and returns the function that creates its timeout error, or null for the default. If
+   * it returns `outcomeUnknown`, the call also fails with `OUTCOME_UNKNOWN` when it is aborted or the store is closed.
    */
   #call<T>(
     options: CallOptions,

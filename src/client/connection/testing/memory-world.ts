@@ -1,6 +1,6 @@
 /**
- * Several clients of one keyspace, in virtual time. Each is a separate simulated process that can be paused or killed,
- * and whose clock can run fast or slow.
+ * Simulates several clients of one keyspace, in virtual time. Each is a separate simulated process that can be paused
+ * or killed, and whose clock can run fast or slow.
  */
 
 import { assert } from "../../../errors.ts";

@@ -1,6 +1,7 @@
 /**
- * Fake members that share one log, which a test lets each of them apply at its own pace. Each serves watches from its
- * own keyspace as a real member does: in order, with fragmented responses and accurate progress notifications.
+ * Simulates members that share one log. A test decides how much of the log each member has applied. Each member serves
+ * watches from its own keyspace as a real member does: in order, with fragmented responses and accurate progress
+ * notifications.
  */
 import type { SeededRandom } from "../../../../server/consensus/random.ts";
 import { type Command, encodeCommand } from "../../../../server/state-machine/command.ts";

@@ -30,7 +30,9 @@ export function put(key: string, modRevision: number): WatchEvent {
   return { type: "put", kv, prevKv: null };
 }
 
-/** Consumes a watch in the background and records its batches. `done` settles when the watch ends. */
+/**
+ * Consumes a watch in the background and records each batch as `<revision>:<keys>`. `done` settles when the watch ends.
+ */
 export function consume(watch: Watch): { readonly batches: string[]; readonly done: Promise<void> } {
   const batches: string[] = [];
   const run = async (): Promise<void> => {
