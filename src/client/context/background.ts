@@ -9,9 +9,9 @@ export interface BackgroundHost {
 }
 
 /**
- * Returns the promise that reports the end of background work. If the work fails and the application does not handle this
- * promise, the unhandled rejection ends the process, which is safer than a process that only seems to work. A failure caused
- * by closing the store is marked as handled, because the application closed it.
+ * Returns the promise that reports the end of background work. If the work fails and the application does not handle
+ * this promise, the unhandled rejection ends the process, which is safer than leaving it running without that work. A
+ * failure caused by closing the store is marked as handled, because the application closed it.
  */
 export function endedPromise(host: BackgroundHost, work: Promise<unknown>): Promise<void> {
   const end = work.then(() => undefined);

@@ -44,7 +44,7 @@ test("race returns a timely result; after a process pause the deadline applies b
   await assert.rejects(ctx.race(Promise.resolve(7)), { code: "TIMEOUT" });
 });
 
-test("a timeout above the timer limit uses several timers", async () => {
+test("a timeout above the timer limit expires on time, and callOptions caps it at that limit", async () => {
   const time = virtualTime();
   const { clock } = time;
   using ctx = new OperationContext(clock, { timeoutMs: 2 ** 32 });

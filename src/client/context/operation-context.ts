@@ -114,7 +114,10 @@ export class OperationContext implements EndSignal, Disposable {
     return this.#reason;
   }
 
-  /** Whether the context has ended or an operation's deadline has passed. After a process pause, the timer fires late. */
+  /**
+   * Whether the context has ended or, unless it is a request's context, its deadline has passed. The deadline is
+   * checked against the clock, because the timer fires late after a process pause.
+   */
   get isDone(): boolean {
     return this.#reason !== null || (!this.#isRequest && this.remainingMs === 0);
   }
@@ -147,7 +150,10 @@ export class OperationContext implements EndSignal, Disposable {
     if (this.isDone) throw this.#reason ?? this.#timeoutError();
   }
 
-  /** Call before waiting for another client. @throws QuorateError `TIMEOUT` if the caller asked for a single attempt */
+  /**
+   * Call this before waiting for another client. If the caller asked for a single attempt, it ends the whole operation.
+   * @throws QuorateError `TIMEOUT` if the caller asked for a single attempt
+   */
   beforeBlocking(): void {
     const root = this.#nonBlocking;
     if (root === null) return;
@@ -178,8 +184,8 @@ export class OperationContext implements EndSignal, Disposable {
   }
 
   /**
-   * Like `race`, for a write. `TIMEOUT` and `ABORTED` mean that a write had no effect, so they become `OUTCOME_UNKNOWN`
-   * once it has been sent.
+   * Like `race`, for a write. If the context ends after the write was sent, rejects with `OUTCOME_UNKNOWN`, because
+   * `TIMEOUT` and `ABORTED` would mean that the write had no effect.
    */
   async raceWrite<T>(description: string, send: () => Promise<T>): Promise<T> {
     this.throwIfDone();
