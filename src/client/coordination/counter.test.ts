@@ -19,7 +19,7 @@ test("concurrent additions from several clients are all applied, and each return
   );
 });
 
-test("no client starves when 12 clients add concurrently", async () => {
+test("12 clients that add concurrently all finish their 20 additions within 60 s", async () => {
   const world = new Participants();
   const adds = Array.from({ length: 12 }, async () => {
     const { source, store } = world.join();
@@ -76,7 +76,7 @@ test("counters that share a session do not mistake each other's writes for their
   assert.equal(await world.runUntil(new Counter(source, "a").get()), 6n);
 });
 
-test("a marker key is read before the next write of the same session overwrites it", async () => {
+test("an addition whose response is lost counts once, even if the same session writes again before the loss is reported", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   await world.runUntil(new Counter(source, "a").add(0));

@@ -89,7 +89,10 @@ export class DoubleBarrier {
     this.#waitQueue = new WaitQueue(source.store, `${this.#prefix}in/`, describeNamed("double barrier", name));
   }
 
-  /** Enters the barrier and waits for all other participants to enter. */
+  /**
+   * Enters the barrier and waits until `parties` participants have entered. If a round is in progress, first waits for
+   * it to end.
+   */
   async enter(options?: CallOptions): Promise<Participation> {
     options = checkOptions("doubleBarrier.enter", options, ACQUIRE);
     const { waiter, round } = await withSession(

@@ -89,8 +89,8 @@ export class Election {
   readonly #source: SessionSource;
   readonly #waitQueue: WaitQueue;
   /**
-   * Holds if no ranked election (`ranked-election.ts`) uses this name. Ranked candidates do not wait for unranked ones,
-   * so both could lead.
+   * Transaction conditions that hold if no ranked election (`ranked-election.ts`) uses this name. Ranked candidates do
+   * not wait for unranked ones, so both could lead. Empty if a custom `prefix` is set.
    */
   readonly #noRankedCandidates: readonly Compare[];
 
@@ -104,7 +104,10 @@ export class Election {
     this.#noRankedCandidates = prefix === undefined ? noRankedKeys(keys) : [];
   }
 
-  /** Waits until this candidate is elected. @param value the initial value to publish */
+  /**
+   * Waits until this candidate is elected.
+   * @param value the initial value to publish
+   */
   async campaign(value = "", options?: CallOptions): Promise<Leadership> {
     value = is.textOrNumber(value, "election.campaign", "value");
     options = checkOptions("election.campaign", options, ACQUIRE);
@@ -127,7 +130,10 @@ export class Election {
     return new Leadership(this.#waitQueue.description, waiter);
   }
 
-  /** Campaigns, runs `lead`, then resigns. @throws QuorateError if the leadership is lost before `lead` finishes */
+  /**
+   * Campaigns, runs `lead`, then resigns.
+   * @throws QuorateError if the leadership is lost before `lead` finishes
+   */
   async run<T>(lead: (leadership: Leadership) => Promise<T>, value?: string, options?: CallOptions): Promise<T> {
     is.callback(lead, "election.run", "lead");
     options = checkOptions("election.run", options, ACQUIRE);
@@ -161,7 +167,10 @@ export class Election {
     return await this.status(checkOptions("election.standing", options, is.READ));
   }
 
-  /** Yields the current leader and every change of leader or value. Yields null when there is no leader. */
+  /**
+   * Yields the current leader, and then the leader again whenever it or its value changes. Short-lived states may be
+   * skipped. Yields null when there is no leader.
+   */
   observe(options: Pick<CallOptions, "signal"> = {}): AsyncGenerator<Leader | null, void, undefined> {
     options = checkOptions("election.observe", options, is.SIGNAL);
     return observeLeader(this.#waitQueue.store, this.#waitQueue.prefix, oldest, options);
@@ -185,7 +194,8 @@ function noRankedKeys(prefix: ByteString): readonly Compare[] {
 export type FindLeader = (kvs: ReadonlyMap<ByteString, KeyValue>) => KeyValue | null;
 
 /**
- * Yields the current leader and every change of leader or value. Yields null when there is no leader.
+ * Yields the current leader, and then the leader again whenever it or its value changes. Short-lived states may be
+ * skipped. Yields null when there is no leader.
  * @param valueOf extracts the published value from the leader's key
  */
 export function observeLeader(

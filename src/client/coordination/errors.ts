@@ -51,7 +51,10 @@ export function notCreated(description: string): QuorateError {
   );
 }
 
-/** The caller timed out or aborted, or the session ended, before the outcome of a write was known. */
+/**
+ * Creates the error for a write whose outcome was still unknown when the caller timed out or aborted, or the session
+ * ended.
+ */
 export function outcomeUnknown(description: string, cause: unknown): QuorateError {
   return new QuorateError(
     "OUTCOME_UNKNOWN",

@@ -41,7 +41,8 @@ export interface Update<T> {
 /** The number of conflicting attempts after which an update starts to back off. */
 const ATTEMPTS_BEFORE_BACKOFF = 3;
 /**
- * The backoff is short because a successful writer does not back off at all, so a long delay would starve the others.
+ * The initial backoff after a conflict. It is short because a successful writer does not back off at all, so a writer
+ * that waited long would starve.
  */
 const MIN_BACKOFF_MS = 5;
 const MAX_BACKOFF_MS = 50;

@@ -56,7 +56,10 @@ export class Guard<In = Encoded, Out = string> {
     this.#holds = holds;
   }
 
-  /** Writes a key and returns the revision. @throws QuorateError `FENCED`, `OUTCOME_UNKNOWN` */
+  /**
+   * Writes a key and returns the revision.
+   * @throws QuorateError `FENCED`, `OUTCOME_UNKNOWN`
+   */
   async put(
     key: Key,
     value: In,
@@ -67,7 +70,10 @@ export class Guard<In = Encoded, Out = string> {
     return revision;
   }
 
-  /** Deletes a key or range and returns the number of keys deleted. @throws QuorateError `FENCED`, `OUTCOME_UNKNOWN` */
+  /**
+   * Deletes a key or range and returns the number of keys deleted.
+   * @throws QuorateError `FENCED`, `OUTCOME_UNKNOWN`
+   */
   async delete(keys: Keys, options?: CallOptions): Promise<number> {
     options = checkOptions("guard.delete", options, is.CALL);
     const [result] = (await this.#runOperations([remove(keys)], options)).results;

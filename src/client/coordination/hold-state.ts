@@ -1,4 +1,4 @@
-/** The life cycle of a held lock, permit or leadership, on every backend. */
+/** Tracks the life cycle of a held lock, permit or leadership, on every backend. */
 import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
@@ -29,7 +29,7 @@ const DISPOSE_TIMEOUT_MS = 5_000;
 export class HoldState {
   readonly #source: HoldSource;
   readonly #unsubscribe: () => void;
-  /** The controller and the error are created on demand, because most holders never ask for them. */
+  /** The abort controller and the abort reason are created on demand, because most holders never read them. */
   #controller: AbortController | null = null;
   #reason: QuorateError | null = null;
   /** Creates the error that explains why the hold ended. Null while the resource is held. */

@@ -112,7 +112,10 @@ export class Hold implements HeldLock {
   }
 }
 
-/** Runs `use`, then releases `hold`. @throws QuorateError if the hold was lost before `use` finished */
+/**
+ * Runs `use`, then releases `hold`.
+ * @throws QuorateError if the hold was lost before `use` finished
+ */
 export async function whileHeld<H extends HeldLock, T>(hold: H, use: (hold: H) => Promise<T>): Promise<T> {
   try {
     const result = await use(hold);

@@ -83,7 +83,7 @@ test("a generator's snowflake IDs increase even if its clock goes back and its w
   }
 });
 
-test("a caller of next() that aborts or times out is rejected promptly and does not affect other callers", async () => {
+test("a next() call that is aborted or times out rejects promptly and does not affect other callers", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   for (const ids of [new BlockIds(source, "i"), new SnowflakeIds(source, "i")]) {

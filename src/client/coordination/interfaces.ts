@@ -12,11 +12,17 @@ export type { LeaderWork } from "./keep-leading.ts";
 
 /** The methods that locks, semaphores and both sides of a read-write lock share. */
 export interface Acquirable<Options extends CallOptions = CallOptions> {
-  /** Waits for the resource. `timeoutMs: 0` tries once. @throws QuorateError `TIMEOUT`, `ABORTED` */
+  /**
+   * Waits for the resource. `timeoutMs: 0` tries once.
+   * @throws QuorateError `TIMEOUT`, `ABORTED`
+   */
   acquire(options?: Options): Promise<HeldLock>;
   /** Acquires the resource without waiting, or returns null. */
   tryAcquire(options?: Options): Promise<HeldLock | null>;
-  /** Acquires the resource, runs `use`, then releases it. @throws QuorateError if it is lost before `use` finishes */
+  /**
+   * Acquires the resource, runs `use`, then releases it.
+   * @throws QuorateError if it is lost before `use` finishes
+   */
   run<T>(use: (lock: HeldLock) => Promise<T>, options?: Options): Promise<T>;
 }
 
@@ -41,7 +47,10 @@ export interface DistributedSemaphore<Options extends CallOptions = CallOptions>
 
 /** The leadership of an election on any backend. */
 export interface HeldLeadership extends HeldLock {
-  /** Publishes a new value to observers. @throws QuorateError if the leadership has ended */
+  /**
+   * Publishes a new value to observers.
+   * @throws QuorateError if the leadership has ended
+   */
   proclaim(value: string, options?: CallOptions): Promise<void>;
   /** An alias of `release`. */
   resign(options?: CallOptions): Promise<void>;
@@ -58,9 +67,15 @@ export interface ElectedLeader {
 /** A leader election on any backend. */
 export interface DistributedElection {
   readonly name: string;
-  /** Waits until this candidate is elected. @param value the initial value to publish */
+  /**
+   * Waits until this candidate is elected.
+   * @param value the initial value to publish
+   */
   campaign(value?: string, options?: CallOptions): Promise<HeldLeadership>;
-  /** Campaigns, runs `lead`, then resigns. @throws QuorateError if the leadership is lost before `lead` finishes */
+  /**
+   * Campaigns, runs `lead`, then resigns.
+   * @throws QuorateError if the leadership is lost before `lead` finishes
+   */
   run<T>(lead: (leadership: HeldLeadership) => Promise<T>, value?: string, options?: CallOptions): Promise<T>;
   /**
    * Runs `lead` whenever this candidate is elected, and campaigns again after losing leadership. Resolves when the
@@ -78,9 +93,15 @@ export interface DistributedCounter {
   readonly name: string;
   /** Returns the current value, initially 0. */
   get(options?: CallOptions): Promise<bigint>;
-  /** Adds an integer, by default 1, and returns the new value. @throws QuorateError `OUTCOME_UNKNOWN` */
+  /**
+   * Adds an integer, by default 1, and returns the new value.
+   * @throws QuorateError `OUTCOME_UNKNOWN`
+   */
   add(delta?: bigint | number, options?: CallOptions): Promise<bigint>;
-  /** Sets the counter and returns the previous value. @throws QuorateError `OUTCOME_UNKNOWN` */
+  /**
+   * Sets the counter and returns the previous value.
+   * @throws QuorateError `OUTCOME_UNKNOWN`
+   */
   set(value: bigint | number, options?: CallOptions): Promise<bigint>;
 }
 

@@ -1,4 +1,4 @@
-/** The campaign loop behind `keepLeading`, for every kind of election and every backend. */
+/** Implements the campaign loop of `keepLeading` for every kind of election and every backend. */
 import type { Clock, Random } from "../../environment.ts";
 import { isError, QuorateError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
@@ -18,8 +18,8 @@ type Term = HeldLock & { readonly challenged?: AbortSignal };
 
 export function keepLeading<L extends Term>(...call: Parameters<typeof campaignLoop<L>>): Promise<void> {
   const ended = campaignLoop(...call);
-  // A member failure is already logged, so it must not crash a process that does not await this promise (see
-  // `endedPromise`).
+  // A `MEMBER_FAILED` error has already been logged, so it must not crash a process that does not await this promise
+  // (see `endedPromise`).
   const reported: Promise<void> = ended.catch((error: unknown) => {
     if (isMemberFailure(error)) reported.catch(() => undefined);
     throw error;

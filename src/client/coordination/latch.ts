@@ -70,7 +70,10 @@ export class Latch {
     }
   }
 
-  /** Returns the remaining count. @throws QuorateError `NOT_CREATED` if the latch has not been set */
+  /**
+   * Returns the remaining count.
+   * @throws QuorateError `NOT_CREATED` if the latch has not been set
+   */
   async count(options?: ReadOptions): Promise<number> {
     options = checkOptions("latch.count", options, is.READ);
     const { value } = await this.#countKey.read(options);

@@ -47,7 +47,10 @@ export interface Member {
 
 /** Membership of a group, returned by `join`. */
 export class Membership extends Hold {
-  /** Publishes a new value for this member. @throws QuorateError if the membership has ended */
+  /**
+   * Publishes a new value for this member.
+   * @throws QuorateError if the membership has ended
+   */
   async update(value: string, options?: CallOptions): Promise<void> {
     value = is.textOrNumber(value, "membership.update", "value");
     options = checkOptions("membership.update", options, is.CALL);
@@ -86,7 +89,10 @@ export class Group {
     this.#description = describeNamed("group", name);
   }
 
-  /** Joins the group. @throws QuorateError `TAKEN` if the name is in use */
+  /**
+   * Joins the group.
+   * @throws QuorateError `TAKEN` if the name is in use
+   */
   async join(name: string, value = "", options?: CallOptions): Promise<Membership> {
     name = is.orNumber(is.nonEmptyText)(name, "group.join", "name");
     value = is.textOrNumber(value, "group.join", "value");
@@ -99,7 +105,10 @@ export class Group {
     return new Membership(description, waiter);
   }
 
-  /** Joins, runs `use`, then leaves. @throws QuorateError if the membership is lost before `use` finishes */
+  /**
+   * Joins, runs `use`, then leaves.
+   * @throws QuorateError if the membership is lost before `use` finishes
+   */
   async run<T>(
     use: (membership: Membership) => Promise<T>,
     name: string,

@@ -90,7 +90,7 @@ export class MultiLock {
     names = is.listOf(is.nameOf("lock"), 1)(names, "multiLock", "names");
     const { session, label = "" } = checkOptions("multiLock", options, MULTI_LOCK);
     this.#source = session ?? source;
-    // Sort by the bytes of the key prefix, so that the order is the same in every language and locale.
+    // Sort by the bytes of the key prefix, so that all clients use the same order regardless of their locale.
     const prefixes = new Map(names.map((name) => [namePrefix("lock", name), name]));
     const sorted = [...prefixes].sort(([a], [b]) => (a < b ? -1 : 1));
     this.names = sorted.map(([, name]) => name);
@@ -103,7 +103,10 @@ export class MultiLock {
     );
   }
 
-  /** Waits for all locks. @throws QuorateError on timeout, abort or loss of a waiter key; no lock is then held */
+  /**
+   * Waits for all locks.
+   * @throws QuorateError on timeout, abort or loss of a waiter key; no lock is then held
+   */
   async acquire(options?: CallOptions): Promise<MultiHold> {
     options = checkOptions("multiLock.acquire", options, ACQUIRE);
     const acquiring = withSession(this.#source, { ...options, label: this.#description }, (session, ctx) =>
@@ -121,7 +124,10 @@ export class MultiLock {
     return waiters === null ? null : this.#createHold(waiters);
   }
 
-  /** Acquires all locks, runs `use`, then releases them. @throws QuorateError if they are lost before `use` finishes */
+  /**
+   * Acquires all locks, runs `use`, then releases them.
+   * @throws QuorateError if they are lost before `use` finishes
+   */
   async run<T>(use: (locks: MultiHold) => Promise<T>, options?: CallOptions): Promise<T> {
     is.callback(use, "multiLock.run", "use");
     options = checkOptions("multiLock.run", options, ACQUIRE);

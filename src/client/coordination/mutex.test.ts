@@ -7,7 +7,7 @@ import { Election } from "./election.ts";
 import { Mutex } from "./mutex.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
-test("clients hold the lock one at a time, in order of arrival, with increasing fencing tokens", async () => {
+test("clients hold the lock one at a time, in order of arrival, and their fencing tokens follow that order", async () => {
   const world = new Participants();
   const order: string[] = [];
   const fences: bigint[] = [];
@@ -62,7 +62,7 @@ test("names that are prefixes of each other identify different locks", async () 
   for (const name of ["", "a/", "a//b"]) assert.throws(() => new Mutex(source, name), { code: "INVALID_ARGUMENT" });
 });
 
-test("a lock with a custom prefix waits for etcd's own lock, whose key is named after the lease ID alone", async () => {
+test("a lock with a custom prefix waits for a key in etcd's lock format, which is named after the lease ID alone", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const { id } = await world.runUntil(store.grantLease(60));

@@ -97,7 +97,10 @@ export class Mutex {
     }
   }
 
-  /** Waits for the lock. @throws QuorateError on timeout, abort, or loss of the session or waiter key */
+  /**
+   * Waits for the lock.
+   * @throws QuorateError on timeout, abort, or loss of the session or waiter key
+   */
   async acquire(options?: CallOptions): Promise<Lock> {
     options = checkOptions("lock.acquire", options, ACQUIRE);
     const { description } = this.#acquirer.waitQueue;
@@ -110,7 +113,10 @@ export class Mutex {
     return new Lock(description, waiter, drop);
   }
 
-  /** Acquires the lock without waiting. Returns null if it has a holder or waiter. */
+  /**
+   * Acquires the lock without waiting. Returns null if it has a holder or waiter, unless it is reentrant and this
+   * object already holds it.
+   */
   async tryAcquire(options?: CallOptions): Promise<Lock | null> {
     options = checkOptions("lock.tryAcquire", options, ACQUIRE);
     const { description } = this.#acquirer.waitQueue;

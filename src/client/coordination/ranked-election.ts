@@ -172,7 +172,7 @@ export class RankedElection {
     return { fence: BigInt(leaderKv.createRevision), lease: leaderKv.lease, value, number };
   }
 
-  /** Yields the current leader and every change. Yields null when there is no leader. */
+  /** Yields the current leader, or null if there is none, and again when the leader changes. */
   observe(options: Pick<CallOptions, "signal"> = {}): AsyncGenerator<Leader | null, void, undefined> {
     options = checkOptions("rankedElection.observe", options, is.SIGNAL);
     return observeLeader(
@@ -208,7 +208,8 @@ export class RankedElection {
   }
 
   /**
-   * Creates the leader key if there is no leader and no candidate has joined since `revision`. Otherwise returns null.
+   * Creates the leader key and deletes the candidate's key, in one transaction. Returns null if there is already a
+   * leader, the candidate's key is gone, or any candidate key was written after `revision`.
    */
   async #tryClaimLeadership(
     candidate: WaiterKey,

@@ -97,8 +97,8 @@ export class RateLimiter {
   }
 
   /**
-   * Writes the new count if the window is unchanged, or creates a window if `window` is null. Returns false if the
-   * window has changed or expired.
+   * Writes the new count if the window is unchanged, or creates a window if `window` is null. Returns false if another
+   * call changed or created the window first, or if its lease has expired.
    */
   async #tryIncrement(window: KeyValue | null, count: bigint, ctx: OperationContext): Promise<boolean> {
     const store = this.#store;

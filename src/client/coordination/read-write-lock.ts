@@ -65,7 +65,10 @@ export class Side {
     this.#description = description;
   }
 
-  /** Waits for the lock. @throws QuorateError on timeout, abort, or loss of the session or waiter key */
+  /**
+   * Waits for the lock.
+   * @throws QuorateError on timeout, abort, or loss of the session or waiter key
+   */
   async acquire(options?: CallOptions): Promise<SideLock> {
     options = checkOptions("readWriteLock.acquire", options, ACQUIRE);
     return new SideLock(this.#description, await timeLockWait(this.#timed, this.#acquirer.acquire(options)));
@@ -78,7 +81,10 @@ export class Side {
     return waiter === null ? null : new SideLock(this.#description, waiter);
   }
 
-  /** Acquires the lock, runs `use`, then releases it. @throws QuorateError if it is lost before `use` finishes */
+  /**
+   * Acquires the lock, runs `use`, then releases it.
+   * @throws QuorateError if it is lost before `use` finishes
+   */
   async run<T>(use: (lock: SideLock) => Promise<T>, options?: CallOptions): Promise<T> {
     is.callback(use, "readWriteLock.run", "use");
     options = checkOptions("readWriteLock.run", options, ACQUIRE);

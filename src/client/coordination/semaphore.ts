@@ -129,7 +129,10 @@ export class Semaphore {
     return waiter === null ? null : new Permit(this.#queue.description, waiter);
   }
 
-  /** Acquires permits, runs `use`, then releases them. @throws QuorateError if they are lost before `use` finishes */
+  /**
+   * Acquires permits, runs `use`, then releases them.
+   * @throws QuorateError if they are lost before `use` finishes
+   */
   async run<T>(use: (permit: Permit) => Promise<T>, options?: AcquireOptions): Promise<T> {
     is.callback(use, "semaphore.run", "use");
     options = checkOptions("semaphore.run", options, this.#acquireSpec);
@@ -177,7 +180,11 @@ export class Semaphore {
     }
   }
 
-  /** Sets the limit if it is absent and no holder or waiter uses another. @throws QuorateError `MISMATCH` */
+  /**
+   * Creates the limit key if it is absent and no holder or waiter uses a different limit. After a lost response or a
+   * transient error, sleeps and returns so that the caller retries.
+   * @throws QuorateError `MISMATCH` if a different limit is in use
+   */
   async #ensureLimit(session: Session, ctx: OperationContext): Promise<void> {
     const all = prefixRange(`${this.#queue.prefix}of`);
     const same = prefixRange(this.#waiterPrefix);

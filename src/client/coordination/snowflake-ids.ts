@@ -2,8 +2,8 @@
  * Generates unique, roughly time-ordered 64-bit IDs, most of them without a request to the cluster. An ID consists of
  * 41 bits of time (ms since 2024), a 10-bit worker number and a 12-bit sequence number.
  *
- *     snowflake/<name>//worker/<0…1023>     a client's claim on a worker number, on its session's lease; value: its `until`
- *     snowflake/<name>//until/<0…1023>      permanent; all IDs of this worker have an earlier timestamp (ms)
+ *     snowflake/<name>//worker/<0…1023>     a claim on a worker number, on the session's lease; value: the bound below
+ *     snowflake/<name>//until/<0…1023>      permanent; an exclusive upper bound on this worker's timestamps (ms)
  *
  * Guarantees: IDs are unique regardless of clock behaviour, because a worker uses only timestamps that it has reserved,
  * and starts after all earlier reservations. The IDs of one generator increase.
@@ -159,8 +159,8 @@ export class SnowflakeIds {
   }
 
   /**
-   * Extends the worker's reservation of timestamps. Safe to repeat, because the bound only increases and only the
-   * holder of the worker number writes it.
+   * Extends the worker's reservation of timestamps, or releases the hold if its key is gone. Safe to repeat, because
+   * the bound only increases and only the holder of the worker number writes it.
    */
   async #reserve(worker: ClaimedWorker, ctx: OperationContext): Promise<void> {
     const now = this.#source.store.clock.wallClock() - EPOCH_MS;

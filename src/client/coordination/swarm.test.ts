@@ -1,6 +1,6 @@
 /**
- * Randomized simulations of clients that use all recipes concurrently. A fixed set of seeds runs with the unit tests.
- * To run more:
+ * Runs randomized simulations of clients that use all recipes concurrently. A fixed set of seeds runs with the unit
+ * tests. To run more:
  *
  *     QUORATE_SEEDS=1000:500 node --test src/client/coordination/swarm.test.ts      500 seeds, starting at 1000
  *

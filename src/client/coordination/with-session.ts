@@ -37,8 +37,8 @@ export async function withSession<T>(
 }
 
 /**
- * Obtains the first session. Errors other than `NO_LEADER` are not retried, so that the caller can distinguish a wrong
- * address from an outage.
+ * Obtains the first session. Only an initial `NO_LEADER` error starts retries. Any other is thrown at once, so that the
+ * caller can distinguish a wrong address from an outage.
  */
 async function firstSession(
   source: SessionSource,

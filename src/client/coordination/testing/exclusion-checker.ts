@@ -51,7 +51,10 @@ export class ExclusionChecker {
     this.#ordered = ordered;
   }
 
-  /** Records a new grant. @throws Violation if it conflicts with a current holder or is out of order */
+  /**
+   * Records a new grant, unless the hold has already ended.
+   * @throws Violation if it conflicts with a current holder or is out of order
+   */
   recordGrant(holding: Holding): void {
     const { client, hold, weight, shared } = holding;
     if (!hold.held) return;

@@ -201,7 +201,9 @@ class Swarm {
     await this.#release(client, leadership);
   }
 
-  /** All clients try to join with the same member ID and the same value. */
+  /**
+   * Joins the group, waits, then leaves. All clients use the same member name and value, so they compete for one key.
+   */
   async #useGroup(client: SwarmClient): Promise<void> {
     const member = await new Group(client.source, "g")
       .join("a", "", this.#randomTimeout(client))
@@ -239,7 +241,7 @@ class Swarm {
       : hold[Symbol.asyncDispose]());
   }
 
-  /** Injects a random fault into a random client or the server. */
+  /** Injects a random fault into a random client or the server. Some draws inject nothing. */
   injectFault(): void {
     const client = this.clients[this.random.below(this.clients.length)];
     assert(client !== undefined, "there is always a client");
@@ -278,7 +280,10 @@ class Swarm {
 
 const RECIPES = ["mutex", "read", "write", "semaphore", "election", "group", "counter", "high-rate counter"];
 
-/** Runs one simulation. @throws Error if a guarantee is violated or a recipe fails with an unexpected error */
+/**
+ * Runs one simulation.
+ * @throws Error if a guarantee is violated or a recipe fails with an unexpected error
+ */
 export async function runSwarm(seed: number): Promise<SwarmResult> {
   const swarm = new Swarm(seed);
   const { world, random } = swarm;
