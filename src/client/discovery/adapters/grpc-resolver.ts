@@ -138,7 +138,7 @@ export function registerQuorateResolver(
         if (signal.aborted) return;
         const endpoints = instances.map(({ address, port }) => ({ addresses: [{ host: address, port }] }));
         this.#listener({ ok: true, value: endpoints }, {}, this.#config, "");
-        // With only an empty list, calls would wait for an instance even if they did not set `waitForReady`.
+        // An empty address list alone would make calls wait for an instance even if they did not set `waitForReady`.
         if (endpoints.length === 0) this.#reportUnavailable(`no instance of service ${JSON.stringify(service)} is up`);
       }
       if (!signal.aborted) throw new Error("the store is closed");
@@ -153,7 +153,10 @@ export function registerQuorateResolver(
   grpc.experimental.registerResolver(scheme, ServiceResolver as never);
 }
 
-/** Returns the service name in a target. @throws QuorateError `INVALID_ARGUMENT` if it is not a valid service name */
+/**
+ * Returns the service name in a target.
+ * @throws QuorateError `INVALID_ARGUMENT` if it is not a valid service name
+ */
 function serviceOf({ path }: Target): string {
   servicePrefix(path);
   return path;

@@ -18,7 +18,10 @@ import { isIdempotent } from "./retryable.ts";
 
 /** Options for `serviceDispatcher` and `serviceInterceptor`: which hosts are services, and how to balance requests. */
 export interface ServiceDispatchOptions extends CallerOptions {
-  /** Treats only its subdomains as services, such as `shop.service.quorate` for `service.quorate`. Default: all hosts. */
+  /**
+   * A DNS suffix that marks service hosts: with `service.quorate`, `shop.service.quorate` is the service `shop`, and
+   * requests to other hosts pass through. Default: every host is a service.
+   */
   readonly domain?: string;
 }
 

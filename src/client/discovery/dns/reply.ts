@@ -55,7 +55,7 @@ export function reply(
   return response;
 }
 
-/** The response to a query for which `reply` threw. */
+/** Builds the SERVFAIL response that is sent when `reply` throws. */
 export function serverFailure(query: Buffer): Buffer {
   return dnsPacket.encode({ id: query.readUInt16BE(0), type: "response", flags: RCODES.SERVFAIL });
 }

@@ -24,7 +24,9 @@ export interface ZoneOptions {
   readonly ttlSeconds: number;
   /** The clients' zone. Instances in this zone get priority in SRV records. */
   readonly zone?: string;
-  /** The address of `ns.<domain>`. Undefined if the server listens on all addresses. */
+  /**
+   * The address of `ns.<domain>`. Undefined if the server listens on all addresses or on one that DNS cannot express.
+   */
   readonly serverAddress?: string;
 }
 
@@ -201,7 +203,7 @@ function decodeAddressLabel(label: string): string | null {
   return /^[0-9a-f]{32}$/.test(label) ? (label.match(/..../g) ?? []).join(":") : null;
 }
 
-/** The eight groups of an IPv6 address, four digits each. */
+/** Returns the eight groups of an IPv6 address, as four hex digits each. */
 function groupsOf(address: string): string[] {
   // Use the URL parser to canonicalize the address, without its zone index. This converts an embedded IPv4 suffix to
   // hex groups.

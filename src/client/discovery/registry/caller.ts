@@ -34,7 +34,10 @@ export interface CallerOptions extends BalancerOptions {
   readonly attempts?: number;
   /** Timeout for calls without their own, covering all attempts and the wait for an instance. Default 10,000 ms. */
   readonly timeoutMs?: number;
-  /** Returns whether an error is the instance's fault rather than the request's. Default: every error is. */
+  /**
+   * Returns true if an error is the instance's fault rather than the request's. Default: all errors count against the
+   * instance.
+   */
   readonly isFailure?: (error: unknown) => boolean;
 }
 
@@ -84,7 +87,7 @@ export class Caller implements AsyncDisposable {
   readonly #abortController = new AbortController();
   readonly #watching: Promise<void>;
   #instances: readonly Instance[] | null = null;
-  /** The error that ended the watch, or null while it is running. */
+  /** The error that ended the watch, or `CLOSED` after `close`. Null while the watch is running. */
   #error: unknown = null;
 
   /**

@@ -1,4 +1,4 @@
-/** The backend-neutral interface of service discovery, and the code that its implementations share. */
+/** Defines the backend-neutral interface of service discovery, and the code that its implementations share. */
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions, Store, WatchCall } from "../../connection/store.ts";
@@ -20,9 +20,15 @@ export interface ServicesView {
   readonly services: ReadonlyMap<string, readonly Instance[]>;
 }
 
-/** `q.services` on any backend that has it. `serviceFetch`, `serveDns` and the other adapters accept this type. */
+/**
+ * The type of `q.services` on every backend with service discovery. `serviceFetch`, `serveDns` and the other adapters
+ * accept it.
+ */
 export interface ServiceDiscovery {
-  /** Registers an instance until it is released or its process exits. @throws QuorateError `TAKEN` if the ID is in use */
+  /**
+   * Registers an instance until it is released or its process exits.
+   * @throws QuorateError `TAKEN` if the ID is in use
+   */
   register(options: RegisterOptions, call?: CallOptions): Promise<Registration>;
   /** Returns a service's instances; by default, only those that are up. */
   instances(service: string, filter?: InstanceFilter, options?: CallOptions): Promise<readonly Instance[]>;

@@ -42,7 +42,10 @@ export function instancesByService(kvs: Iterable<KeyValue>): ReadonlyMap<string,
   return byService;
 }
 
-/** Applies an override, unless it drains an earlier registration or the instance has put itself into maintenance. */
+/**
+ * Returns the instance's state after applying an override. The override is ignored if it drained an earlier
+ * registration, or if the instance has put itself into maintenance.
+ */
 function effectiveState(instance: Instance, override: StateOverride): Pick<InstanceRecord, "state" | "reason"> {
   const { state, reason } = override;
   const isStale = override.state === "draining" && override.fence !== String(instance.fence);

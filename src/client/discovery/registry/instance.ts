@@ -1,4 +1,4 @@
-/** The types, validation and stored encoding of service instances. */
+/** Defines the types, validation and stored encoding of service instances. */
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
@@ -90,8 +90,8 @@ export function checkDescription(id: string, { service, address, port, ...rest }
 }
 
 /**
- * Whether other machines can connect to an address: an IP address without a zone index, or a well-formed host name.
- * The registry also holds others, such as `10.0.0.1:80`. DNS responses and templates skip those.
+ * Returns true if the address is an IP address without a zone index, or a well-formed host name. The registry also
+ * accepts malformed addresses, such as `10.0.0.1:80`, which DNS responses and templates skip.
  */
 export function isUsableAddress(address: string): boolean {
   if (address.includes(":")) return /^[\da-f:.]+$/i.test(address) && URL.canParse(`http://[${address}]`);

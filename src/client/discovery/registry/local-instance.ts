@@ -1,4 +1,7 @@
-/** The state of an instance that this process registers, shared by its `Registration` and a backend's `Publisher`. */
+/**
+ * Holds the state of an instance that this process registers. Its `Registration` and the backend's `Publisher` share
+ * that state.
+ */
 import type { Clock } from "../../../environment.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { Health, type HealthCheck } from "./health.ts";
@@ -7,9 +10,9 @@ import { Notifier } from "./notifier.ts";
 
 /** Keeps a backend's copy of a `LocalInstance` current, and removes it when the instance's signal is aborted. */
 export interface Publisher {
-  /** Resolves after the first write, and continues in the background. */
+  /** Publishes the instance. Resolves after the first write; later changes are written in the background. */
   start(call?: CallOptions): Promise<void>;
-  /** The version that the backend has, or 0 if the instance may not be registered. */
+  /** The `LocalInstance` version that the backend has stored, or 0 if the instance might not be registered. */
   readonly storedVersion: number;
   /** Resolves when the instance has been removed. */
   readonly stopped: Promise<void>;
@@ -64,7 +67,7 @@ export class LocalInstance {
     return { address, port, weight, tags, metadata, ...state, ...(zone === undefined ? {} : { zone }) };
   }
 
-  /** Returns the new version. */
+  /** Increments the version, notifies `changes`, and returns the new version. */
   markChanged(): number {
     this.#version++;
     this.changes.notifyAll();

@@ -38,7 +38,10 @@ export class Registration implements AsyncDisposable {
   readonly #local: LocalInstance;
   readonly #publisher: Publisher;
 
-  /** @internal Resolves when the instance is stored. @throws QuorateError `TAKEN`, `INVALID_ARGUMENT` or the backend's error */
+  /**
+   * @internal Resolves when the instance is stored.
+   * @throws QuorateError `TAKEN`, `INVALID_ARGUMENT` or the backend's error
+   */
   static async open(
     environment: Pick<Store, "clock" | "random">,
     publisherOf: (local: LocalInstance) => Publisher,
@@ -84,11 +87,14 @@ export class Registration implements AsyncDisposable {
     return this.#local.lastError;
   }
 
-  /** Updates the instance. Resolves when the change is stored. @throws QuorateError if the registration ends first */
+  /**
+   * Updates the instance. Resolves when the change is stored.
+   * @throws QuorateError if the registration ends first
+   */
   update(change: InstanceChange, options?: CallOptions): Promise<void> {
     options = checkOptions("registration.update", options, is.CALL);
     validChange(change, "registration.update", "change");
-    // An explicit `undefined` resets the field, so merge first.
+    // Merge before validating, so that an explicit `undefined` resets the field.
     const merged = pick({ ...this.#local.description, ...change }, DESCRIPTION);
     const description = checkOptions("registration.update", merged, DESCRIPTION);
     checkDescription(this.id, description);

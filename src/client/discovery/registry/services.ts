@@ -14,7 +14,7 @@
  * any failure. While the store is unreachable, it keeps the last view. `registry/` performs IO only through injected
  * interfaces.
  *
- * This module must not depend on recipes, on how sessions are kept alive, or on the protocol of a call.
+ * This module must not depend on recipes, on how sessions are kept alive, or on the protocol that services speak.
  */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
@@ -132,7 +132,8 @@ export class Services implements ServiceDiscovery {
   }
 
   /**
-   * Marks any process's instance as draining, until it registers again.
+   * Marks an instance as draining until it registers again. The instance may belong to any process. Does nothing if
+   * `Services.maintenance` already applies to it.
    * @throws QuorateError `NO_INSTANCE` if no instance has this ID
    */
   async drain(service: string, id: string, reason = "", options?: CallOptions): Promise<void> {

@@ -56,7 +56,10 @@ export class StorePublisher implements Publisher {
     }
   }
 
-  /** Creates the key, unless another session owns it. */
+  /**
+   * Creates the key, or takes it over from this publisher's previous session.
+   * @throws QuorateError `TAKEN` if it is attached to any other lease
+   */
   async #createKey(session: RegistrySession, outerCtx: OperationContext): Promise<PublishedKey> {
     const { clock } = this.#sessions.store;
     using ctx = new OperationContext(clock, { signal: outerCtx.signal }, session);
@@ -81,7 +84,7 @@ export class StorePublisher implements Publisher {
     }
   }
 
-  /** Keeps the key current until the registration ends. */
+  /** Keeps the key current, registering it again if it is lost. Deletes the key when the registration ends. */
   async #maintain(first: PublishedKey): Promise<void> {
     for (let published: PublishedKey | null = first; published !== null; published = await this.#reregister()) {
       this.#published = published;
