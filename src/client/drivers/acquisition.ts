@@ -1,8 +1,8 @@
 /**
- * The life cycle of one claim, from its first request to its removal.
+ * Manages the life cycle of one claim (an attempt to acquire a resource), from its first request to its removal.
  *
  *     waiting ──(grant)──▶ held ──(release, loss, close)──▶ removing ──▶ done
- *        └──(taken, error, abort, timeout, close)──────────────▲
+ *         └──(taken, error, abort, timeout, close)─────────────▲
  *
  * Removal starts after the holders' signals were aborted and the driver's last `acquire` has settled, so it also covers
  * a grant that arrives after the caller has stopped waiting.
@@ -141,7 +141,10 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
     if (this.#lease !== null) void this.release();
   }
 
-  /** Resolves when the claim is removed or has expired. A lost claim is removed in the background. */
+  /**
+   * Removes the claim from the server, and resolves when it is removed or has expired. If the claim was lost or the
+   * client has closed, resolves at once and removes it in the background.
+   */
   release(): Promise<void> {
     this.#removal ??= this.#runtime.track(this.#remove());
     return this.#lifetime.reason === null ? this.#removal : Promise.resolve();

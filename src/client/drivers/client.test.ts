@@ -82,7 +82,7 @@ test("a rate limiter waits for the next window without polling", async () => {
   assert.equal(backend.requests, 5);
 });
 
-test("holds and retries are published on the diagnostics channels", async (t) => {
+test("lock acquisitions, releases, losses and retries are published on the diagnostics channels", async (t) => {
   const events: string[] = [];
   for (const event of ["acquired", "lost", "released", "retry"]) {
     const listener = (message: unknown): void => {

@@ -36,7 +36,7 @@ export interface Grant {
   readonly lease: LeaseTerms | Lease;
 }
 
-/** One contender, from its first request until its release. */
+/** One attempt to acquire a resource, from its first request until its release. */
 export interface Claim {
   /**
    * Waits for the resource, or returns null if it is taken and the request is not blocking. Called again after a
@@ -61,7 +61,8 @@ export interface LeaderClaim extends Claim {
 export interface LockDriver<C extends Claim = Claim> {
   /**
    * Queues one client's contenders for a name in FIFO order, so that one at a time contacts the server. The next one
-   * starts when its predecessor has acquired the resource, or has released it. Default: no queue.
+   * starts when its predecessor has acquired the resource (`untilAcquired`) or released it (`untilReleased`). Default:
+   * no queue.
    */
   readonly localQueue?: "untilAcquired" | "untilReleased";
   /** Creates a claim without doing any I/O. */

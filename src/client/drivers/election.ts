@@ -120,7 +120,10 @@ export class BackendElection implements DistributedElection {
     }
   }
 
-  /** The driver's watch, restarted until `ctx` ends. */
+  /**
+   * Yields the leaders that the driver's watch reports. Restarts the watch with backoff when it ends or fails
+   * transiently, until `ctx` ends.
+   */
   async *#watch(ctx: OperationContext): AsyncGenerator<ElectedLeader | null, null, undefined> {
     const backoff = new Backoff(this.#runtime.random);
     for (;;) {

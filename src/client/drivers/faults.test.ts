@@ -1,4 +1,7 @@
-/** Seeded runs with lost and slow requests, pauses and timeouts. For more seeds, set `QUORATE_SEEDS=start:count`. */
+/**
+ * Runs seeded lock simulations with lost and slow requests, pauses and timeouts. For more seeds, set
+ * `QUORATE_SEEDS=start:count`.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { hasCode } from "../context/operation-context.ts";
@@ -14,7 +17,7 @@ const VARIANTS: readonly FakeOptions[] = [
 ];
 
 for (let seed = first; seed < first + count; seed++) {
-  test(`holds never overlap and nothing is left behind, seed ${seed}`, async () => {
+  test(`holders of a lock never overlap under faults, and the lock is free afterwards, seed ${seed}`, async () => {
     const world = new FakeWorld(seed);
     const { random } = world.client().store;
     const below = (limit: number): number => random.uint32() % limit;

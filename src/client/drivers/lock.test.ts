@@ -94,7 +94,7 @@ test("a lost response does not make a claim wait for itself", async () => {
   assert.notEqual(await world.runUntil(q.lock("a").tryAcquire()), null);
 });
 
-test("PERMISSION_DENIED is not retried, and a timeout reports the last failure", async () => {
+test("PERMISSION_DENIED reaches the caller, and a timeout reports the last failure", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   backend.fault = () => permissionDenied("no access");

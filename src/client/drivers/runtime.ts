@@ -65,8 +65,8 @@ export class Runtime {
   }
 
   /**
-   * Ends a call. The keep-alive timer is cancelled after a delay, so that consecutive calls share it: it is expensive
-   * to create.
+   * Marks the end of a call. After the last call, the keep-alive timer is cancelled with a delay, so that consecutive
+   * calls can share it; creating a timer is expensive.
    */
   #exit(): void {
     if (--this.#pending > 0) return;

@@ -1,7 +1,8 @@
 /**
- * The life cycle of a broker's consumer.
+ * The base class of a message broker's consumer. Subclasses implement the steps of this life cycle:
  *
- *     first receive ─▶ start()      close or fail ─▶ stop(unused) ─▶ last received message ends ─▶ release()
+ *     first receive ─▶ start()
+ *     close or fail ─▶ stop(unused) ─▶ last received message is settled or lost ─▶ release()
  */
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
@@ -85,7 +86,10 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
     return true;
   }
 
-  /** Aborts the messages that the broker has taken back. */
+  /**
+   * Marks the held messages that match `filter` as lost, because the broker has taken them back, and removes them from
+   * the buffer.
+   */
   protected loseAll(reason?: QuorateError, filter: (message: Message) => boolean = () => true): void {
     for (const message of this.#held.keys().filter(filter)) message.lose(reason);
     this.#buffer.remove(({ held }) => !held);

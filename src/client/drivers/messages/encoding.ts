@@ -1,4 +1,7 @@
-/** Message bodies and headers on a broker. There is no envelope, so native clients can read and write them. */
+/**
+ * Encodes and decodes message bodies and headers for brokers. There is no envelope, so native clients can read and
+ * write them.
+ */
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { reasonOf } from "../../context/error-message.ts";
@@ -33,7 +36,8 @@ export function decodeBody<Out>(
   body: Uint8Array | null | undefined,
 ): { readonly value: Out } | { readonly reason: string } {
   try {
-    // Other codecs get a copy: the handler may modify it, and a retry or dead letter needs the original bytes.
+    // Codecs other than `plain` get a copy: the handler may modify it, and a retry or dead letter needs the original
+    // bytes.
     return { value: codec.decode(body && codec.decode === plain.decode ? body : new Uint8Array(body ?? [])) };
   } catch (error) {
     return { reason: `the message cannot be read: ${reasonOf(error)}` };

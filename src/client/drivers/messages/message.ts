@@ -1,4 +1,4 @@
-/** The settlement state of a message received from a broker. */
+/** Tracks whether a message received from a broker is still held, and settles it by ack, retry or reject. */
 import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
 import { reasonOf } from "../../context/error-message.ts";
@@ -61,12 +61,18 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
     return this.#settle({ type: "reject", reason: typeof reason === "string" ? reason : reasonOf(reason) }, operations);
   }
 
-  /** Ends the hold without notifying the broker. Settling then throws `reason`, by default `FENCED`. */
+  /**
+   * Marks the message as no longer held, without notifying the broker. Settling it then throws `reason`, by default
+   * `FENCED`.
+   */
   lose(reason?: QuorateError): void {
     void this.#finish(reason);
   }
 
-  /** Registers the consumer's callback for the end of the hold. A successful settlement waits for its result. */
+  /**
+   * Registers the consumer's callback, which runs when the message is settled or lost. A successful settlement waits
+   * for its result.
+   */
   onEnd(callback: () => Promise<void> | undefined): void {
     this.#onOver = callback;
   }

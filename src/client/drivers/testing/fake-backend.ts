@@ -1,4 +1,4 @@
-/** A lease server and its drivers on the simulated clock, with slow and lossy requests. */
+/** Simulates a lease server and its drivers on the simulated clock, with slow and lossy requests. */
 import type { Clock } from "../../../environment.ts";
 import type { QuorateError } from "../../../errors.ts";
 import type { VirtualProcess } from "../../../simulator/virtual/process.ts";
