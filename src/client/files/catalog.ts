@@ -1,4 +1,4 @@
-/** The metadata of a file set: reads, and changes that are fenced and applied at most once. */
+/** Reads and changes the metadata of a file set. Changes are fenced and applied at most once. */
 
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { textOf } from "../../shared/wire/byte-string.ts";
@@ -27,7 +27,10 @@ import type { FileLock, FileWriteOptions } from "./types.ts";
 
 /** Keys per request, below etcd's default limit of 128 operations in a transaction. */
 export const BATCH_KEYS = 100;
-/** The number of marker keys of a session. Commits that pick the same one run in sequence. */
+/**
+ * The number of marker keys per session. A commit writes one at random, to detect whether it was applied if its
+ * response is lost. Commits that pick the same key run in sequence.
+ */
 const MARKERS = 64;
 const MAX_ATTEMPTS = 8;
 
@@ -41,7 +44,10 @@ export interface Snapshot {
   readonly unchanged: readonly Compare[];
 }
 
-/** Checks the caller's locks against the local clock. @throws QuorateError `FENCED` */
+/**
+ * Checks the caller's locks against the local clock.
+ * @throws QuorateError `FENCED`
+ */
 export function assertLocksHeld({ lock }: FileWriteOptions): void {
   for (const one of locksOf(lock)) if (!one.held) throw fenced(one.what);
 }
@@ -75,7 +81,10 @@ export class Catalog {
     return objects.map((_, at) => rangeAt(responses, at).kvs[0]);
   }
 
-  /** Reads each page at the latest revision, so that a scan of any duration survives compaction. */
+  /**
+   * Yields the keys under `prefix` in pages. Each page is read at the latest revision, so that a scan of any duration
+   * survives compaction.
+   */
   async *pages(prefix: ByteString, ctx: OperationContext): AsyncGenerator<readonly KeyValue[]> {
     for (let key = prefix; ; ) {
       const request = rangeRequest(key, { rangeEnd: prefixEnd(prefix), limit: BATCH_KEYS });

@@ -28,7 +28,7 @@ export function uploadExpired(description: string): QuorateError {
   return new QuorateError("SESSION_LOST", GrpcStatus.aborted, message, { retryable: true });
 }
 
-/** Wraps an error of a storage, unless it already has a code. */
+/** Wraps a storage's error as `STORAGE_FAILED`, unless it is already a `QuorateError`. */
 export function storageError(storage: FileStorage, cause: unknown): QuorateError {
   if (cause instanceof QuorateError) return cause;
   const message = `storage ${storage.name} failed: ${messageOf(cause)}`;

@@ -1,6 +1,7 @@
 /**
- * File sets. Contents are written once to a storage, under a generated name. Metadata is in the store and changes in one
- * transaction, which provides fencing, compare-and-swap, atomic rename and watch. Only `node/` may import Node modules.
+ * Implements file sets. Contents are written once to a storage, under a generated name. Metadata is in the store and
+ * changes in one transaction, which provides fencing, compare-and-swap, atomic rename and watch. Only `node/` may
+ * import Node modules.
  */
 
 import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
@@ -166,7 +167,10 @@ export class Files {
     }
   }
 
-  /** Yields every change in order, and resumes after a lost connection. @throws QuorateError `COMPACTED` */
+  /**
+   * Yields every change in order, and resumes after a lost connection.
+   * @throws QuorateError `COMPACTED`
+   */
   async *watch(options?: FileWatchOptions): AsyncGenerator<FileChange, void, undefined> {
     const { prefix = "", ...rest } = checkOptions("files.watch", options, rules.WATCH);
     const { layout, store } = this.#catalog;

@@ -1,6 +1,7 @@
 /**
- * Garbage collection. It lists only the folders that the file set has recorded, and reads each object's state after
- * listing it. No upload can commit from an absent or unreferenced state (see upload.ts), so collectors need no lock.
+ * Deletes unreferenced file contents from the storages. It lists only the folders that the file set has recorded, and
+ * reads each object's state after listing it. No upload can commit from an absent or unreferenced state (see
+ * upload.ts), so collectors need no lock.
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -54,7 +55,8 @@ export class Collector {
         }
       }
     }
-    // If a copy remains somewhere, a later run finds it without a state and starts a new grace period.
+    // Delete the state keys whose grace period is over. If a copy of the contents remains in some storage, a later run
+    // finds it without a state and starts a new grace period.
     for await (const page of this.#catalog.pages(layout.states, this.#ctx)) {
       const due = page.filter((state) => this.#isDue(state));
       await this.#write(

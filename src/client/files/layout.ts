@@ -1,4 +1,4 @@
-/** The keys and object names of a file set. docs/guide/files.md specifies them. */
+/** Defines the keys and object names of a file set, as specified in docs/guide/files.md. */
 
 import type { Random } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -9,7 +9,10 @@ import type { FileInfo } from "./types.ts";
 
 /** The stored metadata of a file. */
 export interface FileRecord extends Omit<FileInfo, "path" | "revision"> {
-  /** The block digests in hex. Absent above `MAX_INLINE_DIGESTS`: they are then in the object `<object>.sums`. */
+  /**
+   * The block digests in hex. Absent if there are more than `MAX_INLINE_DIGESTS` blocks; the digests are then in the
+   * object `<object>.sums`.
+   */
   readonly digests?: string;
 }
 

@@ -1,4 +1,4 @@
-/** Validation of the arguments of a file set. */
+/** Validates the arguments of a file set's methods. */
 
 import { badValue, checkOptions, type Rule, rule, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

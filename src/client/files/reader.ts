@@ -65,7 +65,10 @@ export class Reader {
     }
   }
 
-  /** Returns the block digests, from the first storage that has them intact. */
+  /**
+   * Returns the block digests: from the file's metadata, or else from the first storage that has an intact list. If
+   * none has, recomputes them from an intact copy of the contents.
+   */
   async digests(ctx: OperationContext): Promise<Uint8Array> {
     const failures = new Map<FileStorage, unknown>();
     for (const storage of this.#storages) {

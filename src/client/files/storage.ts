@@ -46,7 +46,10 @@ export interface FileStorage {
    * A failed write may leave a partial object. The storage may keep the chunks, but must not modify them.
    */
   write(name: string, chunks: AsyncIterable<Uint8Array>, options?: StorageWrite): Promise<void>;
-  /** Yields the bytes of an object. @throws QuorateError `NOT_FOUND` if it does not exist */
+  /**
+   * Yields the bytes of an object.
+   * @throws QuorateError `NOT_FOUND` if it does not exist
+   */
   read(name: string, options?: StorageRead): AsyncIterable<Uint8Array>;
   /** Yields a folder's objects in any order, or none if it does not exist. The caller may delete them as they arrive. */
   list(folder: string, options?: StorageCall): AsyncIterable<StoredObject>;

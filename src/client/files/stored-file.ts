@@ -1,4 +1,4 @@
-/** The result of `Files.get`. */
+/** Defines `StoredFile`, the result of `Files.get`. */
 
 import type { Clock } from "../../environment.ts";
 import { badValue, checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
@@ -17,7 +17,10 @@ import type { FileInfo, FileReadOptions } from "./types.ts";
 export interface StoredFile extends FileInfo {
   /** Reads up to 2 GiB into memory. */
   bytes(options?: FileReadOptions): Promise<Uint8Array>;
-  /** Reads up to 500 MiB of UTF-8. @throws QuorateError `NOT_TEXT` */
+  /**
+   * Reads up to 500 MiB of UTF-8.
+   * @throws QuorateError `NOT_TEXT`
+   */
   text(options?: FileReadOptions): Promise<string>;
   /** Returns a web stream, which also works with `for await` and Node's `pipeline`. Read it to its end or cancel it. */
   stream(options?: FileReadOptions): ReadableStream<Uint8Array>;

@@ -1,4 +1,7 @@
-/** Calls to storages. They end with the caller's `OperationContext`, even if a storage or a source ignores its signal. */
+/**
+ * Wraps calls to storages so that they end with the caller's `OperationContext`, even if a storage or a source ignores
+ * its signal.
+ */
 
 import type { OperationContext } from "../context/operation-context.ts";
 import { storageError } from "./errors.ts";

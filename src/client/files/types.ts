@@ -11,7 +11,10 @@ export interface FilesOptions {
    * except on an embedded single member, which defaults to the folder `files` in its data directory.
    */
   readonly storage?: FileStorage | readonly FileStorage[];
-  /** Uploads fail, and become garbage, when this session ends. Default: a shared session with a TTL of 10 minutes. */
+  /**
+   * The session that owns uploads. When it ends, uploads in progress fail and their contents become garbage. Default: a
+   * shared session with a TTL of 10 minutes.
+   */
   readonly session?: Session;
 }
 
@@ -146,10 +149,13 @@ export interface FileGcOptions extends CallOptions {
 
 /** The result of `Files.gc`. Each storage's copy counts separately. */
 export interface FileGcReport {
-  /** The number of contents deleted. */
+  /** The number of content objects deleted. */
   readonly deleted: number;
   /** The number of bytes freed. */
   readonly bytes: number;
-  /** The number of unreferenced contents kept: they are in their grace period, still being uploaded, or inherited. */
+  /**
+   * The number of unreferenced content objects kept: they are in their grace period, still being uploaded, or
+   * inherited.
+   */
   readonly kept: number;
 }

@@ -87,7 +87,7 @@ async function writeContents(upload: Upload, object: string): Promise<FileRecord
     if (size === 0) options.onProgress?.(0, total);
     if (blockCount(size) <= MAX_INLINE_DIGESTS) return;
     ctx.throwIfDone();
-    // Runs while the storages make the contents durable.
+    // Write the list of digests while the storages are still making the contents durable.
     writingSums = writeAll(storages, sumsOf(object), inBlocks([digests.bytes]), { size: digests.length }, ctx);
     writingSums.catch(() => undefined);
   }
@@ -118,11 +118,12 @@ async function commit(upload: Upload, record: FileRecord, first: Snapshot): Prom
   }
 }
 
-/** Deletes the contents, but only after ruling out a commit, which may still be in flight. */
+/** Deletes the contents of a failed upload, but only after ruling out a commit, which may still be in flight. */
 async function abandon({ catalog, storages, session }: Upload, object: string): Promise<void> {
   const { layout, store } = catalog;
   using ctx = new OperationContext(store.clock, { timeoutMs: CLEANUP_MS });
-  // The deletion continues after the timeout, because garbage collection keeps the contents as long as the key exists.
+  // The deletion of the state key continues after the timeout, because garbage collection keeps the contents as long as
+  // that key exists.
   await ctx.race(session.writes.deleteIf(layout.state(object), isUploading(catalog, object)));
   const [state] = await catalog.states([object], ctx);
   // The session also ends when the cluster is replaced, and then a missing key proves nothing.

@@ -116,7 +116,9 @@ test("a write is rejected if the root is a file", async () => {
   await assert.rejects(directory(join(base, "file")).write("f/a", source("x")), /use the path of a directory/);
 });
 
-test("the mount check creates nothing on a local disk", { skip: process.platform !== "linux" }, async () => {
+test("with the mount check, a write to a local disk fails with UNAVAILABLE and creates nothing", {
+  skip: process.platform !== "linux",
+}, async () => {
   const storage = directory(join(base, "volume"), { mount: "glusterfs" });
   await assert.rejects(storage.write("f/a", source("x")), { code: "UNAVAILABLE" });
   assert.deepEqual(readdirSync(base), []);

@@ -1,4 +1,6 @@
-/** File contents in a local directory or on a mounted volume. An object is the file `<root>/<folder>/<object>`. */
+/**
+ * Stores file contents in a local directory or on a mounted volume. An object is the file `<root>/<folder>/<object>`.
+ */
 import { randomUUID } from "node:crypto";
 import { constants } from "node:fs";
 import { type FileHandle, lstat, mkdir, open, opendir, rename, stat, unlink } from "node:fs/promises";
@@ -164,7 +166,8 @@ class DirectoryStorage implements FileStorage {
       // On a FUSE mount, a flush blocks the writes.
       if (unflushed >= FLUSH_BYTES && flushing === null && !this.#isVolume) {
         unflushed = 0;
-        // A failed flush is kept, because the final fsync would not report the error again.
+        // After a failed flush, `flushing` keeps the rejected promise, because the final fsync would not report the
+        // error again.
         flushing = file.datasync().then(() => {
           flushing = null;
         }, this.#fail);

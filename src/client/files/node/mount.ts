@@ -1,10 +1,15 @@
-/** The mount check. An unmounted volume looks like an empty local directory, and writes to it succeed. */
+/**
+ * Checks that a volume is mounted. An unmounted volume looks like an empty local directory, and writes to it succeed.
+ */
 import { readFile, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { nullIfMissing } from "./system-errors.ts";
 
-/** Checks the file system of `path`, or of its closest existing ancestor. `statfs` cannot tell FUSE mounts apart. */
+/**
+ * Throws `UNAVAILABLE` unless `path`, or its closest existing ancestor, is on GlusterFS. Reads `/proc/self/mountinfo`,
+ * because `statfs` cannot tell FUSE mounts apart.
+ */
 export async function assertOnGlusterFs(path: string): Promise<void> {
   const [device, mounts] = await Promise.all([deviceOf(path), readFile("/proc/self/mountinfo", "utf8")]);
   // See proc(5): the third field is the device, and the type follows a lone dash. Spaces in paths are escaped.
@@ -15,7 +20,7 @@ export async function assertOnGlusterFs(path: string): Promise<void> {
   throw new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, message);
 }
 
-/** Returns `major:minor`. */
+/** Returns the device number of `path`, or of its closest existing ancestor, as `major:minor`. */
 async function deviceOf(path: string): Promise<string> {
   const stats = await stat(path).catch(nullIfMissing);
   if (stats === null) return await deviceOf(dirname(path));
