@@ -78,14 +78,20 @@ export class Cache<Out> implements AsyncDisposable {
     return this.#failed;
   }
 
-  /** Returns the entry, or null if the key does not exist. @throws QuorateError if the cache has stopped */
+  /**
+   * Returns the entry, or null if the key does not exist.
+   * @throws QuorateError if the cache has stopped
+   */
   get(key: Key): Entry<Out> | null {
     this.#throwIfFailed();
     const kv = this.#kvs.get(keyIn(this.#decoding.prefix, key));
     return kv === undefined ? null : new Entry(kv, this.#decoding);
   }
 
-  /** Returns all entries in key order. @throws QuorateError if the cache has stopped */
+  /**
+   * Returns all entries in key order.
+   * @throws QuorateError if the cache has stopped
+   */
   entries(): readonly Entry<Out>[] {
     this.#throwIfFailed();
     const sorted = [...this.#kvs.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
@@ -111,12 +117,13 @@ export class Cache<Out> implements AsyncDisposable {
     const isCurrent = (): boolean =>
       this.#revision >= header.revision ||
       (this.#revision >= lastPut && this.#kvs.size === count && this.#lastPut() === lastPut);
-    // Revisions of different generations cannot be compared. A later generation was loaded after this call began.
+    // Revisions from before and after a cluster is replaced or restored (different generations) cannot be compared. A
+    // later generation is always current enough, because it was loaded after this call began.
     const generation = clusterGeneration(this.#store);
     await this.#waitUntil(() => this.#generation > generation || (this.#generation === generation && isCurrent()), ctx);
   }
 
-  /** The revision of the newest cached key. A restore may have undone that write. */
+  /** Returns the highest modification revision among the cached keys. A restore may have undone that write. */
   #lastPut(): number {
     let last = 0;
     for (const { modRevision } of this.#kvs.values()) last = Math.max(last, modRevision);

@@ -64,7 +64,10 @@ export const bytes: Codec<Uint8Array> = {
   decode: (value) => value,
 };
 
-/** A codec for UTF-8 strings. @throws QuorateError `NOT_TEXT` when decoding invalid UTF-8 */
+/**
+ * A codec for UTF-8 strings.
+ * @throws QuorateError `NOT_TEXT` when decoding invalid UTF-8
+ */
 export const text: Codec<string> = {
   encode: (value) => value,
   decode(value) {
@@ -128,7 +131,10 @@ function validate<Out>(schema: Schema<unknown, Out>, value: unknown, where: stri
   );
 }
 
-/** Converts text or bytes to the store's byte string. @throws QuorateError `INVALID_ARGUMENT` for any other value */
+/**
+ * Converts text or bytes to the store's byte string.
+ * @throws QuorateError `INVALID_ARGUMENT` for any other value
+ */
 export function byteStringOf(value: Encoded, description: string): ByteString {
   if (typeof value === "string") return byteStringOfText(is.text(value, "text encoding", description));
   if (value instanceof Uint8Array) return byteString(value);

@@ -121,7 +121,8 @@ export function remove(keys: Keys): Operation<never> {
 }
 
 export function compareOf<In>(scope: Scope<In, unknown>, condition: Condition<In>): Compare {
-  // An entry has every field that can be compared, and its revision determines the others.
+  // An `Entry` used as a condition compares only its revision. It has every comparable field, but the revision
+  // determines the others.
   if (condition instanceof Entry) condition = { key: condition.keyBytes, revision: condition.revision };
   // Treat an undefined `exists` as false. It results from `{ key, exists: entry?.isLive }` when the entry is missing.
   else if (

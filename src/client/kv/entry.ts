@@ -1,4 +1,4 @@
-/** `Entry` (one version of a key) and `Change` (one watch event), as returned to the application. */
+/** Defines `Entry` (one version of a key) and `Change` (one watch event), as returned to the application. */
 
 import { warnOnce } from "../../shared/arguments/warning.ts";
 import { byteStringOfText, bytesOf, textOf } from "../../shared/wire/byte-string.ts";
@@ -40,7 +40,10 @@ export class Entry<Out = string> {
     this.#decoding = decoding;
   }
 
-  /** The key as text, without the namespace. Invalid UTF-8 becomes U+FFFD, with one warning: `keyBytes` is exact. */
+  /**
+   * The key as text, without the namespace. Invalid UTF-8 becomes U+FFFD and triggers a one-time warning; use
+   * `keyBytes` for the exact key.
+   */
   get key(): string {
     const stored = this.#kv.key.slice(this.#decoding.prefix.length);
     const key = textOf(stored);
@@ -78,7 +81,10 @@ export class Entry<Out = string> {
     return this.#kv.lease;
   }
 
-  /** The decoded value; a string by default. @throws QuorateError `NOT_TEXT`, `NOT_JSON`, `INVALID_VALUE` */
+  /**
+   * The decoded value; a string by default.
+   * @throws QuorateError `NOT_TEXT`, `NOT_JSON`, `INVALID_VALUE`
+   */
   get value(): Out {
     return decodeWith(this.#decoding.codec, this.#kv.value);
   }
@@ -87,12 +93,18 @@ export class Entry<Out = string> {
     return bytesOf(this.#kv.value);
   }
 
-  /** Decodes the value as UTF-8. @throws QuorateError `NOT_TEXT` */
+  /**
+   * Decodes the value as UTF-8.
+   * @throws QuorateError `NOT_TEXT`
+   */
   text(): string {
     return text.decode(this.bytes());
   }
 
-  /** Parses the value as JSON, without validating its type. @throws QuorateError `NOT_JSON` */
+  /**
+   * Parses the value as JSON, without validating its type.
+   * @throws QuorateError `NOT_JSON`
+   */
   json<T = unknown>(): T {
     return parseJson(this.bytes()) as T;
   }

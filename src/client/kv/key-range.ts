@@ -29,7 +29,10 @@ export function keyIn(namespace: ByteString, key: Key): ByteString {
   return namespace + relativeKey;
 }
 
-/** Returns the key range that `keys` selects within a namespace. @throws QuorateError `INVALID_ARGUMENT` */
+/**
+ * Returns the key range that `keys` selects within a namespace.
+ * @throws QuorateError `INVALID_ARGUMENT`
+ */
 export function keysIn(namespace: ByteString, keys: Keys): KeyRange {
   if (typeof keys === "string" || keys instanceof Uint8Array) return { key: keyIn(namespace, keys), rangeEnd: "" };
   if (typeof keys !== "object" || keys === null || !isRange(keys)) {

@@ -1,4 +1,4 @@
-/** How names and IDs are encoded in keys. */
+/** Encodes names and IDs in keys. */
 
 import { badValue, type Rule } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

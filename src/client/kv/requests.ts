@@ -93,7 +93,7 @@ function targetOf(compared: Compared): CompareTarget {
   return "value" in compared ? CompareTarget.value : CompareTarget.lease;
 }
 
-/** Builds a condition that holds if the key, or every key in the range, does not exist. */
+/** Builds a condition that holds if the key does not exist or, with `rangeEnd`, if the range contains no keys. */
 export function isAbsent(key: ByteString, rangeEnd: ByteString = ""): Compare {
   return comparison(key, { createRevision: 0 }, "=", rangeEnd);
 }

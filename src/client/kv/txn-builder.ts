@@ -72,7 +72,10 @@ export class TxnBuilder<In, Out> {
     };
   }
 
-  /** Runs the transaction. Read-only ones are retried. @throws QuorateError `OUTCOME_UNKNOWN`, as for any write */
+  /**
+   * Runs the transaction. Read-only ones are retried.
+   * @throws QuorateError `OUTCOME_UNKNOWN`, as for any write
+   */
   async commit(options?: ReadOptions): Promise<TxnOutcome<Out>> {
     options = checkOptions("txn.commit", options, is.READ);
     const result = await this.#scope.store.txn(this.request, options);
