@@ -333,7 +333,7 @@ describe("bounded loads", () => {
     assert(onOwner > 3_500, `${onOwner} of 5000 keys are on their owner`);
   });
 
-  test("skips excluded nodes, and rejects a factor of 1 or less", () => {
+  test("skips excluded nodes, and rejects a factor that is not above 1", () => {
     const placement = ring(makeNodes(3));
     const chosen = locateBounded(placement, "a", () => 0, { isExcluded: ({ id }) => id !== "node-1" });
     assert.equal(chosen?.id, "node-1");

@@ -27,7 +27,10 @@ export interface Placement {
   readonly nodes: readonly PlacementNode[];
   /** Returns the node that owns the key, or null if there are no nodes. */
   locate(key: PlacementKey): PlacementNode | null;
-  /** Yields every node once, in failover order: the key's owner, then its owner without that node, and so on. */
+  /**
+   * Yields every node once, in failover order, starting with the key's owner. For `ring` and `rendezvous`, each later
+   * node is the one that would own the key if the earlier ones were removed.
+   */
   preference(key: PlacementKey): Iterable<PlacementNode>;
 }
 

@@ -260,7 +260,7 @@ describe("the caller's zone", () => {
     assert.deepEqual(countById(few.map(({ instance }) => instance.id)), { a3: 3, b1: 3 });
   });
 
-  test("is ignored if it has no instances", () => {
+  test("does not prevent picks if it has no instances", () => {
     assert.equal(pickSequence(createBalancer(instances, { policy: "roundRobin", zone: "c" }), 3).length, 3);
   });
 });

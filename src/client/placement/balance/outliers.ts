@@ -60,7 +60,8 @@ export class Outliers<Slot> {
   }
 
   /**
-   * Records the outcome of a call.
+   * Records the outcome of a call. Ejects the instance after `failures` consecutive failures, unless that would exceed
+   * the `mostPart` limit.
    * @param total the number of instances in the pool
    */
   recordOutcome(slot: Slot, ok: boolean, now: number, total: number): void {

@@ -25,7 +25,10 @@ const time = is.numeric("the current time in milliseconds", Number.isFinite);
 
 const PICK_REQUEST: Spec<PickRequest> = { now: required(time), key: is.textOrBytes, isExcluded: is.callback };
 
-/** The instances of one service, as one caller sees them. */
+/**
+ * Implements `Balancer`: tracks a service's instances and calls in flight, and applies zone preference, outlier
+ * ejection and slow start before the policy chooses.
+ */
 export class Pool<T extends PlacementNode> implements Balancer<T> {
   readonly #policy: Policy<T>;
   readonly #zone: string | undefined;
