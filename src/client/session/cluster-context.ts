@@ -13,12 +13,18 @@ const WARN_AFTER_MS = 5_000;
 
 const policies = new WeakMap<Store, number | StallMonitor>();
 
-/** Sets the default timeout of a store's calls. `Infinity` waits without a warning. */
+/**
+ * Sets the default timeout of a store's calls. `Infinity` waits without a warning. `undefined` keeps an earlier
+ * setting, or else enables the stall warning.
+ */
 export function setDefaultTimeout(store: Store, timeoutMs: number | undefined): void {
   policies.set(store, timeoutMs ?? policies.get(store) ?? new StallMonitor(store));
 }
 
-/** Returns the `OperationContext` of a call that does not wait for other clients. */
+/**
+ * Creates the `OperationContext` of a call that does not wait for other clients, applying the store's default timeout
+ * or stall warning if the call has no `timeoutMs` or `signal`.
+ */
 export function clusterContext(store: Store, options: ContextOptions = {}): OperationContext {
   const policy = options.timeoutMs === undefined && options.signal === undefined ? policies.get(store) : undefined;
   if (policy === undefined || policy === Number.POSITIVE_INFINITY) return new OperationContext(store.clock, options);

@@ -190,7 +190,10 @@ export class ExactlyOnceWriter {
     }
   }
 
-  /** Advances the generation. Returns false if the store is out of space. */
+  /**
+   * Writes the generation key, so that no transaction in flight can be applied. Returns false if the store is out of
+   * space.
+   */
   async #tryAdvanceGeneration(): Promise<boolean> {
     try {
       await this.#advanceGeneration();

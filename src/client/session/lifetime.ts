@@ -2,7 +2,7 @@ import type { QuorateError } from "../../errors.ts";
 import { Listeners } from "../context/listeners.ts";
 import type { EndSignal } from "../context/operation-context.ts";
 
-/** Ends once, with a reason, and notifies its listeners. Much cheaper than an `AbortController`. */
+/** A one-time end event: it records a reason and notifies its listeners. Much cheaper than an `AbortController`. */
 export class Lifetime implements EndSignal {
   readonly #handlers = new Listeners();
   #reason: QuorateError | null = null;

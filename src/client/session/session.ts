@@ -47,7 +47,10 @@ export interface SessionSource {
   readonly store: Store;
   /** Whether a lost session is replaced with a new one. */
   readonly replaces: boolean;
-  /** Returns a live session. @throws QuorateError `SESSION_LOST`, `SESSION_CLOSED`, or the error from opening one */
+  /**
+   * Returns a live session.
+   * @throws QuorateError `SESSION_LOST`, `SESSION_CLOSED`, or the error from opening one
+   */
   current(options?: CallOptions): Promise<Session>;
 }
 
@@ -83,7 +86,10 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   #lastNumber = 0;
   #closing: Promise<void> | null = null;
 
-  /** Opens a session. @throws QuorateError if `ttlMs` is not a positive number, or the lease is not granted */
+  /**
+   * Opens a session.
+   * @throws QuorateError if `ttlMs` is not a positive number, or the lease is not granted
+   */
   static async open(store: Store, options: SessionOptions = {}, call?: CallOptions): Promise<Session> {
     const { ttlMs = DEFAULT_TTL_MS } = checkOptions("session", options, OPTIONS);
     using ctx = new OperationContext(store.clock, checkOptions("session", call, is.CALL));

@@ -1,5 +1,6 @@
 /**
- * State that all handles of one name share, so that a handle per request behaves like a single long-lived handle.
+ * Holds state that all handles with the same name share, so that creating a handle for each request behaves like
+ * reusing one long-lived handle.
  *
  * An entry lives while a handle or a call in flight refers to it. The most recently requested entries are also kept
  * between requests. All others are garbage collected, so memory does not grow with the number of names.

@@ -125,7 +125,7 @@ export class TxnBatcher {
 
   /**
    * Adds a write to the next batch, and resolves with its outcome.
-   * @param endSignal ends when the caller stops waiting
+   * @param endSignal signals that the caller has stopped waiting
    * @throws QuorateError `OUTCOME_UNKNOWN` if the session or `endSignal` ends while the write is in flight. If either
    * ends before the write is sent, throws the reason for that, and nothing is written.
    */
@@ -159,8 +159,8 @@ export class TxnBatcher {
   }
 
   /**
-   * Like `addLater`, but retries for as long as the store is out of space. Use it for writes that settle something that
-   * the session holds, which must not be abandoned.
+   * Like `addLater`, but retries for as long as the store is out of space. Use it for writes that must not be abandoned
+   * because they finish work that the session holds, such as a claimed message.
    * @throws QuorateError the same errors as `add`
    */
   settle(write: BatchedWrite): Promise<WriteResult> {
@@ -327,7 +327,10 @@ export class TxnBatcher {
     }
   }
 
-  /** Returns true if all conditions held at a revision. @throws QuorateError `COMPACTED` */
+  /**
+   * Returns true if all conditions held at a revision.
+   * @throws QuorateError `COMPACTED`
+   */
   async #conditionsHeld({ compare }: TxnRequest, revision: number): Promise<boolean> {
     for (const condition of compare) if (!(await this.#conditionHeld(condition, revision))) return false;
     return true;
