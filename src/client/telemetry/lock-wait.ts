@@ -1,4 +1,4 @@
-/** The histogram `quorate.lock.wait.duration`. */
+/** Records the time spent waiting for locks in the histogram `quorate.lock.wait.duration`. */
 import type { Histogram, MeterProvider } from "@opentelemetry/api";
 import type { Clock } from "../../environment.ts";
 import { errorType, OTHER } from "./attributes.ts";

@@ -1,4 +1,4 @@
-/** The gauge `quorate.queue.depth`. Queues are counted only when the SDK collects metrics. */
+/** Reports queue lengths in the gauge `quorate.queue.depth`. Queues are counted only when the SDK collects metrics. */
 import type { MeterProvider, ObservableResult } from "@opentelemetry/api";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { type Destination, destinationAttributes } from "./attributes.ts";
@@ -24,7 +24,10 @@ const TIMEOUT_MS = 5_000;
 
 const gauges = new WeakMap<MeterProvider, DepthGauge>();
 
-/** Reports the length of `queue` until `client` closes. Idempotent. */
+/**
+ * Reports the length of `queue` until `client` closes, for at most `MAX_QUEUES` queues. Idempotent. Does nothing if no
+ * meter provider is registered.
+ */
 export function observeDepth(client: Client, destination: Destination, queue: Countable): void {
   const provider = registry().metrics;
   if (provider === undefined) return;

@@ -56,7 +56,10 @@ export function runIn<T>(context: Context, run: () => T): T {
   return manager === undefined ? run() : manager.with(context, run);
 }
 
-/** Runs a call into the SDK. A faulty span processor or propagator must not fail the operation that it observes. */
+/**
+ * Runs a call into the SDK. If it throws, logs the error and returns undefined, because a faulty span processor or
+ * propagator must not fail the operation that it observes.
+ */
 export function guarded<T>(call: () => T): T | undefined {
   try {
     return call();

@@ -1,4 +1,4 @@
-/** Producer and consumer spans. The trace context travels in a message's headers, or in a task's job. */
+/** Creates producer and consumer spans. The trace context is carried in a message's headers, or in a task's job. */
 import type {
   Attributes,
   Context,
