@@ -35,7 +35,10 @@ export interface TransactionContext {
   readonly admit?: ((participant: Participant<object>) => Promise<void>) | undefined;
   /** Registers a participant, so that recovery can look it up by name. */
   register(participant: Participant<object>): void;
-  /** Returns the participant for a store. @throws QuorateError if none is registered */
+  /**
+   * Returns the participant for a store.
+   * @throws QuorateError if none is registered
+   */
   storeOf(kv: { readonly store: Store }): StoreParticipant;
 }
 
@@ -105,7 +108,10 @@ export class RunningTransaction implements GlobalTransaction {
     return { enlisted: [...this.#enlisted.values()], unfinished: this.#calls.end() };
   }
 
-  /** The error to report in place of an abort if a participant has changes that it cannot roll back. */
+  /**
+   * Returns the error to report in place of an abort if a participant has changes that it cannot roll back; otherwise
+   * null.
+   */
   partialCommit(cause: unknown): QuorateError | null {
     const changes = [...this.#branches].flatMap(([name, { irreversibleChanges }]) =>
       irreversibleChanges ? [`${name}: ${irreversibleChanges}`] : [],

@@ -4,7 +4,7 @@ import { parseTransactionName, slotName, transactionName } from "./names.ts";
 
 test("names stay within 60 characters and parse correctly with very large leases, slot numbers and epochs", () => {
   const realm = "0123456789abcdef";
-  // A thousand slots a second, for thirty years.
+  // The largest slot number is reached by opening a thousand slots a second for thirty years.
   for (const number of [1, 36 ** 5, 1_000 * 86_400 * 365 * 30]) {
     const parts = { realm, slot: slotName(2n ** 63n - 1n, number), epoch: 36 ** 9 - 1 };
     const name = transactionName(parts);

@@ -49,7 +49,10 @@ export class SessionWriter {
     return this.#batcher;
   }
 
-  /** Applies a guarded write. @throws QuorateError `OUTCOME_UNKNOWN` if the session ends before the outcome is known */
+  /**
+   * Applies a guarded write.
+   * @throws QuorateError `OUTCOME_UNKNOWN` if the session ends before the outcome is known
+   */
   async write({ compare = [], success }: GuardedWrite): Promise<WriteResult> {
     return await (await this.current()).add({ request: { compare, success, failure: [] } });
   }

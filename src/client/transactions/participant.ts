@@ -51,7 +51,10 @@ export interface Participant<Handle> {
    * appears to have every method until then, which misleads libraries that probe for optional ones.
    */
   readonly handleMethods?: readonly string[];
-  /** Starts a branch of the transaction. @throws QuorateError if the participant is unreachable */
+  /**
+   * Starts a branch of the transaction.
+   * @throws QuorateError if the participant is unreachable
+   */
   begin(transaction: TransactionName, call: CallOptions, options?: DatabaseOptions): Promise<Branch<Handle>>;
   /**
    * Commits a prepared branch, and resolves once the commit is durable. Must be idempotent and work from any process.

@@ -16,7 +16,7 @@ function setUp() {
   return { writes, replace };
 }
 
-test("waiting writes share a request, with one write per record", async () => {
+test("queued writes share a request, but two writes to the same record are sent in separate requests", async () => {
   const { writes, replace } = setUp();
   const results = ["a", "b", "b", "c"].map((name) => replace(name));
   for (const response of [[true], [false, true], [true]]) {

@@ -93,7 +93,7 @@ export class RecordBatches {
   }
 }
 
-/** Splits a list into pieces that fit one request. */
+/** Splits a list into batches of at most `BATCH_SIZE` items, so that each fits in one request. */
 export function* inBatches<T>(items: readonly T[]): Generator<readonly T[]> {
   for (let offset = 0; offset < items.length; offset += BATCH_SIZE) yield items.slice(offset, offset + BATCH_SIZE);
 }

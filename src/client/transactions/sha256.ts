@@ -1,4 +1,4 @@
-/** SHA-256 through Web Crypto, so that it also works outside Node. */
+/** Computes SHA-256 with Web Crypto, so that it also works outside Node. */
 
 /** Returns the digest in hexadecimal. */
 export async function sha256(bytes: Uint8Array): Promise<string> {

@@ -128,7 +128,10 @@ export class Transactions implements AsyncDisposable {
   readonly #lifetime = new Lifetime();
   readonly #counts = { committed: 0, aborted: 0, unknown: 0, recoveredCommitted: 0, recoveredAborted: 0 };
 
-  /** @internal Applications use `q.transactions`. @throws QuorateError `INVALID_ARGUMENT` */
+  /**
+   * @internal Applications use `q.transactions`.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
   constructor(
     store: Store,
     sessions: SessionSource,

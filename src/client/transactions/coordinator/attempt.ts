@@ -21,7 +21,7 @@ export interface Attempt {
   release?(): void;
 }
 
-/** The branches of a transaction whose callback has returned. */
+/** The input of a commit: the participants of a transaction whose callback has ended, and the limits on the vote. */
 export interface CommitRequest {
   readonly participants: readonly ParticipantAdapter[];
   /** True if the callback failed or a branch could not begin. All branches have then been rolled back. */
@@ -38,7 +38,7 @@ export interface Commit {
   /** Resolves when every participant has applied the outcome, or the remaining participants are left to recovery. */
   readonly ended: Promise<void>;
   readonly votes: Readonly<Record<string, RecordedVote>>;
-  /** Limits the caller's wait for `ended` after a commit decision. */
+  /** The maximum time that the caller waits for `ended` after a commit decision, in ms. Default: `voteTimeoutMs`. */
   readonly applyTimeoutMs?: number;
 }
 

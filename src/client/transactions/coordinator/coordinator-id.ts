@@ -23,7 +23,10 @@ export class CoordinatorId {
     this.#store = store;
   }
 
-  /** Returns the ID, or null if this store has never coordinated a transaction. @throws QuorateError `MALFORMED` */
+  /**
+   * Returns the ID, or null if this store has never coordinated a transaction.
+   * @throws QuorateError `MALFORMED`
+   */
   async read(call?: CallOptions): Promise<string | null> {
     if (this.#cachedId !== null) return this.#cachedId;
     const { kvs } = await this.#store.range(rangeRequest(REALM_KEY), call);

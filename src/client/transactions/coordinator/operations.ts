@@ -41,10 +41,13 @@ import {
 } from "./records.ts";
 
 /**
+ * The state of a transaction:
+ *
  * - `preparing`: slow to prepare, and not yet decided
  * - `committing`: the commit is decided, but not yet applied by every participant
  * - `prepared`: prepared in this store, and waiting for the coordinator's decision
  * - `committed`, `aborted`: finished, with this recorded outcome
+ * - `unknown`: the outcome is not known
  */
 export type TransactionState = "preparing" | "committing" | "prepared" | "committed" | "aborted" | "unknown";
 

@@ -81,7 +81,7 @@ export class OutcomeLog {
 
   /**
    * Returns a shared lease for expiring keys. A lease is reused for a quarter of the retention period, so its TTL is
-   * longer by that quarter.
+   * longer by that quarter. A retention period below one minute is treated as one minute.
    */
   async lease(call?: CallOptions): Promise<LeaseId> {
     const now = this.#store.clock.now();

@@ -77,7 +77,7 @@ export interface AuditEntry {
   readonly votes: Readonly<Record<string, RecordedVote>>;
   /** Time from the start to the decision, in ms; null if unknown. */
   readonly tookMs: number | null;
-  /** The cause of an abort, or the operator's reason for the decision. */
+  /** The cause of an abort or an unknown outcome, or the operator's reason for the decision. */
   readonly note: string;
 }
 

@@ -313,9 +313,9 @@ export class Recovery {
   }
 
   /**
-   * Writes the slot's record if it is still at `revision` and the session `owner` has ended; otherwise returns null. A
-   * record without a pending decision gets an expiring lease. It is retained only so that the former owner or an
-   * operator can look up the transaction.
+   * Writes the slot's record if it is still at `revision` and the session `owner`, if given, has ended; otherwise
+   * returns null. A record without a pending decision gets an expiring lease. It is retained only so that the former
+   * owner or an operator can look up the transaction.
    */
   async #put(
     slot: string,

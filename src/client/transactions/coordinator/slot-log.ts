@@ -42,7 +42,7 @@ export class SlotLog {
   #revision = 0;
   #dirty = false;
   #isStopped = false;
-  /** The last commit decision that is known to be durable. */
+  /** The epoch of the last commit decision that is known to be durable. */
   #committed = 0;
   /** Set once a write that carried a new commit decision has failed. */
   #failure: { readonly error: unknown } | null = null;

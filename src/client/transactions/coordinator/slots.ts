@@ -128,7 +128,7 @@ export class Slots {
     return { session, batcher, realm, idle: [], lastSlotNumber: 0 };
   }
 
-  /** Deletes the idle slots, so that a clean shutdown leaves no keys behind. */
+  /** Deletes the keys of the idle slots, so that a clean shutdown does not leave them behind. */
   async close(): Promise<void> {
     const pool = this.#pool;
     if (pool === null || !pool.session.check()) return;

@@ -417,7 +417,10 @@ export class TwoPhaseRun {
     }
   }
 
-  /** Records the abort, unless an operator has committed the transaction first. */
+  /**
+   * Records the abort and returns the outcome, which is a commit if an operator committed the transaction first. Writes
+   * no record if all branches were rolled back before the vote. The outcome is unknown if the store closes first.
+   */
   async #recordAbort(cause: unknown): Promise<CommitResult> {
     const resultOf = (outcome: Outcome): CommitResult => ({ outcome, cause: outcome === "committed" ? null : cause });
     if (![...this.#participants.values()].some(({ canPrepare }) => canPrepare)) return resultOf("aborted");

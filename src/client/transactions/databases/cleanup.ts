@@ -1,6 +1,6 @@
 import { nodeClock } from "../../../shared/node/clock.ts";
 
-/** How long a rollback is awaited after the transaction's deadline, in ms. */
+/** The minimum time to wait for a rollback, in ms. It applies even if the transaction's deadline has passed. */
 const GRACE_MS = 250;
 
 /**

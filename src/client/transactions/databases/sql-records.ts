@@ -43,7 +43,10 @@ export interface RecordDialect {
   readonly createTable: string;
   /** Returns an SQL expression for `text` that does not depend on the session's escaping rules. */
   literal(text: string): string;
-  /** Builds an INSERT that skips existing keys. @param into the part of the statement from `INTO` onwards */
+  /**
+   * Builds an INSERT that skips existing keys.
+   * @param into the part of the statement from `INTO` onwards
+   */
   insertIfAbsent(into: string): string;
   isDenied(driverError: unknown): boolean;
   isDeadlock(driverError: unknown): boolean;

@@ -69,7 +69,10 @@ export function statementsOf(sql: string, { dialect, backslashEscapes }: Syntax)
   return statements.filter((statement) => statement.length > 0);
 }
 
-/** Returns the first words of a statement, each followed by a space. */
+/**
+ * Returns the first four tokens of a statement in lower case, each followed by a space. A quoted token yields only the
+ * space.
+ */
 export function headOf(statement: Statement): string {
   return statement
     .slice(0, 4)

@@ -85,6 +85,7 @@ export class Branches<Handle> {
   }
 
   /**
+   * Runs one call of the service in an open branch. A duplicate with the same `key` gets the same response.
    * @param run the service's operation. If the branch is rolled back, its signal is aborted and its result is not
    * awaited.
    */

@@ -7,6 +7,8 @@
  * - `BRANCH_OVER`: the branch is not open, because the service restarted, or the branch was idle for too long or has
  *   ended.
  * - `REQUEST_TOO_LARGE`, `RESPONSE_TOO_LARGE`: a message exceeds the size limit.
+ * - `EXHAUSTED`: the service already has `maxBranches` branches. Retryable.
+ * - `NOT_FOUND`: the service has no such route.
  * - `REFUSED`: the service rejected the request with an error of its own.
  * - `INVALID_ARGUMENT`, `BAD_ANSWER`: a request or a response is invalid.
  */

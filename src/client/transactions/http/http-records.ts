@@ -11,7 +11,10 @@ import { isTransactionName, type RecordOperation } from "./wire.ts";
 
 type Body = Readonly<Record<string, unknown>>;
 
-/** Sends a signed request, with retries. @throws QuorateError `NOT_FOUND` if the service keeps no records */
+/**
+ * Sends a signed request, with retries.
+ * @throws QuorateError `NOT_FOUND` if the service keeps no records
+ */
 type Send = (operation: RecordOperation, body: Body, call: CallOptions) => Promise<Body>;
 
 export class HttpRecords implements TransactionRecords {
@@ -75,7 +78,7 @@ export class HttpRecords implements TransactionRecords {
     try {
       return await this.#send(operation, body, call);
     } catch (error) {
-      // The service may have been replaced by one without records.
+      // Check `ready` again next time, because the service may have been replaced by one that stores no records.
       if (call.signal?.aborted !== true) this.#isReady = false;
       throw hasCode(error, "NOT_FOUND") ? this.#unsupported() : error;
     }

@@ -58,7 +58,7 @@ export interface ParticipantHandlerOptions<Handle> {
   readonly windowMs?: number;
   /** An unprepared branch is rolled back after this many ms without a request; default one minute. */
   readonly idleMs?: number;
-  /** Maximum number of open branches; default 1000. */
+  /** Maximum number of branches that are open or prepared; default 1000. */
   readonly maxBranches?: number;
   /** Maximum size of a message body, in bytes; default 1 MiB. */
   readonly maxBytes?: number;

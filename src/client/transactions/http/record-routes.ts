@@ -10,7 +10,7 @@ const transactionName: Rule = rule("1 to 60 characters of a-z, 0-9 and -", isTra
 const recordText: Rule = is.matching(/^[ -~]*$/, "printable ASCII text");
 
 /**
- * Validates the request body and returns the response body.
+ * Validates the request body, runs the record operation, and returns the response body.
  * @param pageBytes the approximate size of a `list` response
  */
 export async function serveRecords(

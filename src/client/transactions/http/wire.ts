@@ -6,7 +6,7 @@
  *     quorate-timestamp, quorate-idempotency-key, quorate-key, quorate-signature, quorate-timeout-ms
  *
  * Bodies are JSON objects. A signed response comes from the service itself, whatever its status. An unsigned response
- * comes from an intermediary, such as a proxy.
+ * comes from an intermediary, such as a proxy, or rejects a request that the service has not authenticated.
  */
 
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";

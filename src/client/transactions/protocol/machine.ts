@@ -51,7 +51,10 @@ export interface Machine<State extends Timers, Event, Message, Record, Durable> 
   /** The durable state of an empty log. */
   readonly blank: Durable;
   fold(durable: Durable, record: Record): Durable;
-  /** Builds the state from the log at every start, including the first. @param now as in `step` */
+  /**
+   * Builds the state from the log at every start, including the first.
+   * @param now monotonic time in milliseconds
+   */
   recover(durable: Durable, now: number): Step<State, Message, Record>;
   /**
    * Processes one event. Any message is tolerated, but misuse by the local caller fails an assertion.

@@ -10,7 +10,10 @@ export function without(set: readonly ProcessId[], removed: readonly ProcessId[]
   return set.filter((id) => !removed.includes(id));
 }
 
-/** Validates and sorts a participant list. @throws InvariantViolation if it is empty or contains a duplicate */
+/**
+ * Validates and sorts a participant list.
+ * @throws InvariantViolation if it is empty or contains a duplicate
+ */
 export function checkedParticipants(participants: readonly ProcessId[]): readonly ProcessId[] {
   assert(participants.length > 0, "a transaction needs at least one participant");
   const sorted = [...participants].sort();

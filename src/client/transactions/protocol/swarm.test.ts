@@ -1,5 +1,5 @@
 /**
- * Randomized runs of two-phase commit. The unit tests run a fixed set of seeds. To run others:
+ * Runs two-phase commit with randomized schedules. The unit tests run a fixed set of seeds. To run others:
  *
  *     QUORATE_SEEDS=1000:5000 node --test src/client/transactions/protocol/swarm.test.ts      5000 seeds, starting at 1000
  */

@@ -1,5 +1,6 @@
 /**
- * One attempt at a step or compensation. It always produces a result: the return value or the reason for the failure.
+ * Runs one attempt at a step or compensation. It always produces a result: the return value or the reason for the
+ * failure.
  *
  *     called ──returns──▶ done
  *       ├──throws or times out──▶ failed, but may have taken effect

@@ -88,14 +88,20 @@ export class SagaHandle<Outputs> {
     throw sagaUnknown(this.id);
   }
 
-  /** Returns the saga's current status. @throws QuorateError `SAGA_UNKNOWN` */
+  /**
+   * Returns the saga's current status.
+   * @throws QuorateError `SAGA_UNKNOWN`
+   */
   async status(options?: CallOptions): Promise<SagaStatus<Outputs>> {
     options = checkOptions("saga.status", options, is.READ);
     const { record, owned } = await this.#read(options);
     return statusOf(this.id, record, owned);
   }
 
-  /** Returns the latest 200 events, oldest first. @throws QuorateError `SAGA_UNKNOWN` */
+  /**
+   * Returns the latest 200 events, oldest first.
+   * @throws QuorateError `SAGA_UNKNOWN`
+   */
   async history(options?: CallOptions): Promise<readonly SagaEvent[]> {
     options = checkOptions("saga.history", options, is.READ);
     return (await this.#read(options)).record.events;
@@ -104,7 +110,8 @@ export class SagaHandle<Outputs> {
   /**
    * Requests cancellation: the running step's signal is aborted, and the saga is compensated. `result()` settles when
    * compensation has finished. Safe to call repeatedly.
-   * @returns false if the saga is past its pivot, stuck or finished
+   * @returns false if the saga is past its pivot, stuck or finished, or was resumed by an operator's `retry` or `skip`
+   * @throws QuorateError `SAGA_UNKNOWN`
    */
   async cancel(given: CancelSagaOptions = {}): Promise<boolean> {
     const { reason = "it was cancelled", ...options } = checkOptions("saga.cancel", given, CANCEL);

@@ -56,7 +56,7 @@ export interface StepRetry extends RetryPolicy {
 
 const STEP_RETRY = nested<StepRetry>({ ...RETRY, attempts: is.countLimit });
 
-/** Rejects `retry: false` and `retry: 0`, which would not turn retries off. */
+/** Validates a step's retry policy. Rejects `retry: false` and `retry: 0`, which would not turn retries off. */
 export const stepRetry: Rule = (value, call, name) => STEP_RETRY(value, call, name);
 
 export const stepName: Rule = is.matching(/^[\w.-]{1,60}$/, '1 to 60 letters, digits, "-", "_" or "."');
@@ -132,7 +132,10 @@ export class SagaPlan<Input, Outputs> {
     this.#forward = forward;
   }
 
-  /** Adds a step that runs after all earlier steps. @throws QuorateError `INVALID_ARGUMENT` */
+  /**
+   * Adds a step that runs after all earlier steps.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
   step<Name extends string, Out>(
     name: Name,
     options: StepOptions<Input, Outputs, Out>,
@@ -160,7 +163,10 @@ export class SagaPlan<Input, Outputs> {
     return new SagaPlan(this.stages, true);
   }
 
-  /** The plan's structure. A process can resume another process's saga only if their shapes match. */
+  /**
+   * The plan's step names, stages and pivot, encoded as a string. A process can resume another process's saga only if
+   * their plans have the same shape.
+   */
   get shape(): string {
     return this.stages
       .map(({ steps, forward }) => `${forward ? "!" : ""}${steps.map(({ name }) => name).join("+")}`)

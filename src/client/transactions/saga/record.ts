@@ -17,8 +17,10 @@ import { malformed } from "../../kv/errors.ts";
 import { keyPart, namePrefix, textOfPart } from "../../kv/names.ts";
 
 /**
+ * The state of a saga:
+ *
  * - `running`, `compensating`: in progress
- * - `stuck`: a compensation, or a step after the pivot, used up its attempts; an operator must retry or skip it
+ * - `stuck`: a compensation, or a step after the pivot, failed permanently; an operator must retry or skip it
  * - `done`, `compensated`: finished
  */
 export type SagaState = "running" | "compensating" | "stuck" | "done" | "compensated";
@@ -144,7 +146,10 @@ export class SagaKeys {
     };
   }
 
-  /** Splits a key under `live` into the saga ID and the one-letter suffix. */
+  /**
+   * Splits a key under the `live` prefix into the saga ID and its one-letter suffix (`a`, `f`, `o` or `c`; see the key
+   * layout above).
+   */
   parsed(key: ByteString): { readonly id: string; readonly letter: string } {
     const [part = "", letter = ""] = key.slice(this.live.length).split("/");
     return { id: textOfPart(part), letter };

@@ -56,7 +56,10 @@ export interface ClaimedSaga {
 
 /** Maximum size of a record as JSON. etcd limits the whole request to 1.5 MiB. */
 export const MAX_RECORD_BYTES = 900_000;
-/** An output up to this size is stored even if the record is full. 100 such outputs fit in the rest of a request. */
+/**
+ * An output up to this size is stored even if the record is full. With the maximum of 100 steps, such outputs still fit
+ * in one request.
+ */
 const SMALL_OUTPUT_BYTES = 1_024;
 const MAX_BACKOFF_MS = 10_000;
 
@@ -180,7 +183,10 @@ export class Run {
     return transition(plan, record, { ...input, output }, context);
   }
 
-  /** Persists a transition. Returns null if the record did not change. @throws QuorateError if ownership was lost */
+  /**
+   * Persists a transition. Returns null if the record did not change.
+   * @throws QuorateError if ownership was lost
+   */
   async #save(input: SagaInput, decide: (record: SagaRecord) => TransitionResult): Promise<TransitionResult | null> {
     let next = decide(this.#record);
     while (next.record !== this.#record) {
@@ -245,7 +251,10 @@ export class Run {
     return { compare: [unchanged], success: [putOp(key, value)] };
   }
 
-  /** Reads the cancellation reason. @throws QuorateError if ownership was lost or no cancellation was requested */
+  /**
+   * Reads the cancellation reason.
+   * @throws QuorateError if ownership was lost or no cancellation was requested
+   */
   async #readCancelReason(): Promise<string> {
     const { store } = this.#options;
     const { fence, key } = this.#ownership;

@@ -34,13 +34,19 @@ export interface SagaRunnerOptions extends RunOptions {
 }
 
 export class SagaRunner {
-  /** Resolves when the runner is closed. @throws QuorateError the error that stopped recovery of orphaned sagas */
+  /**
+   * Resolves when the runner is closed.
+   * @throws QuorateError the error that stopped recovery of orphaned sagas
+   */
   readonly ended: Promise<void>;
   readonly #options: SagaRunnerOptions;
   readonly #running = new Map<string, Run>();
   /** IDs of the sagas that are being claimed or created. */
   readonly #claiming = new Set<string>();
-  /** For each saga in progress, the values of its keys under `l/`, by suffix letter. */
+  /**
+   * The values of each in-progress saga's status keys, by saga ID and then by key suffix: `a` (cancellable), `f` (not
+   * cancellable), `o` (owner) and `c` (cancellation requested).
+   */
   readonly #liveKeys = new Map<string, Map<string, ByteString>>();
   readonly #waiting = new Set<string>();
   /** IDs of the sagas that this process cannot run, because the record has a different shape or is malformed. */

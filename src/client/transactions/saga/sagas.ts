@@ -100,7 +100,10 @@ export class SagaType<Input, Outputs> {
   protected readonly keys: SagaKeys;
   readonly #store: Store;
 
-  /** @internal Created by `q.sagas`. @throws QuorateError `INVALID_ARGUMENT` */
+  /**
+   * @internal Created by `q.sagas`.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
   constructor(parts: SagaParts, name: string, kind: string) {
     this.name = name;
     this.parts = parts;
@@ -109,7 +112,10 @@ export class SagaType<Input, Outputs> {
     this.operations = new SagaOperations(parts.writer, this.keys);
   }
 
-  /** Starts a saga. @throws QuorateError `OUTCOME_UNKNOWN`: start it again with the same `id` */
+  /**
+   * Starts a saga.
+   * @throws QuorateError `OUTCOME_UNKNOWN`: start it again with the same `id`
+   */
   async start(input: Input, given: StartSagaOptions = {}): Promise<SagaHandle<Outputs>> {
     const { id = this.parts.orderedIds.next(), ...options } = checkOptions("saga.start", given, START);
     const creating = this.create(id, this.fresh(input));
@@ -122,7 +128,10 @@ export class SagaType<Input, Outputs> {
     return new SagaHandle(this.#store, this.keys, id, true);
   }
 
-  /** The plan structure recorded with new sagas. Without a definition, any structure matches. */
+  /**
+   * The plan shape (`SagaPlan.shape`) to record with new sagas. It is empty if this process has not defined the type,
+   * so that a process with any plan can run them.
+   */
   protected get shape(): string {
     return "";
   }
@@ -169,7 +178,10 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
   readonly #plan: SagaPlan<Input, Outputs>;
   readonly #runner: SagaRunner;
 
-  /** @internal Use `q.sagas.define()`. @throws QuorateError `INVALID_ARGUMENT` */
+  /**
+   * @internal Use `q.sagas.define()`.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
   constructor(
     parts: SagaParts,
     name: string,
@@ -196,7 +208,10 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
     return this.#runner.running;
   }
 
-  /** Resolves when the definition is closed. @throws QuorateError the error that stopped recovery of orphaned sagas */
+  /**
+   * Resolves when the definition is closed.
+   * @throws QuorateError the error that stopped recovery of orphaned sagas
+   */
   get ended(): Promise<void> {
     return this.#runner.ended;
   }

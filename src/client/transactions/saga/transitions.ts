@@ -181,7 +181,10 @@ class TransitionBuilder implements TransitionResult {
     });
   }
 
-  /** Retries the attempts that the previous owner left in flight, unless their attempt limit is reached. */
+  /**
+   * Resumes the attempts that the previous owner left in flight: each is retried, or fails if its attempt limit is
+   * reached. If the saga is compensating, an interrupted step is marked as failed instead.
+   */
   #resume(): void {
     for (const { name, attempts, compensateAttempts } of this.#plan.stages.flatMap(({ steps }) => steps)) {
       const step = this.#stepRecord(name);
@@ -223,8 +226,8 @@ class TransitionBuilder implements TransitionResult {
     const isStillNeeded = this.record.state === (kind === "run" ? "running" : "compensating");
     const maxAttempts = kind === "run" ? definition.attempts : definition.compensateAttempts;
     if (final || !isStillNeeded || attempt >= maxAttempts) {
-      // Only a first attempt proves that the step had no effect. An earlier attempt may have succeeded and lost its
-      // response.
+      // A failure without side effects proves that the step had no effect only on the first attempt. Otherwise an
+      // earlier attempt may have succeeded and lost its response.
       return this.#fail(name, kind, reason, clean && attempt === 1);
     }
     this.#set(name, { ...step, reason });

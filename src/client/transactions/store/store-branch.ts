@@ -55,8 +55,8 @@ import { validateReads } from "./validate-reads.ts";
 /** The default time that a pessimistic transaction waits for a lock. */
 const DEFAULT_LOCK_TIMEOUT_MS = 5_000;
 /**
- * Each read revalidates the earlier reads only up to this many keys, because the store limits the comparisons per
- * request.
+ * Each read revalidates the earlier reads, unless more than this many keys have been read, because the store limits the
+ * comparisons per request.
  */
 const MAX_REVALIDATED_READS = 100;
 /** The lease of the locks taken before prepare outlasts the transaction's timeout by this margin. */

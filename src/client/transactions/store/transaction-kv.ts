@@ -39,7 +39,10 @@ export class TransactionKv<In, Out> {
   readonly #calls: InFlightCalls;
   readonly #locking: Locking | null;
 
-  /** @internal Use `tx.on(kv)`. @throws QuorateError `INVALID_ARGUMENT` */
+  /**
+   * @internal Use `tx.on(kv)`.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
   constructor(
     branch: Promise<StoreBranch>,
     scope: Scope<In, Out>,
@@ -55,21 +58,28 @@ export class TransactionKv<In, Out> {
 
   /**
    * Returns the current entry, including this transaction's own writes, or null if the key does not exist. Waits while
-   * the key is locked by another transaction that is committing.
-   * @throws QuorateError `CONFLICT` if another client changed a key that was read earlier
+   * another transaction holds a write lock on the key.
+   * @throws QuorateError `CONFLICT` if another client changed a key that was read earlier, or, with pessimistic
+   * locking, if the wait exceeds `lockTimeoutMs`
    */
   async get(key: Key): Promise<Entry<Out> | null> {
     const kv = await this.#call((branch) => branch.get(keyIn(this.#scope.prefix, key), this.#locking));
     return kv === null ? null : new Entry(kv, this.#scope);
   }
 
-  /** Reads a range in key order, with the same semantics as `get`. @throws QuorateError `CONFLICT` */
+  /**
+   * Reads a range in key order, with the same semantics as `get`.
+   * @throws QuorateError `CONFLICT`
+   */
   async range(keys: Keys): Promise<readonly Entry<Out>[]> {
     const kvs = await this.#call((branch) => branch.range(keysIn(this.#scope.prefix, keys), this.#locking));
     return kvs.map((kv) => new Entry(kv, this.#scope));
   }
 
-  /** Buffers a write until the commit. @throws QuorateError `CONFLICT`, only with pessimistic locking */
+  /**
+   * Buffers a write until the commit.
+   * @throws QuorateError `CONFLICT`, only with pessimistic locking
+   */
   async put(key: Key, value: In, options: { readonly lease?: LeaseId | { readonly id: LeaseId } } = {}): Promise<void> {
     const { lease = 0n } = checkOptions("tx.put", options, LEASE);
     const name = keyIn(this.#scope.prefix, key);
@@ -77,7 +87,10 @@ export class TransactionKv<In, Out> {
     await this.#call((branch) => branch.write(name, { value: encoded, lease: leaseIdOf(lease) }, this.#locking));
   }
 
-  /** Deletes one key (for a range, read it and delete each key). @throws QuorateError `CONFLICT`, as for `put` */
+  /**
+   * Deletes one key at the commit. To delete a range, read it and delete each key.
+   * @throws QuorateError `CONFLICT`, only with pessimistic locking
+   */
   async delete(key: Key): Promise<void> {
     await this.#call((branch) => branch.write(keyIn(this.#scope.prefix, key), null, this.#locking));
   }

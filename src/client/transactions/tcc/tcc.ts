@@ -75,7 +75,10 @@ export class TccPlan<Input, Outputs> {
     this.#services = services;
   }
 
-  /** Adds a service. @throws QuorateError `INVALID_ARGUMENT` */
+  /**
+   * Adds a service.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
   service<Name extends string, Out>(
     name: Name,
     service: TccService<Input, Out>,
@@ -167,7 +170,10 @@ export class Tcc {
     this.#sagas = new Sagas(sessions, "tcc");
   }
 
-  /** Defines a TCC transaction type, like `q.sagas.define`. @throws QuorateError `INVALID_ARGUMENT` */
+  /**
+   * Defines a TCC transaction type, like `q.sagas.define`.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
   define<Input, Outputs>(
     name: string,
     plan: TccPlan<Input, Outputs>,

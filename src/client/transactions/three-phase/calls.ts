@@ -1,4 +1,4 @@
-/** Time-limited calls to participants. */
+/** Calls the participants of a three-phase transaction with a time limit. */
 
 import type { Clock, Random } from "../../../environment.ts";
 import type { CallOptions } from "../../connection/store.ts";

@@ -1,4 +1,4 @@
-/** The commit of one three-phase transaction, in the process that did its work. */
+/** Coordinates the commit of one three-phase transaction, in the process that ran the transaction's work. */
 
 import { assert } from "../../../errors.ts";
 import type { CallOptions } from "../../connection/store.ts";

@@ -1,4 +1,4 @@
-/** Starts a client's three-phase transactions. They need no session, and write no decision to its cluster. */
+/** Starts a client's three-phase transactions. They need no session, and store no decision in the client's cluster. */
 
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import type { Attempt, Commit, CommitRequest } from "../coordinator/attempt.ts";

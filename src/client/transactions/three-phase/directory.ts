@@ -42,7 +42,11 @@ export class Directory {
     return [...this.context.participants.values()].filter(supportsThreePhase).map(({ name }) => name);
   }
 
-  /** Calls a participant of a transaction. @throws QuorateError `UNAVAILABLE` if it is not registered */
+  /**
+   * Calls a participant of a transaction.
+   * @throws QuorateError `UNAVAILABLE` if the participant is not registered, or its name refers to a different resource
+   * in this transaction
+   */
   call<T>(name: TransactionName, to: string, send: Send<T>): Promise<T> {
     return this.#call(to, name, async (participant, call) => {
       if (await this.context.isForeign?.(to, name, call)) throw unregistered(name, to);

@@ -1,4 +1,4 @@
-/** Errors that are specific to three-phase commit. */
+/** Creates the errors that are specific to three-phase commit. */
 
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";

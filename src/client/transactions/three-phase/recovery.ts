@@ -1,4 +1,4 @@
-/** Standalone recovery of three-phase transactions, which needs no `Quorate` client. */
+/** Recovers three-phase transactions without a `Quorate` client. */
 
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";

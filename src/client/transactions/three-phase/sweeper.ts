@@ -48,7 +48,10 @@ export class Sweeper {
     this.#lifetime.onEnd(() => this.#timer?.cancel());
   }
 
-  /** Recovers every transaction in doubt now, and deletes expired records. Never rejects. */
+  /**
+   * Recovers the transactions in doubt now, except those that this process is still coordinating, and deletes expired
+   * records. Never rejects.
+   */
   pass(ctx: OperationContext): Promise<SweepResult> {
     return this.#pass(ctx, () => true, true);
   }

@@ -80,7 +80,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   #hasEnded = false;
   /** Set when the session is destroyed. Resolves after the attempt to kill it on the server. */
   #killing: Promise<void> | null = null;
-  /** The server's last statement error, which may explain why it refuses to prepare. */
+  /** The server's last statement error, which may explain why the server refuses to prepare the branch. */
   #lastError: unknown = null;
   #statementCount = 0;
   /** The SET TRANSACTION statements that the branch was started with. */

@@ -1,4 +1,7 @@
-/** A cache of the tables that cannot roll back (MyISAM, Aria, MEMORY, CSV, …), and of the objects that could write to them. */
+/**
+ * Caches which tables cannot roll back (MyISAM, Aria, MEMORY, CSV, …), and which routines, views and triggers could
+ * write to them.
+ */
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import type { MariadbSession } from "./session.ts";
 import type { TableName } from "./statements.ts";
@@ -34,7 +37,7 @@ export class Catalog {
     if (unsafeEngines.get(table) === null) return null;
     const [found] = await tablesOf(session, `${nameLiteral(database)} AND t.table_name = ${nameLiteral(table)}`);
     const engine = found?.["unsafe"] ?? null;
-    // A table that is missing from the cache means that the schema has changed. Temporary tables are not listed.
+    // If the table exists but is missing from the cache, the schema has changed. Temporary tables are not listed.
     const isNew = found !== undefined && !unsafeEngines.has(found["name"] ?? "");
     (isNew ? (await this.#load(session, database)).unsafeEngines : unsafeEngines).set(table, engine);
     return engine;

@@ -156,7 +156,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
   readonly #source: MariadbPool | MariadbOptions;
   readonly #catalog = new Catalog();
   readonly #inFlight = new InFlightCalls(nodeClock);
-  // Destroy a released session, because no other session can finish its branch while it is connected.
+  // Destroy a session that is no longer held, because no other session can finish its branch while it is connected.
   readonly #held = new HeldSessions<MariadbSession>(nodeClock, (session) => session.destroy());
   #ownPool: Promise<ClosablePool> | null = null;
   #threePhaseFormat: number | undefined;
@@ -413,8 +413,8 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
   }
 
   /**
-   * Returns the XA format ID of a three-phase branch, or undefined for a two-phase one. Queries a record connection,
-   * because the application may have run USE on the others.
+   * Returns the XA format ID of a three-phase branch, or undefined for a two-phase one. The ID depends on the default
+   * database, so it is queried through the reserved pool: the application may have run USE on its own connections.
    */
   async #formatId(transaction: TransactionName, ctx: OperationContext): Promise<number | undefined> {
     if (!isThreePhase(transaction)) return undefined;

@@ -11,7 +11,9 @@ import { type Xid, xidText } from "./xid.ts";
 
 export interface OwnerLock {
   readonly acquire: string;
-  /** Returns `reusable` = 1 unless a KILL may already have looked the session up. */
+  /**
+   * Releases the owner's lock. Returns `reusable` = 1 unless a concurrent KILL may already have selected this session.
+   */
   readonly release: string;
   /** Returns a row if the owner is connected. */
   readonly isHeld: string;

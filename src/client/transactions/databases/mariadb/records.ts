@@ -1,4 +1,7 @@
-/** MariaDB's and MySQL's SQL for three-phase commit records. The table is in the connection's default database. */
+/**
+ * The SQL that stores three-phase commit records in MariaDB and MySQL. The table is in the connection's default
+ * database.
+ */
 
 import { type RecordDialect, type RecordSession, RECORD_TABLE as TABLE } from "../sql-records.ts";
 import { ErrorNumber, errorNumber } from "./driver.ts";

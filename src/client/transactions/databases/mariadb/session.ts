@@ -67,7 +67,10 @@ export class MariadbSession {
     }
   }
 
-  /** The connection ID announced at login. Behind a proxy, or after a restart, it may be another session's. */
+  /**
+   * The connection ID that the server announced at login. Behind a proxy, or after a restart, it may identify another
+   * session.
+   */
   get thread(): number {
     return this.#connection.threadId;
   }

@@ -4,7 +4,10 @@ import { settingsError } from "../errors.ts";
 /** The server variables at the connection's first use. A variable that the server does not have is absent. */
 export type Variables = ReadonlyMap<string, string>;
 
-/** The server's timeout variables. With `keepsLower`, a stricter value that the application has set stays in effect. */
+/**
+ * The server's timeout variables. `perSecond` is the number of the variable's units in one second. With `keepsLower`, a
+ * stricter value that the application has set stays in effect.
+ */
 const TIMEOUTS: readonly { readonly name: string; readonly perSecond: number; readonly keepsLower: boolean }[] = [
   // The first variable applies to row locks, and the second to table and metadata locks.
   { name: "innodb_lock_wait_timeout", perSecond: 1, keepsLower: false },

@@ -12,7 +12,10 @@ export interface BackendProcess {
   readonly startedAt: string;
   /** Whether the process belongs to this connection alone. False if a pooler is, or may be, in between. */
   readonly isDedicated: boolean;
-  /** Whether the session pins its server connection between PREPARE and the outcome. */
+  /**
+   * Whether the session must keep its server connection from PREPARE until the outcome, by opening an empty transaction
+   * (`PIN`), so that a pooler cannot lend the connection to another client.
+   */
   readonly needsPin: boolean;
   /** The session's own `lock_timeout`; infinite if it has none. */
   readonly lockTimeoutMs: number;

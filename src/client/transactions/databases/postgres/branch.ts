@@ -2,7 +2,7 @@
  * A branch on PostgreSQL, which is a transaction block in one session.
  *
  *     BEGIN ─▶ statements ─▶ PREPARE TRANSACTION ─▶ the session waits for the outcome (`held-sessions.ts`)
- *                 │      └─ nothing written: prepared as well, then released at once
+ *                 │      └─ nothing written: prepared and committed at once, or rolled back if it cannot be prepared
  *                 └─ timeout: the backend process is terminated to release its locks
  */
 
@@ -107,7 +107,9 @@ export class PostgresBranch implements Branch<PostgresHandle> {
 
   /**
    * Prepares the branch, even if it wrote nothing. Committing a read-only branch directly would deliver its
-   * notifications although the transaction may still abort, whereas PREPARE rejects a branch that has such effects.
+   * notifications although the transaction may still abort, whereas PREPARE rejects a branch that has such effects. A
+   * read-only branch is committed right after PREPARE. It is rolled back instead if it ran no statement, or if it made
+   * only reads that cannot be prepared and used no notifications.
    */
   async prepare(call: CallOptions): Promise<PreparedVote> {
     const prepared = await this.#end("prepare", call, async (ctx) => {
@@ -301,7 +303,8 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   #terminateSession(): Promise<void> {
     this.#hasEnded = true;
     this.#session.destroy();
-    // Once the transaction can end, a pooler can lend the process to another client. The server's timeouts still apply.
+    // Once the final statement has been sent, a pooler can lend the process to another client, so only a dedicated
+    // process is terminated. The server's timeouts still apply.
     const canTerminate = this.#backend.isDedicated || !this.#isEnding;
     this.#terminating ??= canTerminate ? this.#host.terminate(this.#backend) : Promise.resolve();
     return this.#terminating;

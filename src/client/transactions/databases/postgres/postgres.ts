@@ -330,7 +330,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
       session.release();
       return true;
     } catch (error) {
-      // A pooler that reorders the batch of a pinned session leaves its transaction open.
+      // If a pooler reorders the ROLLBACK and this statement of a pinned session, the pinning transaction stays open.
       if (ctx.reason !== null || sqlState(error) === SqlState.activeTransaction) session.destroy();
       else session.release();
       if (ctx.reason !== null) throw ctx.reason;

@@ -1,4 +1,4 @@
-/** PostgreSQL's SQL for three-phase commit records. */
+/** The SQL that stores three-phase commit records in PostgreSQL. */
 
 import { RECORD_TABLE, type RecordDialect, type RecordSession } from "../sql-records.ts";
 import { SqlState, sqlState } from "./driver.ts";

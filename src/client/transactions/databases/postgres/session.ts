@@ -49,7 +49,10 @@ export class PostgresSession {
     return this.#isLost;
   }
 
-  /** Whether the next statement can leave a pinning transaction without giving up the server connection. */
+  /**
+   * Whether the session can be pinned. This requires a driver that can send the ROLLBACK of the pinning transaction and
+   * the next statement in one batch, so that the session keeps its server connection.
+   */
   get canPin(): boolean {
     return canBatch(this.#client);
   }

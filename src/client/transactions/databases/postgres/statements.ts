@@ -22,7 +22,10 @@ export function transactionOf(gid: string, participant: string): TransactionName
   return prefix === PREFIX && owner === participant && more === undefined ? (transaction ?? null) : null;
 }
 
-/** Every column is text, so the application's type parsers and DateStyle do not matter. */
+/**
+ * Selects the backend's identity and settings. Every column is text, so the application's type parsers and DateStyle do
+ * not matter.
+ */
 const BACKEND = `SELECT pg_backend_pid()::text AS pid, to_json(statement_timestamp()) #>> '{}' AS "startedAt",
   current_setting('max_prepared_transactions') AS slots,
   current_setting('server_version') AS version, current_setting('server_version_num') AS "versionNumber",
@@ -64,6 +67,8 @@ function timeoutSetting(ms: number): number {
 const LOCKED = "SELECT FROM pg_locks l JOIN pg_class c ON c.oid = l.relation WHERE l.pid = pg_backend_pid()";
 
 /**
+ * What a branch has done so far:
+ *
  * - `foreign write`: it wrote to a foreign table, which assigns no transaction ID
  * - `write`: it changed or locked local rows
  * - `unpreparable read`: it ran on a standby, or read foreign or temporary tables

@@ -1,4 +1,7 @@
-/** Golden files: the expected output of tests, in readable form. `QUORATE_GOLDEN=write` regenerates them. */
+/**
+ * Asserts that `text` equals a golden file, which holds a test's expected output. `QUORATE_GOLDEN=write` regenerates
+ * the file.
+ */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 

@@ -1,5 +1,6 @@
 /**
- * The actions of a process across all its restarts, on which the properties are checked. Sets of epochs are bitmasks.
+ * What a process has done, across all its restarts. The protocol's properties are checked against this history. Sets of
+ * epochs are bitmasks.
  */
 import { assert } from "../../../../errors.ts";
 import type { Epoch, Outcome } from "../machine.ts";

@@ -1,6 +1,6 @@
 /**
- * The steps that a single process can take, and their results. A step depends only on that process, so each result is
- * computed once and memoized. This is what allows millions of global states to be explored in seconds.
+ * Computes the steps that a single process can take, and their results. A step depends only on that process, so each
+ * result is computed once and memoized. This allows millions of global states to be explored in seconds.
  */
 import type { ProcessId } from "../machine.ts";
 import { bitOf } from "./history.ts";

@@ -63,7 +63,10 @@ export function startProcess(host: Host, process: Process, now: number): Reactio
   return performEffects(host, { ...process, state }, effects);
 }
 
-/** Passes an event to the machine and performs its effects. @throws Error if the process is down */
+/**
+ * Passes an event to the machine and performs its effects.
+ * @throws Error if the process is down
+ */
 export function applyEvent(host: Host, process: Process, event: ModelEvent, now: number): Reaction {
   if (process.state === null) throw new Error(`${host.id} is down`);
   const { state, effects } = host.machine.step(process.state, event, now);
@@ -86,7 +89,10 @@ export function syncOldestWrite(host: Host, process: Process): Reaction {
   return performEffects(host, { ...process, disk, pending }, oldest.deferred);
 }
 
-/** Crashes the process, discarding everything that is not durable. @param during the epoch in progress at the crash */
+/**
+ * Crashes the process, discarding everything that is not durable.
+ * @param during the epoch in progress at the crash
+ */
 export function crashProcess(process: Process, during: number): Process {
   const { disk, history } = process;
   return { state: null, disk, pending: [], history: { ...history, down: history.down | bitOf(during) } };

@@ -1,4 +1,4 @@
-/** Liveness checks on the state graph, which find blocked states and states that cannot terminate. */
+/** Checks liveness on the state graph, by finding blocked states and states that cannot terminate. */
 import type { Explorer } from "./explorer.ts";
 import type { Facts } from "./moves.ts";
 import { StepKind } from "./world.ts";

@@ -14,7 +14,7 @@ export type Fault = readonly [property: string, description: string];
 /**
  * Returns the first violated property, or null.
  * @param all the coordinator, followed by the participants
- * @param faultFree true if there has been no crash, timeout or no vote
+ * @param faultFree true if there has been no crash, timeout or "no" vote
  */
 export function check(all: readonly Observation[], faultFree: boolean): Fault | null {
   let committed = 0;

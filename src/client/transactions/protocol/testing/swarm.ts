@@ -1,6 +1,6 @@
 /**
- * A seeded random run of a coordinator and its participants in virtual time, with more transactions and participants
- * than an exhaustive run can handle. After the faults stop, every process must become idle.
+ * Runs a coordinator and its participants in virtual time with a seeded random schedule, using more transactions and
+ * participants than an exhaustive run can handle. After the faults stop, every process must become idle.
  *
  * The network drops, duplicates and delays messages, and can be partitioned. Disk writes take time, and processes can
  * crash at any moment.
@@ -135,7 +135,8 @@ class SwarmRun {
   }
 
   /**
-   * Runs every 100 ms. Starts a transaction if the coordinator is idle, and randomly injects crashes and partitions.
+   * Runs every 100 ms during the fault phase. Starts a transaction if the coordinator is idle and transactions remain
+   * to be run, and randomly injects crashes and partitions.
    */
   #injectLoadAndFaults(): void {
     const random = this.#random;

@@ -18,7 +18,7 @@ export type TwoPhaseParticipantEvent =
   | { readonly type: "message"; readonly from: ProcessId; readonly message: TwoPhaseMessage }
   /**
    * The resource's response to the "ask" effect. A yes vote guarantees that it can commit, even after a crash. It may
-   * vote yes only while it holds all the work of that epoch, so never after a no vote or a crash that lost some of the
+   * vote yes only while it holds all the work of that epoch, so never after a "no" vote or a crash that lost some of the
    * work.
    */
   | { readonly type: "answered"; readonly epoch: Epoch; readonly vote: Vote }

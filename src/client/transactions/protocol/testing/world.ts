@@ -51,7 +51,7 @@ export class World {
     return this.moves.ids.map((_, at) => this.moves.facts(at, words[at] as number));
   }
 
-  /** Returns true if there has been no crash, timeout or no vote. */
+  /** Returns true if no process has crashed, timed out or voted no. */
   isFaultFree(words: readonly number[]): boolean {
     return words[this.#faultFlagIndex] === 0;
   }
@@ -99,8 +99,9 @@ export class World {
   }
 
   /**
-   * Returns true if the action is enabled. On a reliable network, timers cannot expire while a relevant message is in
-   * flight.
+   * Returns true if the action is enabled. Only timers on a reliable network are restricted. A process retransmits only
+   * if no message from or to it is in flight. It times out only if every process that it waits for has been down and
+   * has no message to it in flight.
    */
   #isEnabled(words: readonly number[], all: readonly Facts[], at: number, action: LocalAction): boolean {
     if (this.plan.network === "lossy" || (action.type !== "limit" && action.type !== "resend")) return true;

@@ -6,7 +6,7 @@ const header = { participants: ["a", "b"], createdAt: 5 };
 const STORED =
   '{"participants":["a","b"],"createdAt":5,"state":"prepared","lastElected":1,"electedBy":null,"lastAttempt":0}';
 
-it("keeps the stored format of a record", () => {
+it("a new record is encoded in the expected stored format, and decodes back", () => {
   const record = nextRecord(null, { type: "create", header });
   assert.ok(record !== null);
   assert.equal(encodeRecord(record), STORED);

@@ -82,12 +82,14 @@ export function recover(options: RecoveryOptions): Run {
   return elect(newRun(options, expired ? "cleanup" : "recovery", participants.length > 0 ? participants : [foundAt]));
 }
 
-/** Aborts after a failure or timeout in voting. Has no effect later, when only a majority can decide. */
+/**
+ * Aborts after a failure or timeout in voting. Has no effect after the voting phase, when only a majority can decide.
+ */
 export function abandon(run: Run): Run {
   return run.phase === "voting" ? finish(run, "aborted") : run;
 }
 
-/** Starts a higher round if the run was preempted. Call it after a random backoff. */
+/** Starts an election in a higher round if the run was preempted. Call it after a random backoff. */
 export function retry(run: Run): Run {
   return run.phase === "preempted" ? elect(run) : run;
 }

@@ -4,7 +4,7 @@
  *                        all voted, at            all have
  *            begin       least one yes            acknowledged
  *     idle ─────────▶ preparing ──────────▶ committing ─────────▶ idle
- *       │                 │ no vote, timeout, crash: idle (aborted)
+ *       │                 │ a "no" vote, timeout, crash: idle (aborted)
  *       │                 └ all read-only: idle (committed)
  *       └─ begin with one participant ─▶ delegated ── outcome received ──▶ idle
  *

@@ -71,7 +71,10 @@ class Checker {
     this.#bounds = bounds;
   }
 
-  /** Branches, records and the outcomes that processes report must all agree. */
+  /**
+   * Checks that branches, records and the outcomes that processes report all agree, and that no commit happens before
+   * every participant has voted.
+   */
   safety(state: State): Fault | null {
     const seen: (string | null | undefined)[] = [];
     for (const number of state.sites) {

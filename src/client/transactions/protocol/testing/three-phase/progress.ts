@@ -1,6 +1,4 @@
-/**
- * The liveness properties of three-phase commit, checked by running a single process alone in each network partition.
- */
+/** Checks the liveness properties of three-phase commit by running a single process alone in each network partition. */
 import { recordedOutcome } from "../../three-phase/record.ts";
 import { abandon, type Run, receive, recover, retry } from "../../three-phase/run.ts";
 import { participantIds } from "../model.ts";
@@ -43,7 +41,7 @@ export function checkContinuation(sites: readonly Site[], run: Run): Fault | nul
   return null;
 }
 
-/** Whether the run's proposal is final. */
+/** Returns true if the run has reached a decision, so that its proposal cannot change. */
 export function hasDecided({ phase }: Run): boolean {
   return phase === "finishing" || phase === "deleting" || phase === "done";
 }

@@ -4,7 +4,7 @@ import { nextRecord, type ThreePhaseRecord } from "../../three-phase/record.ts";
 import type { Operation, Reply } from "../../three-phase/run.ts";
 import type { Vote } from "../../two-phase/contract.ts";
 
-/** The state of one participant. A crash loses only a `working` branch, which is equivalent to a no vote. */
+/** The state of one participant. A crash loses only a `working` branch, which is equivalent to voting no. */
 export interface Site {
   readonly record: ThreePhaseRecord | null;
   readonly branch: "working" | "prepared" | "readOnly" | Outcome;

@@ -1,6 +1,7 @@
 /**
- * The states and steps of one three-phase transaction. A request, once sent, may execute at any time, any number of
- * times, or never. Its reply arrives or is lost. No step is ever forced, so this includes every crash and partition.
+ * Generates the states and steps of one three-phase transaction. A request, once sent, may execute at any time, any
+ * number of times, or never. Its reply arrives or is lost. No step is ever forced, so this includes every crash and
+ * partition.
  *
  * Values are interned as numbers, and each step of a machine is computed once.
  */
