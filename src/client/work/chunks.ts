@@ -87,7 +87,10 @@ export async function putChunks(
   return { count, compare, detach, discard };
 }
 
-/** Reads and joins the `count` chunks under `prefix`. @throws QuorateError `MALFORMED` if any are missing */
+/**
+ * Reads and joins the `count` chunks under `prefix`.
+ * @throws QuorateError `MALFORMED` if any are missing
+ */
 export async function readChunks(
   read: (request: RangeRequest) => Promise<readonly KeyValue[]>,
   prefix: ByteString,

@@ -138,12 +138,18 @@ export interface MessageQueue<In, Out = In> {
   readonly name: string;
   readonly capabilities: MessageCapabilities;
   readonly deadLetters: DeadLetterQueue<QueueDeadLetter<Out>>;
-  /** Resolves when the message is stored durably. @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN` */
+  /**
+   * Resolves when the message is stored durably.
+   * @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`
+   */
   send(value: In, options?: MessageSendOptions): Promise<SentMessage>;
   /** Sends messages in as few round trips as possible. Not atomic. */
   sendAll(values: readonly In[], options?: MessageSendOptions): Promise<readonly SentMessage[]>;
   consumer(options?: MessageConsumerOptions): MessageConsumer<QueueMessage<Out>>;
-  /** Runs `handle` for each message. The message is acknowledged if it returns, and retried later if it throws. */
+  /**
+   * Runs `handle` for each message. If `handle` returns, the message is acknowledged. If it throws, the message is
+   * retried later, or dead-lettered after its last attempt.
+   */
   process(
     handle: (message: QueueMessage<Out>) => Promise<unknown>,
     options?: MessageProcessorOptions,
@@ -158,7 +164,10 @@ export interface ConsumerGroup<T> {
   readonly name: string;
   readonly deadLetters: DeadLetterQueue<TopicDeadLetter<T>>;
   consumer(options?: MessageConsumerOptions): GroupConsumer<T>;
-  /** Runs `handle` for each message. The message is acknowledged if it returns, and retried later if it throws. */
+  /**
+   * Runs `handle` for each message. If `handle` returns, the message is acknowledged. If it throws, the message is
+   * retried later, or dead-lettered after its last attempt.
+   */
   process(handle: (message: GroupMessage<T>) => Promise<unknown>, options?: MessageProcessorOptions): MessageProcessor;
   /** Creates the group if needed, which fixes its start position. Consumers do this automatically. */
   create(options?: CallOptions): Promise<void>;
@@ -173,7 +182,10 @@ export interface ConsumerGroup<T> {
 export interface MessageTopic<In, Out = In> {
   readonly name: string;
   readonly capabilities: MessageCapabilities;
-  /** Resolves when the message is stored durably. @throws QuorateError `OUTCOME_UNKNOWN` */
+  /**
+   * Resolves when the message is stored durably.
+   * @throws QuorateError `OUTCOME_UNKNOWN`
+   */
   publish(value: In, options?: PublishOptions): Promise<Published>;
   /** Publishes messages in as few round trips as possible. Not atomic. */
   publishAll(values: readonly In[], options?: PublishOptions): Promise<readonly Published[]>;

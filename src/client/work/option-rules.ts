@@ -1,4 +1,4 @@
-/** Argument handling that queues, topics and tasks share. */
+/** Defines the argument validation rules that queues, topics and tasks share. */
 import { NO_INDEX, type Rule, type Spec } from "../../shared/arguments/check.ts";
 import { jsonValue } from "../../shared/arguments/json.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -41,7 +41,10 @@ export class PartitionCount {
     return this.#verifiedGeneration === clusterGeneration(this.#store);
   }
 
-  /** Stores the count if there is none, or else compares it with the stored one. @throws QuorateError `MISMATCH` */
+  /**
+   * Stores the count if there is none, or else compares it with the stored one.
+   * @throws QuorateError `MISMATCH`
+   */
   async verify(ctx: OperationContext): Promise<void> {
     if (this.isVerified) return;
     this.#verifying ??= this.#verify().finally(() => {

@@ -62,7 +62,10 @@ export class Capacity {
     this.#inFlight += 1;
   }
 
-  /** Like `reserve`, but returns false instead of counting or waiting. */
+  /**
+   * Reserves capacity from the current allowance, without checking its age. Returns false if the allowance is used up,
+   * instead of counting the queue or waiting.
+   */
   tryReserve(): boolean {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return true;
     if (this.#allowance === 0) return false;

@@ -42,7 +42,10 @@ export class Consumer<T> implements AsyncDisposable {
   /** Null until the application first asks for a message. */
   #running: Promise<void> | null = null;
 
-  /** @internal Use `queue.consumer()`. @throws QuorateError `INVALID_ARGUMENT` */
+  /**
+   * @internal Use `queue.consumer()`.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
   constructor(queue: ConsumerParts<T>, options: ConsumerOptions = {}) {
     options = checkOptions("queue.consumer", options, CONSUMER);
     const { prefetch = 16, visibilityMs = Number.POSITIVE_INFINITY, pollMs = 1_000 } = options;
@@ -107,7 +110,10 @@ export class Consumer<T> implements AsyncDisposable {
     this.#window.resize(prefetch);
   }
 
-  /** @internal Returns how many known consumers rank before this one for `key`. Their views may differ briefly. */
+  /**
+   * @internal Returns how many known consumers rank before this one for `key` in rendezvous hashing. Consumers may
+   * briefly disagree on the ranking.
+   */
   rankFor(key: string): number {
     return this.#partitions.rankFor(key);
   }

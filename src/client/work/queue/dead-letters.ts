@@ -1,4 +1,6 @@
-/** A queue's dead letters: failed messages, stored with the reason, that can be listed, replayed or deleted. */
+/**
+ * Lists, replays and deletes a queue's dead letters: failed messages that are stored with the reason for the failure.
+ */
 
 import { checkOptions, type Rule } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";

@@ -140,13 +140,19 @@ export class Delivery<T = unknown> {
     this.extend();
   }
 
-  /** Calls `handle` if the claim is lost before the message is settled, or immediately if it is no longer held. */
+  /**
+   * Calls `handle` if the claim is lost or the visibility timeout expires before the received message is settled. Calls
+   * it immediately if the message is no longer held.
+   */
   onLost(handle: (reason: QuorateError) => void): void {
     if (this.held) this.#onLost = handle;
     else handle(this.#reason);
   }
 
-  /** Writes without settling the message. @throws QuorateError `FENCED` if it is no longer held; nothing is written */
+  /**
+   * Writes without settling the message.
+   * @throws QuorateError `FENCED` if the message is no longer held; nothing is written
+   */
   async write(operations: readonly MessageOperation[]): Promise<void> {
     const requests = toRequests(operations, "message.write", "operations");
     if (!this.held) throw this.#reason;
@@ -184,7 +190,10 @@ export class Delivery<T = unknown> {
     await this.#requeue(delayMs, extraOps);
   }
 
-  /** Moves the message to the dead-letter queue without retrying. @param operations additional operations, as in `ack` */
+  /**
+   * Moves the message to the dead-letter queue without retrying.
+   * @param operations additional operations, as in `ack`
+   */
   async reject(reason: string, operations: readonly MessageOperation[] = []): Promise<void> {
     const requests = toRequests(operations, "message.reject", "operations");
     // Callers often pass what they caught, and JSON would store an Error as {}.

@@ -108,8 +108,8 @@ export class Dispatcher {
   }
 
   /**
-   * Waits until no other last attempt is starting in this client. Call the returned function when the attempt has
-   * ended.
+   * Waits for this session's slot for last attempts (see `last-attempts.ts`). Call the returned function when the
+   * attempt has ended.
    */
   async #isolate(claim: Claim): Promise<() => void> {
     const { queue, signal } = this.#options;

@@ -58,7 +58,7 @@ export class Fetcher {
     this.#wakeUp?.();
   }
 
-  /** Watches the queue for new messages and pauses until the consumer closes. The watch spans sessions. */
+  /** Watches the queue's wake-up keys and pause key until the consumer closes. The watch continues across sessions. */
   watch(): Promise<void> {
     const { queue, buffer, partitions, pause } = this.#options;
     const watched = { store: queue.sessions.store, layout: queue.layout, partitions, pause };

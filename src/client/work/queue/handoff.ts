@@ -77,7 +77,8 @@ export class Handoff {
 
   /**
    * Returns an operation that hands the new message at `key` to a consumer or, if the offer no longer holds, puts the
-   * wake-up key. Returns null if there is no offer.
+   * wake-up key. Returns null if handoffs are disabled, single messages are not being sent steadily, the partition has
+   * no valid offer, or the message is too large.
    * @param isSingle whether no other send of this client is in flight
    */
   operation(partition: number, key: ByteString, value: ByteString, isSingle: boolean): RequestOp | null {
@@ -106,7 +107,9 @@ export class Handoff {
     this.#isDisabled = true;
   }
 
-  /** Watches from the current revision, because the age of an existing offer is unknown. */
+  /**
+   * Watches the consumers' offers. It starts at the current revision, because the age of an existing offer is unknown.
+   */
   async #watch(): Promise<void> {
     const store = this.#store;
     const stop = new AbortController();

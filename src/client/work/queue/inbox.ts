@@ -42,7 +42,10 @@ export class Inbox {
     this.#needsOffer = true;
   }
 
-  /** Offers to take one message, if single messages have been arriving steadily. */
+  /**
+   * Offers to take one message by direct handoff. Does nothing unless handoffs are enabled, the consumer's partitions
+   * are idle, single messages have been arriving steadily, and the consumer has claimed one since its last offer.
+   */
   offer(idle: IdlePartitions | null): void {
     const { store, id } = this.#batcher.session;
     if (idle === null || !this.#needsOffer || this.#isDisabled || !this.#streak.isActive(store.clock.now())) return;

@@ -1,6 +1,6 @@
 /**
- * Delivers the messages of a claimed message group one at a time, in order, until the group is empty or
- * `MAX_MESSAGES_PER_CLAIM` have been processed.
+ * Delivers the messages of a claimed message group one at a time, in order, until the group is empty,
+ * `MAX_MESSAGES_PER_CLAIM` have been processed, the claim is lost, or the consumer stops receiving.
  *
  *     claimed ─▶ read ─▶ count attempt ─▶ deliver ─▶ removed ─▶ next message …
  *                              ▲             │

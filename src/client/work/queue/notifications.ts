@@ -1,4 +1,4 @@
-/** A consumer's watch of its queue's wake-up keys and pause key. */
+/** Watches a queue's wake-up keys and pause key for a consumer. */
 import type { Store } from "../../connection/store.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { prefixRange } from "../../kv/requests.ts";

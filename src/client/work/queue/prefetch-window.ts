@@ -63,8 +63,8 @@ export class PrefetchWindow {
   }
 
   /**
-   * Returns how many messages to claim now. To batch claims, returns 0 until a quarter of the slots are free or the
-   * buffer is empty.
+   * Returns how many messages to claim now, which is 0 while the application is stalled. To batch claims, also returns
+   * 0 until a quarter of the slots are free or the buffer is empty.
    */
   claimable(): number {
     const free = this.#capacity - this.#inFlight;
@@ -111,7 +111,10 @@ export class PrefetchWindow {
     this.releaseSurplus();
   }
 
-  /** Returns buffered messages beyond the capacity to the queue. */
+  /**
+   * Returns buffered messages beyond the capacity to the queue, except those in message groups. After the first
+   * `resize`, this happens with a delay of `TRIM_DELAY_MS`.
+   */
   releaseSurplus(): void {
     const { buffer, clock } = this.#options;
     if (!this.#isAdaptive) return this.#trim();

@@ -50,7 +50,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   readonly #options: ProcessorOptions & { readonly attempts: number };
   /** Null if the prefetch count is fixed. */
   readonly #adaptivePrefetch: AdaptivePrefetch | null;
-  /** Resolves when the processor has stopped. @throws QuorateError the error that stopped it */
+  /** Resolves when the processor has stopped, and rejects with the error that stopped it, if any. */
   readonly ended: Promise<void>;
 
   /** @internal Use `process()` of a queue or consumer group. */
@@ -85,7 +85,10 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     return this.drain();
   }
 
-  /** Runs one handler at a time. On a broker, the promises created here are most of the cost of a message. */
+  /**
+   * Runs one handler at a time. With a broker backend, the promises created here account for most of the cost of
+   * processing a message.
+   */
   async #run(): Promise<void> {
     const { promise: finished, resolve, reject } = Promise.withResolvers<void>();
     finished.catch(() => undefined);

@@ -157,7 +157,10 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return { key: partitionCount, expected: partitions, mismatch: mismatchError };
   }
 
-  /** Sends a message. @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `INVALID_ARGUMENT`, `MISMATCH` */
+  /**
+   * Sends a message.
+   * @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `INVALID_ARGUMENT`, `MISMATCH`
+   */
   async send(value: In, options?: SendOptions): Promise<Required<Sent>> {
     options = checkOptions("queue.send", options, SEND);
     if (needsSendSpan(this.#destination)) {
@@ -221,7 +224,10 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return new Consumer(parts, options);
   }
 
-  /** Runs `handle` for each message. The message is acknowledged if it returns, and retried later if it throws. */
+  /**
+   * Runs `handle` for each message. If `handle` returns, the message is acknowledged. If it throws, the message is
+   * retried later, or dead-lettered after its last attempt.
+   */
   process(handle: (message: Delivery<Out>) => Promise<unknown>, options: ProcessorOptions = {}): Processor<Out> {
     is.callback(handle, "queue.process", "handle");
     options = checkOptions("queue.process", options, { ...CONSUMER, ...PROCESSING });

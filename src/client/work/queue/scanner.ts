@@ -294,7 +294,10 @@ function emptyListing(): Listing {
   return { scannedAt: 0, revision: 0, messages: [], groups: [], partitions: new Map() };
 }
 
-/** Drops up to `skip` of the first messages, but keeps `want` of the highest priority. */
+/**
+ * Drops up to `skip` of the messages that are next in delivery order, but leaves at least `want` messages of the
+ * highest listed priority.
+ */
 function skipHead(messages: MessageCandidate[], skip: number, want: number): void {
   const priority = messages.at(-1)?.order[0];
   const spare = messages.length - messages.findIndex(({ order }) => order[0] === priority) - want;

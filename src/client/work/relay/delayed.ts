@@ -10,7 +10,10 @@ import { type Layout, messageIdOf } from "../queue/layout.ts";
 import { cleanupOps } from "../queue/sender.ts";
 import type { DelayedMessage } from "./source.ts";
 
-/** Messages due sooner are left to the consumer: racing with it would duplicate them. */
+/**
+ * Messages that are due within this many ms are left to the relay's consumer, because racing with it would duplicate
+ * them.
+ */
 const DUE_SOON_MS = 5_000;
 /** Keeps a page of unchunked messages within the response size limit. */
 const MAX_PAGE = 48;

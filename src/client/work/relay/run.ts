@@ -1,5 +1,5 @@
 /**
- * A running relay. A message is acknowledged at the source only after the target has confirmed it. The source delivers
+ * Runs a relay. A message is acknowledged at the source only after the target has confirmed it. The source delivers
  * one message per key at a time, which keeps their order. During an outage of the target the relay keeps holding its
  * messages, so no attempt is counted and nothing more is fetched.
  */
@@ -180,7 +180,8 @@ export class RelayRun implements Relay {
     for (;;) {
       let pauseMs = DELAYED_POLL_MS;
       const move = async (message: DelayedMessage): Promise<void> => {
-        // The target may refuse only the length of the delay, so a refused message stays until it is due.
+        // The target may have refused the message only because its delay is too long, so it stays in the source until
+        // it is due.
         if ((await this.#deliver(message, {})) !== null) pauseMs = REFUSED_POLL_MS;
         else await this.#retrying({}, () => message.remove());
       };

@@ -48,8 +48,9 @@ export function checkSchedule<T extends object>(given: T): T {
 }
 
 /**
- * Whether a field is the caller's own data. False for an option, and for a misspelled option without which the schedule
- * would be invalid or run at other times.
+ * Whether a field is the caller's own data. False for an option, for an undefined value, and for every field if a
+ * required option is missing. Also false for a misspelled `missed` or `timeZone` that could change when the schedule
+ * runs.
  */
 function isExtra(given: object, key: string, value: unknown): boolean {
   if (Object.hasOwn(SCHEDULE, key) || value === undefined) return false;

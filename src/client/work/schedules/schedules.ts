@@ -11,7 +11,7 @@
  * runs. At most 1000 missed runs are caught up.
  *
  * A process whose clock is ahead fires schedules early and stores a next due time that is too far in the future. A
- * process that detects this by its own clock moves the time back after a minute. No run is submitted twice as long as
+ * process that detects this by its own clock moves the time back after a minute. Runs are not submitted twice while
  * the task results are retained, because the task ID includes the due time.
  */
 
@@ -171,7 +171,10 @@ export class Schedules {
     return await this.#taskType(task).submit(input, { ...call, id: `${name}@now-${this.#orderedIds.next()}` });
   }
 
-  /** Submits due tasks until the signal is aborted. @throws QuorateError the error that stopped the scheduler */
+  /**
+   * Submits due tasks until the signal is aborted.
+   * @throws QuorateError the error that stopped the scheduler
+   */
   async run(options: Pick<CallOptions, "signal"> = {}): Promise<void> {
     const { signal } = checkOptions("schedules.run", options, is.SIGNAL);
     const { store } = this.#sessions;
@@ -296,7 +299,9 @@ export class Schedules {
   }
 }
 
-/** Yields to the event loop between batches, and stops early when `ctx` ends. */
+/**
+ * Calls `handle` for each item, in batches. Yields to the event loop between batches, and stops early when `ctx` ends.
+ */
 async function inBatches<T>(
   items: readonly T[],
   ctx: OperationContext,
@@ -308,7 +313,7 @@ async function inBatches<T>(
   }
 }
 
-/** Whether the stored next run skips an earlier one. */
+/** Whether the stored next due time is more than `GRACE_MS` later than the first run after `wall`. */
 function isTooFarAhead(stored: StoredSchedule, wall: number): boolean {
   if (stored.next === null) return false;
   const expected = nextTime(stored, wall);

@@ -19,9 +19,15 @@ import { encodeCheckpoint, encodeResult, type Job, type TaskKeys } from "./recor
 
 /** Fenced writes of text or bytes, which succeed only while this worker holds the task. */
 export interface TaskGuard {
-  /** Writes a key. @throws QuorateError `FENCED` if the worker no longer holds the task; nothing is written */
+  /**
+   * Writes a key.
+   * @throws QuorateError `FENCED` if the worker no longer holds the task; nothing is written
+   */
   put(key: string, value: Encoded): Promise<void>;
-  /** Deletes a key. @throws QuorateError `FENCED` if the worker no longer holds the task */
+  /**
+   * Deletes a key.
+   * @throws QuorateError `FENCED` if the worker no longer holds the task
+   */
   delete(key: string): Promise<void>;
 }
 
@@ -43,7 +49,10 @@ export interface TaskContext<State = unknown> {
    * @throws QuorateError `FENCED`
    */
   checkpoint(this: void, state: State): Promise<void>;
-  /** Reports progress, as JSON, to `TaskHandle.progress`. @throws QuorateError `FENCED` */
+  /**
+   * Reports progress, as JSON, to `TaskHandle.progress`.
+   * @throws QuorateError `FENCED`
+   */
   progress(this: void, value: unknown): Promise<void>;
   /** Resets the heartbeat timeout, as `checkpoint` and `progress` also do. */
   heartbeat(this: void): void;

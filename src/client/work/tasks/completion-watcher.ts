@@ -49,7 +49,10 @@ export class CompletionWatcher {
     this.#keys = keys;
   }
 
-  /** Waits for a task to finish. @throws QuorateError `TASK_UNKNOWN`, or the timeout or abort error of `ctx` */
+  /**
+   * Waits for a task to finish.
+   * @throws QuorateError `TASK_UNKNOWN`, or the timeout or abort error of `ctx`
+   */
   async waitFor(id: string, ctx: OperationContext): Promise<FinishedRecord> {
     const key = this.#keys.record(id);
     const { promise, resolve, reject } = Promise.withResolvers<FinishedRecord>();

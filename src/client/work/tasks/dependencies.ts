@@ -164,7 +164,10 @@ async function readRecords(
   return records;
 }
 
-/** Reads the outcomes in order. Does not wait for a retried dependency, which may need the caller's worker. */
+/**
+ * Reads the outcomes of the tasks in `after`, in order. Does not wait for a dependency that is being retried, because
+ * that retry may need the worker that is running the caller.
+ */
 export async function outcomesOf(
   store: Store,
   after: readonly TaskReference[],

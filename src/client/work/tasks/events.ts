@@ -1,4 +1,7 @@
-/** The events of a task worker. The client also runs outside Node, so this does not use `EventEmitter`. */
+/**
+ * Defines and emits the events of a task worker. The client also runs outside Node, so this does not use
+ * `EventEmitter`.
+ */
 import * as is from "../../../shared/arguments/rules.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../context/error-message.ts";

@@ -86,9 +86,15 @@ export class TaskHandle<Out> implements TaskReference {
     return (await readResult(store, keys, this.id, record, ctx.callOptions())) as Out;
   }
 
-  /** Returns the task's status with its input, timestamps, errors and dependencies. @throws QuorateError `TASK_UNKNOWN` */
+  /**
+   * Returns the task's status with its input, timestamps, errors and dependencies.
+   * @throws QuorateError `TASK_UNKNOWN`
+   */
   status(options: CallOptions & { readonly details: true }): Promise<TaskDetails<Out>>;
-  /** Returns the task's current status. @throws QuorateError `TASK_UNKNOWN` */
+  /**
+   * Returns the task's current status.
+   * @throws QuorateError `TASK_UNKNOWN`
+   */
   status(options?: CallOptions & { readonly details?: boolean }): Promise<TaskStatus<Out>>;
   async status(options?: CallOptions & { readonly details?: boolean }): Promise<TaskStatus<Out>> {
     const { details = false, ...call } = checkOptions("task.status", options, STATUS);
@@ -111,7 +117,10 @@ export class TaskHandle<Out> implements TaskReference {
     return await retryTask(this.#typeContext, this.id, checkOptions("task.retry", options, is.CALL));
   }
 
-  /** Deletes a failed task, which frees its ID. @returns false if there is no failed task with this ID */
+  /**
+   * Deletes a failed task, which frees its ID.
+   * @returns false if there is no failed task with this ID
+   */
   async remove(options?: CallOptions): Promise<boolean> {
     using ctx = clusterContext(this.#typeContext.store, checkOptions("task.remove", options, is.CALL));
     return await removeTask(this.#typeContext, this.id, ctx);

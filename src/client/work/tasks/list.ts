@@ -112,7 +112,8 @@ export async function summarize(
   }
   while (pending.length > 0) {
     const batch = pending.splice(0, PAGE);
-    // The record is read again with the claim: a task that has finished since has no claim, like a waiting task.
+    // Read the record again together with the claim. Otherwise a task that has just finished would look like a waiting
+    // task, because neither has a claim.
     const success = batch.flatMap(({ id, open }) => {
       const markers = open
         ? [layout.claim(open.lane, open.token), keys.blockedMessage(id), keys.keyedMessage(open)]

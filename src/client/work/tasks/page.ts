@@ -1,4 +1,6 @@
-/** Counts and pages of tasks. Each call reads a bounded number of keys, however many tasks exist. */
+/**
+ * Counts tasks by state, and lists them in pages. Each call reads a bounded number of keys, however many tasks exist.
+ */
 import { badValue, checkOptions, nullable, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";

@@ -230,7 +230,10 @@ function encodeId(id: string): ByteString {
   return keyPart(id, "a task's id");
 }
 
-/** Encodes a task's limit key for use in a store key. @throws QuorateError `INVALID_ARGUMENT` */
+/**
+ * Encodes a task's limit key for use in a store key.
+ * @throws QuorateError `INVALID_ARGUMENT`
+ */
 export function encodeLimitKey(key: string): ByteString {
   return keyPart(key, "a task's key");
 }
@@ -240,7 +243,10 @@ export function encodeOpen(fields: Omit<OpenRecord, "state" | "key">, key: strin
   return encodeJson({ state: "open", ...fields, ...(key === undefined ? {} : { key }) } satisfies OpenRecord);
 }
 
-/** Encodes a value as JSON, with undefined as null. @throws TypeError if JSON cannot represent the value */
+/**
+ * Encodes a value as JSON, with undefined as null.
+ * @throws TypeError if JSON cannot represent the value
+ */
 export function encodeJson(value: unknown): ByteString {
   const encoded: string | undefined = JSON.stringify(value ?? null);
   if (encoded === undefined) throw new TypeError(`it is a ${typeof value}`);

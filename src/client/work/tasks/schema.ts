@@ -1,4 +1,4 @@
-/** Input validation with any library that implements Standard Schema, version 1. */
+/** Validates task input with any library that implements Standard Schema, version 1. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { type Rule, rule } from "../../../shared/arguments/check.ts";
 
@@ -28,7 +28,10 @@ export const standardSchema: Rule = rule(
   (value) => typeof (value as Partial<StandardSchema> | null)?.["~standard"]?.validate === "function",
 );
 
-/** Returns the schema's output. @throws QuorateError `INVALID_ARGUMENT`, with the issues as its cause */
+/**
+ * Validates the input and returns the schema's output.
+ * @throws QuorateError `INVALID_ARGUMENT`, with the issues as its cause
+ */
 export async function parseInput(schema: StandardSchema, input: unknown, description: string): Promise<unknown> {
   const result = await schema["~standard"].validate(input);
   if (!result.issues) return result.value;

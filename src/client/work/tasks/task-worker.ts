@@ -63,7 +63,7 @@ type Outcome =
 
 /** Runs tasks of one type until `drain()` is called. */
 export class TaskWorker implements AsyncDisposable {
-  /** Resolves when the worker has stopped. @throws QuorateError the error that stopped it */
+  /** Resolves when the worker has stopped, and rejects with the error that stopped it, if any. */
   readonly ended: Promise<void>;
   readonly #parts: TaskWorkerParts;
   readonly #handler: Handler;
@@ -184,7 +184,8 @@ export class TaskWorker implements AsyncDisposable {
 
   /**
    * Handles an error outside the handler. The task is left to another attempt, unless the error would recur on every
-   * attempt, in which case the task fails.
+   * attempt, in which case the task fails. Rethrows `CLOSED` and any error that is not a `QuorateError`, which stops
+   * the worker.
    */
   async #handleError(task: ClaimedTask, attempt: Attempt<unknown> | null, error: unknown, refusals = 0): Promise<void> {
     const { delivery } = task;

@@ -8,7 +8,7 @@
  * A task consists of a queue message (`../queue/queue.ts`) and a record. Both change in one transaction when the task
  * is submitted and when it finishes.
  *
- * Guarantees: an acknowledged task finishes exactly once, unless a caller retries it. There is at most one task per ID.
+ * Guarantees: a submitted task finishes exactly once, unless a caller retries it. There is at most one task per ID.
  * Its result, guarded writes and effects are committed only by the worker that holds it. A checkpoint is never replaced
  * by an older one.
  *
@@ -93,7 +93,10 @@ export class TaskType<In, Out, Parsed = In> {
   readonly #options: Partial<ValidatedTaskOptions>;
   readonly #queueTimeouts: QueueTimeouts;
 
-  /** @internal Use `q.tasks.type()`. @throws QuorateError `INVALID_ARGUMENT` */
+  /**
+   * @internal Use `q.tasks.type()`.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
   constructor({ sessions, writers, completionWatcherFor }: TaskServices, name: string, options: TaskOptions) {
     options = checkOptions("task type", options, TASK);
     const { keepMs = DAY_MS, attempts = 5, maxLength = Number.POSITIVE_INFINITY } = options;
@@ -121,7 +124,11 @@ export class TaskType<In, Out, Parsed = In> {
     observeDepth(store, this.#destination, this);
   }
 
-  /** Submits a task. @throws QuorateError `QUEUE_FULL`; `OUTCOME_UNKNOWN`: submit it again with the same `id` */
+  /**
+   * Submits a task.
+   * @throws QuorateError `QUEUE_FULL`; `OUTCOME_UNKNOWN`, after which you should submit the task again with the same
+   * `id`
+   */
   submit(input: In, options: SubmitOptions = {}): Promise<TaskHandle<Out>> {
     return this.submitWith(input, options, { success: [] });
   }
@@ -410,7 +417,7 @@ export class Tasks {
     return new TaskType(this.#services, name, options);
   }
 
-  /** Yields the names of the types that have tasks, in sorted order. */
+  /** Yields the names of the task types that have keys in the store, in sorted order. */
   async *types(options?: CallOptions): AsyncGenerator<string, void, undefined> {
     options = checkOptions("tasks.types", options, is.CALL);
     yield* listNames(this.#services.sessions.store, "task", options);

@@ -37,7 +37,10 @@ export function parseOffset(offset: string, partitions: number): ParsedOffset {
   return { partition, partitionOffset };
 }
 
-/** Returns the last offset before a time. @throws QuorateError `INVALID_ARGUMENT` */
+/**
+ * Returns the last offset before a time.
+ * @throws QuorateError `INVALID_ARGUMENT`
+ */
 export function offsetBeforeTime(time: Date | number): ByteString {
   const ms = typeof time === "number" ? time : time.getTime();
   if (!(ms >= 0 && ms < 2 ** 41))

@@ -4,8 +4,8 @@
  *
  *     claim ─▶ load position, markers, attempts ─▶ read page ─▶ record as started ─▶ deliver ─▶ settle ─▶ commit … ─▶ release
  *
- * Every write checks the claim, so a consumer that has lost it changes nothing. Messages that are settled during the
- * same event are committed together. The position passes a message only when all earlier ones are done. A message that
+ * Every write checks the claim, so a consumer that has lost it changes nothing. Messages that are settled at the
+ * same time are committed together. The position passes a message only when all earlier ones are done. A message that
  * is done out of order gets a marker instead.
  */
 
@@ -106,7 +106,10 @@ export class PartitionConsumer {
     this.#finishRelease();
   }
 
-  /** Acknowledges a message. Resolves when the acknowledgement is committed. @throws QuorateError `FENCED` */
+  /**
+   * Acknowledges a message. Resolves when the acknowledgement is committed.
+   * @throws QuorateError `FENCED`
+   */
   ack(entry: Entry): Promise<void> {
     if (!this.claim.held) return Promise.reject(this.claim.reason);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -117,7 +120,10 @@ export class PartitionConsumer {
     return promise;
   }
 
-  /** Acknowledges a message and commits `extraOps` in the same transaction. @throws QuorateError `FENCED` */
+  /**
+   * Acknowledges a message and commits `extraOps` in the same transaction.
+   * @throws QuorateError `FENCED`
+   */
   async ackWith(entry: Entry, extraOps: readonly RequestOp[]): Promise<void> {
     const { group, partition } = this.#parts;
     const ackOps = entry.isReplay
@@ -131,7 +137,10 @@ export class PartitionConsumer {
     this.#parts.onChange();
   }
 
-  /** Dead-letters a message. @throws QuorateError `FENCED` */
+  /**
+   * Dead-letters a message.
+   * @throws QuorateError `FENCED`
+   */
   async deadLetter(entry: Entry, reason: string, extraOps: readonly RequestOp[]): Promise<void> {
     const { group, partition, store } = this.#parts;
     const { envelope, payload } = entry.record;
@@ -140,7 +149,10 @@ export class PartitionConsumer {
     await this.ackWith(entry, [putOp(group.dead(partition, entry.offset), value), ...extraOps]);
   }
 
-  /** Stores the attempt count and schedules redelivery after `delayMs`. @throws QuorateError `FENCED` */
+  /**
+   * Stores the attempt count and schedules redelivery after `delayMs`.
+   * @throws QuorateError `FENCED`
+   */
   async retry(entry: Entry, delayMs: number): Promise<void> {
     await this.recordAttempts(entry, entry.attempts);
     const { clock } = this.#parts.store;
@@ -149,7 +161,10 @@ export class PartitionConsumer {
     this.#parts.onChange();
   }
 
-  /** Stores a message's attempt count. @throws QuorateError `FENCED` */
+  /**
+   * Stores a message's attempt count.
+   * @throws QuorateError `FENCED`
+   */
   async recordAttempts(entry: Entry, attempts: number): Promise<void> {
     const { group, partition } = this.#parts;
     this.#hasAttempts = true;

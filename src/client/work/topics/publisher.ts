@@ -1,5 +1,5 @@
 /**
- * Appends messages to partitions. The messages that a client publishes during one event are batched into one write per
+ * Appends messages to partitions. A client's publishes in one event-loop iteration are batched into one write per
  * partition:
  *
  *     if   the partition has no key at or after the batch's first offset,
@@ -124,7 +124,10 @@ export class Publisher {
     }
   }
 
-  /** Publishes to one partition in array order. Small messages would overtake one whose chunks are being written. */
+  /**
+   * Publishes to one partition in array order. Waits for each chunked message before it continues, because later
+   * messages could otherwise overtake it while its chunks are being written.
+   */
   async publishInOrder(
     payloads: readonly ByteString[],
     options: PublishOptions,

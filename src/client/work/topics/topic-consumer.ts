@@ -103,7 +103,10 @@ export class TopicConsumer<T> implements AsyncDisposable {
   #isStale = true;
   #wakeups = 0;
 
-  /** @internal Use `TopicGroup.consumer()`. @throws QuorateError `INVALID_ARGUMENT` */
+  /**
+   * @internal Use `TopicGroup.consumer()`.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
   constructor(parts: TopicConsumerParts<T>, options: TopicConsumerOptions = {}) {
     const { prefetch = 64, pollMs = 1_000, onLost } = checkOptions("group.consumer", options, TOPIC_CONSUMER);
     this.#parts = parts;

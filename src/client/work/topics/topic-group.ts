@@ -79,7 +79,10 @@ export class TopicGroup<T> {
   /** The cluster generation in which the group is known to exist. */
   #createdIn = -1;
 
-  /** @internal Use `topic.group()`. @throws QuorateError `INVALID_ARGUMENT` */
+  /**
+   * @internal Use `topic.group()`.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
   constructor(name: string, parts: TopicGroupParts<T>, options: TopicGroupOptions = {}) {
     const { from = "earliest", attempts = 5 } = checkOptions("topic.group", options, GROUP);
     this.name = name;
@@ -99,7 +102,10 @@ export class TopicGroup<T> {
     );
   }
 
-  /** Joins the group and runs `handle` for each message: acknowledged if it returns, retried later if it throws. */
+  /**
+   * Joins the group and runs `handle` for each message. If `handle` returns, the message is acknowledged. If it throws,
+   * the message is retried later, or dead-lettered after its last attempt.
+   */
   process(
     handle: (message: TopicMessage<T>) => Promise<unknown>,
     options: TopicProcessorOptions = {},
@@ -115,7 +121,8 @@ export class TopicGroup<T> {
   }
 
   /**
-   * Creates the group if needed, so that it receives messages published from now on. Consumers do this automatically.
+   * Creates the group if it does not exist, which fixes its start position according to `from`. Consumers do this
+   * automatically.
    * @throws QuorateError `MISMATCH` if the topic has a different number of partitions
    */
   async create(options?: CallOptions): Promise<void> {

@@ -31,11 +31,14 @@ export class TopicMessage<T = unknown> {
   readonly #onSettled: () => void;
   #unsubscribe: () => void = () => undefined;
   #controller: AbortController | null = null;
-  /** Lazily creates the error that explains why the message is no longer held. Null until then. */
+  /** Lazily creates the error that explains why the message is no longer held. Null while the message is held. */
   #endReason: (() => QuorateError) | null = null;
   #settling = false;
 
-  /** @internal Created by `TopicConsumer`. @param onSettled called once, when the message is no longer held */
+  /**
+   * @internal Created by `TopicConsumer`.
+   * @param onSettled called once, when the message is no longer held
+   */
   constructor(run: PartitionConsumer, entry: Entry, value: T, onSettled: () => void) {
     this.#run = run;
     this.#entry = entry;
@@ -80,7 +83,10 @@ export class TopicMessage<T = unknown> {
     return this.#run.claim.condition;
   }
 
-  /** Writes without settling the message. @throws QuorateError `FENCED` if it is no longer held; nothing is written */
+  /**
+   * Writes without settling the message.
+   * @throws QuorateError `FENCED` if the message is no longer held; nothing is written
+   */
   async write(operations: readonly MessageOperation[]): Promise<void> {
     const requests = toRequests(operations, "message.write", "operations");
     if (!this.held) throw this.#reason;
@@ -104,7 +110,10 @@ export class TopicMessage<T = unknown> {
     await this.#settle(() => this.#run.retry(this.#entry, delayMs));
   }
 
-  /** Dead-letters the message for this group without retrying. @param operations additional operations, as in `ack` */
+  /**
+   * Dead-letters the message for this group without retrying.
+   * @param operations additional operations, as in `ack`
+   */
   async reject(reason: string, operations: readonly MessageOperation[] = []): Promise<void> {
     const requests = toRequests(operations, "message.reject", "operations");
     // Callers often pass what they caught, and JSON would store an Error as {}.

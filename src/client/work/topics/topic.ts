@@ -122,7 +122,10 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     });
   }
 
-  /** Publishes a message. @throws QuorateError `OUTCOME_UNKNOWN`, `MISMATCH`, `INVALID_ARGUMENT` */
+  /**
+   * Publishes a message.
+   * @throws QuorateError `OUTCOME_UNKNOWN`, `MISMATCH`, `INVALID_ARGUMENT`
+   */
   async publish(value: In, options?: PublishOptions): Promise<Published> {
     options = checkOptions("topic.publish", options, PUBLISH);
     if (needsSendSpan(this.#destination)) {

@@ -24,7 +24,7 @@ export interface Entry {
   readonly isSuspect: boolean;
   /** The number of attempts started so far. */
   attempts: number;
-  /** `inFlight` means in flight: delivered but not settled. */
+  /** An `inFlight` message has been delivered but not settled. */
   state: "waiting" | "inFlight" | "done";
   /** True if the store records that the message is done. */
   isMarked: boolean;
