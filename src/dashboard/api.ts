@@ -132,8 +132,8 @@ export class Api {
 }
 
 /**
- * Validates a request body. Unknown fields are rejected, because ignoring one could widen a bulk action, and its
- * warning would let a request write to the server's log.
+ * Validates a request body. Unknown fields are rejected: ignoring one could widen a bulk action, and warning about it
+ * would let a request write to the server's log.
  */
 function validateBody<In extends object>(name: string, body: unknown, spec: Spec<In>): In {
   return checkOptions(name, body as In, { ...spec, [STRICT]: true });

@@ -1,6 +1,7 @@
 /**
- * The browser application. A checkout builds it on first use. `npm run build` replaces this module with the finished
- * bundle, so the package needs neither esbuild nor files that a user's bundler would leave behind.
+ * Loads the browser application. In a source checkout, it is built on first use. `npm run build` replaces this module
+ * with the finished bundle, so the package needs neither esbuild nor asset files, which a user's bundler would not
+ * copy.
  */
 import { type Assets, buildApp } from "./build-app.ts";
 

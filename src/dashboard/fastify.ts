@@ -1,4 +1,7 @@
-/** The Fastify plugin. Fastify is not a dependency, so this module declares the parts of its API that it uses. */
+/**
+ * Mounts the dashboard as a Fastify plugin. Fastify is not a dependency, so this module declares the parts of its API
+ * that it uses.
+ */
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 interface Fastify {

@@ -10,7 +10,10 @@ export class Sessions<Value extends { close(): Promise<void> }> {
   /** Least recently used first. */
   readonly #entries = new Map<string, { readonly value: Value; readonly expiry: NodeJS.Timeout }>();
 
-  /** Returns the token of a new session, which closes `value` when it ends. */
+  /**
+   * Starts a session and returns its token. The session closes `value` when it ends. At `MAX_SESSIONS`, the least
+   * recently used session is ended first.
+   */
   add(value: Value): string {
     const [oldest = ""] = this.#entries.keys();
     if (this.#entries.size >= MAX_SESSIONS) void this.end(oldest);

@@ -1,4 +1,4 @@
-/** The dead letters of a queue, or of a topic's consumer group. */
+/** Defines the routes that list, replay and delete the dead letters of a queue, or of a topic's consumer group. */
 import type { DeadLetter, DeadLetters, TopicDeadLetter, TopicDeadLetters } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -1,4 +1,4 @@
-/** Holders and waiters of locks, semaphores and elections. */
+/** Defines the routes that show the holders and waiters of locks, semaphores and elections. */
 import type { Contender } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -1,4 +1,6 @@
-/** Bounded previews of message bodies and task data. The dashboard does not know the application's codec. */
+/**
+ * Creates size-limited previews of message bodies and task data. The dashboard does not know the application's codec.
+ */
 import { isUtf8 } from "node:buffer";
 
 const MAX_TEXT = 16_384;

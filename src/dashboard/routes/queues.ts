@@ -1,4 +1,7 @@
-/** Queue depth, pause and resume. None of these calls depends on the options that the queue was created with. */
+/**
+ * Defines the routes that report queue depth, and pause and resume queues. None of them depends on the options that the
+ * queue was created with.
+ */
 import type { QueueLength } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -1,4 +1,4 @@
-/** Cron and interval schedules. */
+/** Defines the routes that list, trigger and delete cron and interval schedules. */
 import type { Missed, Schedule, TaskReference, When } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -1,4 +1,4 @@
-/** One task: its data, failed attempts and dependency graph. */
+/** Defines the routes that show one task: its data, failed attempts and dependency graph. */
 import { QuorateError, type TaskDetails, type TaskReference, type TaskState } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

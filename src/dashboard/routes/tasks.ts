@@ -1,4 +1,4 @@
-/** Task types, lists of tasks, and the actions on them. */
+/** Defines the routes that list task types and tasks, pause and resume types, and retry, remove or cancel tasks. */
 import type { TaskPage, TaskState } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -1,4 +1,4 @@
-/** Topics and the lag of their consumer groups. */
+/** Defines the routes that show topics and the lag of their consumer groups. */
 import type { Topic, TopicLag } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -1,4 +1,4 @@
-/** Unfinished distributed transactions, and stuck sagas. */
+/** Defines the routes that list unfinished distributed transactions, and list, show and retry stuck sagas. */
 import type { Entry, Quorate, SagaStatus, SagaType, TransactionView } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

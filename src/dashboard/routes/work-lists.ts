@@ -1,4 +1,4 @@
-/** Search and paging for lists of queues, topics, consumer groups, task types and schedules. */
+/** Searches and paginates lists of queues, topics, consumer groups, task types and schedules. */
 import type { Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 
