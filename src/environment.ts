@@ -63,7 +63,7 @@ export interface DiskFile {
   size(): Promise<number>;
   /** Reads up to `into.length` bytes at `offset`; resolves to the number read (0 at the end of the file). */
   read(into: Uint8Array, offset: number): Promise<number>;
-  /** Writes the pieces consecutively, starting at `offset`. The data is not durable until `sync`. */
+  /** Writes the buffers in `pieces` consecutively, starting at `offset`. The data is not durable until `sync`. */
   write(pieces: readonly Uint8Array[], offset: number): Promise<void>;
   /** Makes the file's data and size durable. If it rejects, the state of all unsynced data is unknown. */
   sync(): Promise<void>;
@@ -74,8 +74,8 @@ export interface DiskFile {
    */
   writeAndSync(pieces: readonly Uint8Array[], offset: number): Promise<void>;
   /**
-   * A faster `writeAndSync` for logs. It may overwrite or extend the file with up to 4 KiB of zeros after the pieces, and
-   * must not overlap with another operation on the file.
+   * A faster `writeAndSync` for logs. It may overwrite or extend the file with up to 4 KiB of zeros after the written
+   * data, and must not overlap with another operation on the file.
    */
   append?(pieces: readonly Uint8Array[], offset: number): Promise<void>;
   truncate(size: number): Promise<void>;
@@ -114,7 +114,10 @@ export interface LockOptions {
 export interface Connection {
   /** The remote address, for logging. */
   readonly remote: string;
-  /** Queues pieces for sending. Returns the number of queued bytes that the operating system has not accepted yet. */
+  /**
+   * Queues the buffers in `pieces` for sending. Returns the number of queued bytes that the operating system has not
+   * accepted yet.
+   */
   write(pieces: readonly Uint8Array[]): number;
   /** Each event has at most one handler. The close handler is called exactly once, and no event follows it. */
   onData(handle: (chunk: Uint8Array) => void): void;
