@@ -75,7 +75,10 @@ export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new InvariantViolation(message);
 }
 
-/** For the default branch of an exhaustive switch: a new variant fails to compile here. */
+/**
+ * Throws an `InvariantViolation`. Call it in the default branch of an exhaustive switch, so that an unhandled variant
+ * fails to compile.
+ */
 export function unreachable(value: never, description: string): never {
   throw new InvariantViolation(`unexpected ${description}: ${String(value)}`);
 }
