@@ -67,8 +67,8 @@ export interface EngineOptions {
   /** Maximum drift between the clocks of two members over one election timeout. */
   readonly clockDriftMs: number;
   /**
-   * A leader steps down if its oldest write is not durable after this long, and does not campaign until the disk
-   * recovers.
+   * A member whose oldest write is not durable after this long does not campaign until the disk recovers. If it is the
+   * leader, it steps down, unless it is the only voter.
    */
   readonly diskStallMs: number;
   /** Maximum entry bytes in one append message. A single entry may exceed it. */
@@ -118,12 +118,14 @@ export type Input =
    */
   | { readonly type: "message"; readonly from: MemberId; readonly bytes: Uint8Array }
   /**
-   * Replicates one entry. Refused (`Effects.refused`) unless this member leads `epoch` and is within
-   * `maxUncommittedBytes`.
+   * Replicates one entry. Refused (`Effects.refused`) if this member does not lead `epoch`, is transferring leadership,
+   * has a stalled disk, or would exceed `maxUncommittedBytes`.
    */
   | { readonly type: "propose"; readonly id: number; readonly epoch: number; readonly data: Uint8Array }
   /**
-   * Changes the membership. Refused unless this member leads, has committed its no-op and has no change in progress.
+   * Changes the membership. This member must lead, have committed its no-op and have no change in progress. The request
+   * is also refused during a leadership transfer or disk stall, and if the change is invalid or promotes a learner that
+   * lags too far behind.
    */
   | {
       readonly type: "reconfigure";

@@ -52,7 +52,7 @@ describe("a leader whose only reachable quorum includes a stalled disk", () => {
 
 describe("a preferred member that crashes whenever it becomes leader", () => {
   for (const [name, kind] of engines) {
-    it(`is given leadership with increasing backoff (${name})`, () => {
+    it(`regains leadership, but at most 12 times in 200 s (${name})`, () => {
       const perMember = (id: bigint): { priority: number } => ({ priority: id === 1n ? 1 : 0 });
       const cluster = new Cluster(kind, { seed: 5, voters: [1n, 2n, 3n], reportLinks: true, perMember });
       let crashes = 0;

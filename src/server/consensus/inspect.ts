@@ -39,7 +39,7 @@ export interface InspectedState {
 
 /** Decodes the bytes of one protocol. Both functions return null for bytes that they do not recognize. */
 export interface EngineInspector {
-  /** @param bytes a message, or its first piece. */
+  /** @param bytes a message, or the first of its buffers (`Outbound.pieces`). */
   readonly message: (bytes: Uint8Array) => InspectedMessage | null;
   /** @param bytes the encoded hard state (`Write.state`). */
   readonly state: (bytes: Uint8Array) => InspectedState | null;

@@ -28,8 +28,7 @@ describe("a leader whose peers have longer election timeouts and make longer lea
       cluster.runUntil(() => cluster.leader !== 1n && cluster.leader !== 0n, 10_000, "a new leader");
       const call = cluster.propose(cluster.elect(), new Uint8Array([7]));
       cluster.runUntil(() => cluster.isCommitted(call), 1_000, "a commit unknown to member 1");
-      // Member 1 resumes and handles this read before any message that it missed. Serving it would violate "fresh
-      // reads".
+      // Member 1 resumes and handles this read before any message that it missed. Serving it would return stale data.
       cluster.member(1n).paused = false;
       cluster.read(1n);
       assert.deepEqual(cluster.readsDone, []);

@@ -41,7 +41,7 @@ const joint = fc.tuple(nonJoint, change).map(([from, request]) => {
   return step.kind === "joint" || step.kind === "simple" ? step.next : from;
 });
 
-/** Every subset of 1..9 that is a quorum. */
+/** Returns every subset of the membership's voters that is a quorum. */
 function quorums(membership: Membership): Set<bigint>[] {
   const all = [...new Set([...membership.voters, ...membership.outgoing])];
   const found: Set<bigint>[] = [];

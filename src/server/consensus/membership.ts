@@ -249,7 +249,8 @@ export function encodeMembershipEntry(entry: MembershipEntry): Uint8Array {
 }
 
 /**
- * @throws DecodeError if the data is malformed or the membership is empty. The returned `context` is a view of `data`.
+ * Decodes the data of an entry of kind `membership`. The returned `context` is a view of `data`.
+ * @throws DecodeError if the data is malformed or the membership is empty.
  */
 export function decodeMembershipEntry(data: Uint8Array): MembershipEntry {
   const reader = new ByteReader(data);

@@ -1,6 +1,6 @@
 /**
- * The step loop of Raft, Paxos and Zab: dispatches each input, checks the invariants, and collects the effects.
- * It implements the contract in ../engine.ts. Elections and replication come from a `Protocol`.
+ * Runs the step loop of Raft, Paxos and Zab: dispatches each input, checks the invariants, and collects the effects. It
+ * implements the contract in ../engine.ts. Elections and replication come from a `Protocol`.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -29,8 +29,8 @@ import { StatusTracker } from "./status-tracker.ts";
 import { onTransfer } from "./transfer.ts";
 
 /**
- * Number of recently applied entries that are not moved to the arena, because they may not have been sent to slower
- * peers yet.
+ * Number of recently applied entries that `log.pack` does not yet move to the log's memory arena, because they may not
+ * have been sent to slower peers yet.
  */
 const UNPACKED_ENTRIES = 8;
 
@@ -62,7 +62,10 @@ export interface Protocol<S, L, B> {
   checkBasic(s: S): void;
   checkChange(before: B, s: S): void;
 
-  /** `effects()` calls either this or `sendAsLeader`, so that a batch of steps shares its messages. */
+  /**
+   * `effects()` calls this on a non-leader and `sendAsLeader` on a leader. Sending there, instead of in each step, lets
+   * a batch of steps share its messages.
+   */
   sendAcknowledgement(s: S): void;
   sendAsLeader(s: S, lead: L): void;
   /** Returns the value of `Effects.wakeAt`. */

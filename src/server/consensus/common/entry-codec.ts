@@ -10,7 +10,10 @@ import { decodeMembershipEntry } from "../membership.ts";
 
 export const entryHeaderSize = 13;
 
-/** Writes the list and returns the whole message in pieces. Each entry's data is its own piece and is not copied. */
+/**
+ * Writes the list and returns the whole message as buffers for a vectored write. Each non-empty entry's data is a
+ * separate buffer and is not copied.
+ */
 export function finishWithEntries(writer: ByteWriter, entries: readonly Entry[]): Uint8Array[] {
   writer.u32(entries.length);
   const pieces: Uint8Array[] = [];

@@ -103,7 +103,9 @@ export class EntryLog {
     this.#arena.release(index);
   }
 
-  /** Moves the data of entries up to `index` into the arena. They must be committed. */
+  /**
+   * Moves the data of entries up to `index` into the arena, except for large entries. The entries must be committed.
+   */
   pack(index: number): void {
     for (let next = Math.max(this.#packedUpTo, this.#base.index) + 1; next <= index; next++) {
       this.#entries[next - this.firstIndex] = this.#arena.pack(this.#storedAt(next) as Entry);

@@ -56,7 +56,8 @@ export class ForwardedReads {
   }
 
   /**
-   * Removes a request and returns its read IDs. Returns null if the token has expired or is from another incarnation.
+   * Removes a request and returns its read IDs. Returns null if no request with this token is pending, for example
+   * because it expired or is from another incarnation.
    */
   take(token: number): readonly number[] | null {
     const request = this.#inflight.get(token);

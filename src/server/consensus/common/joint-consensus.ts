@@ -44,7 +44,7 @@ export function continueChange<S extends EngineState, L extends BaseLeadership>(
   appendMembership(s, lead, leaveJoint(active), new Uint8Array(0), addPeer);
 }
 
-/** Stops replicating to removed peers that know of their removal or have timed out. */
+/** Stops replicating to peers whose removal is committed, once they have been notified of it or have timed out. */
 export function dropRemovedPeers(s: EngineState, lead: BaseLeadership): void {
   for (const [id, p] of lead.progress) {
     const { departing } = p;

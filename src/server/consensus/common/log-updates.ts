@@ -1,4 +1,4 @@
-/** Appending, committing and compacting: updates to the log and to the indexes that follow it. */
+/** Appends, commits and compacts log entries, and updates the indexes that depend on them. */
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
@@ -67,8 +67,8 @@ export function onCompact(s: EngineState, snapshot: SnapshotMeta, upTo: number):
 }
 
 /**
- * Drops applied entries from memory, and returns whether there were any. A peer that needs them gets a snapshot, which
- * the replica takes on demand.
+ * Drops the applied, durable entries up to `upTo` from memory, and returns whether there were any. A peer that needs
+ * them gets a snapshot, which the replica takes on demand.
  */
 export function onTrim(s: EngineState, upTo: number): boolean {
   const before = s.log.base.index;

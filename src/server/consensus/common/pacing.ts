@@ -56,7 +56,10 @@ export function sendPaced<S extends EngineState, L extends BaseLeadership<P>, P 
   lead.noticeAt = noticeAt;
 }
 
-/** Records that a client of `peer` is waiting for `index` to be applied on that peer. */
+/**
+ * Records that a client of `peer` is waiting for `index` to be applied on that peer. Also extends the peer's
+ * `eagerUntil` to one election timeout from now.
+ */
 export function onAwaited(s: EngineState, peer: MemberId, index: number): void {
   const p = s.leading?.progress.get(peer);
   if (p === undefined) return;

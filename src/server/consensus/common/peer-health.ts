@@ -1,4 +1,4 @@
-/** A leader's view of its peers' health: restarts, lost data, stalled disks and check-quorum. */
+/** Tracks the health of a leader's peers: restarts, lost data, stalled disks and check-quorum. */
 
 import type { MemberId } from "../../../environment.ts";
 import { formatId } from "./format-id.ts";
@@ -61,8 +61,8 @@ export function isQuorumActive(s: EngineState, lead: BaseLeadership): boolean {
 }
 
 /**
- * Whether another leader might make progress where this one cannot: too few of the peers it reaches can write, but the
- * other members that are not known to be stalled could elect a leader and commit.
+ * Whether another leader might make progress where this one cannot: entries await commit and too few reachable peers
+ * can write, but the other members that are not known to be stalled could elect a leader and commit.
  */
 export function blockedByStalledPeers(s: EngineState, lead: BaseLeadership): boolean {
   if (s.log.lastIndex === s.commit) return false;

@@ -118,7 +118,8 @@ interface Requester {
 }
 
 /**
- * Whether the request itself confirms leadership for the reads that it covers. It proves nothing for any other read.
+ * Whether a peer's read request itself confirms this member's leadership, so that no heartbeat round is needed. The
+ * confirmation is valid only for the reads in that request.
  */
 function requestConfirmsLeadership(s: EngineState, p: BaseProgress, requester: Requester): boolean {
   if (!s.committedInEpoch || requester.epoch !== s.epoch) return false;

@@ -72,7 +72,11 @@ function promotionBlocker(s: EngineState, lead: BaseLeadership, change: Membersh
   return null;
 }
 
-/** Adds the new peers of the membership at `index`. Removed peers stay until they have received their removal. */
+/**
+ * Updates the leader's peers for the membership at `index`: adds new peers, updates learner flags, and marks removed
+ * peers as departing, so that they still receive their removal. Aborts a leadership transfer whose target is no longer
+ * a voter.
+ */
 export function updateProgress<S extends EngineState, L extends BaseLeadership>(
   s: S,
   lead: L,

@@ -1,5 +1,5 @@
 /**
- * The leader's side of leadership transfer (Raft thesis §3.10): on request, when resigning, and to a member of higher
+ * Transfers leadership (Raft thesis §3.10) on request, when the leader resigns, or to a member of higher
  * priority. The leader refuses proposals, waits until the target has the whole log, then tells it to take over.
  */
 

@@ -57,8 +57,8 @@ export class Writes {
   }
 
   /**
-   * Returns the number of the write that covers all changes so far, which dependent messages must wait for. 0 if all
-   * are durable.
+   * Returns the number of the write that covers all changes so far, which dependent messages must wait for. Returns 0
+   * if all changes are durable.
    */
   barrier(log: EntryLog): number {
     if (this.pending(log)) return this.#issued + 1;

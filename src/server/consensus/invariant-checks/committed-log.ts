@@ -10,7 +10,7 @@ export class CommittedLog {
   readonly #epochs: number[] = [];
   readonly #fingerprints: number[] = [];
   readonly #memberships: { readonly index: number; readonly membership: Membership }[] = [];
-  /** For each epoch, the last index that was first committed by a member in that epoch. */
+  /** For each epoch, the highest index that a member in that epoch committed before any other member did. */
   readonly #lastByEpoch = new Map<number, number>();
 
   get last(): number {

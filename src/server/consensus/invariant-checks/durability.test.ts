@@ -57,7 +57,7 @@ describe("durability", () => {
     t.start(1n, { snapshot: snapshotAt(2, 2), state });
   });
 
-  it("requires a detectable loss to be reported as untrusted", () => {
+  it("is violated if entries are missing after a detectable fault and the restart is not marked untrusted", () => {
     const lose = (): FakeCluster => {
       const t = new FakeCluster();
       t.store(1n, [a]);

@@ -52,8 +52,9 @@ export class Durability implements Property {
   }
 
   /**
-   * Checks that recovery reaches the last durable entry if the storage reports no loss. It may recover an older
-   * snapshot with a longer log.
+   * Checks that recovery reaches the last durable entry, or the last entry after some of the in-flight writes. Used
+   * after a detectable fault for which the storage reported no loss. Recovery may use an older snapshot with a longer
+   * log.
    */
   #checkNothingMissing(member: ObservedMember, start: EngineStart): void {
     const log = member.durable.copy();

@@ -1,4 +1,4 @@
-/** At most one leader is elected in an epoch. */
+/** At most one leader is elected in an epoch, and it does not lead that epoch again after a restart. */
 import type { MemberId } from "../../../environment.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";

@@ -2,7 +2,7 @@
  * If two logs contain an entry with the same index and epoch, they are identical up to that entry.
  *
  * Checked when an entry is written: all entries with the same index and epoch must have the same content and the same
- * preceding epoch. The property follows by induction.
+ * preceding epoch. The property follows by induction. A write must also leave no gap in the log.
  */
 import type { Effects } from "../engine.ts";
 import { fingerprint } from "./fingerprint.ts";

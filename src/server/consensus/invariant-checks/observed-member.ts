@@ -163,7 +163,7 @@ export class ObservedMember {
     this.now.capture(this.engine);
   }
 
-  /** Records the effects that the owner drained. */
+  /** Records the effects that the engine's owner (the replica or a test harness) drained. */
   drain({ write, installSnapshot, committed }: Effects): void {
     if (write !== null) {
       this.written.write(write);

@@ -45,7 +45,7 @@ describe("persist before send", () => {
     );
   });
 
-  it("allows a message about entries that were later truncated by a write in flight during a crash", () => {
+  it("allows a vote request that advertises an entry truncated during a crash, but only if the entry had been durable", () => {
     const state = hardState({ epoch: 2, vote: 2n });
     const voteRequest = { type: "vote", lastIndex: 3, lastEpoch: 1, transfer: false } as const;
     // The member crashes either while entry 3 is being truncated, or before it became durable.
@@ -70,7 +70,7 @@ describe("persist before send", () => {
     assertViolation("persist before send", /promises 1 500 ms/, () => t.deliver(2n, 1n, 1, heartbeatResponse));
   });
 
-  it("is violated if a message is sent before its write is durable, or after a restart", () => {
+  it("is violated if a message is sent before its write is durable, even if the member has restarted since", () => {
     const t = new FakeCluster();
     const message = t.message(1n, 1, { type: "timeoutNow" }, 1);
     t.write(2n, [command(1, 2)]);

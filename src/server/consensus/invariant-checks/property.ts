@@ -39,11 +39,11 @@ export interface Property {
   stepped?(member: ObservedMember, input: Input): void;
   /** Called when the commit index advances, before the entries are added to `ObservedGroup.committed`. */
   advanced?(member: ObservedMember, advance: CommitAdvance): void;
-  /** Called when the owner drains effects, before the bookkeeping is updated. */
+  /** Called when the engine's effects are drained, before the bookkeeping is updated. */
   drained?(member: ObservedMember, effects: Effects): void;
   /** Called with a decoded message when it is sent, and again when it is received. */
   messageSeen?(sender: ObservedMember, to: MemberId, message: InspectedMessage): void;
-  /** Called when the owner passes a message to its transport. */
+  /** Called when a member passes a message to its transport. */
   sent?(sender: ObservedMember, message: Pick<Outbound, "to" | "pieces">): void;
   /** Called when the state machine has applied everything up to an index. */
   applied?(member: ObservedMember, index: number, fingerprint: number | string): void;

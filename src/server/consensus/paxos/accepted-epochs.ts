@@ -2,7 +2,10 @@ import type { AcceptedEpochs } from "../engine-kind.ts";
 import { Ballots } from "./ballots.ts";
 import { decodeHardState, noHardState } from "./hard-state.ts";
 
-/** In Paxos, each slot records the round in which it was accepted, which is never below the epoch of its value. */
+/**
+ * Reads from the hard state the round in which each slot was accepted, which is never below the epoch of its value.
+ * Decided slots yield Infinity. An untrusted hard state is ignored.
+ */
 export const acceptedEpochs: AcceptedEpochs = (bytes) => {
   const saved = bytes === null ? noHardState : decodeHardState(bytes);
   const { decided, runs } = saved.untrusted ? noHardState : saved;

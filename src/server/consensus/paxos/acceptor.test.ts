@@ -77,7 +77,7 @@ describe("an acceptor", () => {
     }
   });
 
-  it("counts an acceptance as a promise", () => {
+  it("treats accepting a value as a promise for that round", () => {
     const harness = new PaxosHarness();
     harness.accept(2n, 5, [noop(5, 2)]);
     harness.sync();

@@ -53,8 +53,9 @@ function slotAt(s: PaxosState, index: number): Accepted | null {
 }
 
 /**
- * Accepts values for consecutive slots in the promised round. Slots that are decided, or were already accepted in this
- * round, are left unchanged. Returns false if the values contradict those slots or are too far ahead of the log.
+ * Accepts values for consecutive slots in the promised round. Leading slots that are decided, or were already accepted
+ * in this round, are left unchanged. Returns false if the values contradict those slots, are too far ahead of the log,
+ * or would make the epochs of this round's values decrease.
  */
 export function accept(s: PaxosState, from: bigint, round: number, entries: readonly Entry[]): boolean {
   const { log, ballots } = s;
@@ -84,8 +85,8 @@ export function accept(s: PaxosState, from: bigint, round: number, entries: read
 }
 
 /**
- * Merges values into the open slots, at any position. Returns false if one leader cannot have proposed all of this
- * round's values.
+ * Merges values into the open slots, at any position, and drops earlier values that cannot have been chosen. Returns
+ * false and changes nothing if the epochs of one round's values would decrease, which no leader proposes.
  */
 function mergeIntoOpenSlots(s: PaxosState, round: number, entries: readonly Entry[]): boolean {
   const first = s.decided + 1;
@@ -153,8 +154,8 @@ function dropFrom(s: PaxosState, index: number): void {
 }
 
 /**
- * Learns the decided index of the current round's leader, but decides only the slots held in that round. A slot
- * accepted in an earlier ballot may contain a different value.
+ * Records the decided index announced by the current round's leader, and decides the slots up to it that this member
+ * holds in that round. A slot accepted in an earlier round may contain a different value, so it stays undecided.
  */
 export function learnDecided(s: PaxosState, leaderDecided: number): void {
   if (leaderDecided > s.leaderDecided) s.leaderDecided = leaderDecided;

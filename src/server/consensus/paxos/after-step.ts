@@ -1,4 +1,4 @@
-/** The leader's follow-up work after every step: reacting to new decisions, and continuing a leadership transfer. */
+/** Runs the leader's follow-up work after every step: reacts to new decisions, and continues a leadership transfer. */
 
 import { releaseParkedReads } from "../common/reads.ts";
 import { continueTransfer } from "../common/transfer.ts";

@@ -73,8 +73,8 @@ export class Candidacy {
   }
 
   /**
-   * Whether a multi-part promise is still arriving: its latest part came within `ms`, or within twice its longest
-   * interval.
+   * Whether a multi-part promise is still arriving: its latest part came within the last `ms`, or within twice the
+   * longest interval between its parts.
    */
   isReceivingPromise(from: MemberId, now: number, ms: number): boolean {
     const reply = this.#replies.get(from);

@@ -138,7 +138,8 @@ function encodePromise(envelope: Envelope, message: PromiseMessage): Uint8Array[
 }
 
 /**
- * @throws DecodeError for any message that a correct engine would not send. Entry data is returned as views of `bytes`.
+ * Decodes a message. Entry data is returned as views of `bytes`.
+ * @throws DecodeError if the message is malformed or has field values that no correct engine would send.
  */
 export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope; readonly message: Message } {
   const reader = new ByteReader(bytes);

@@ -18,7 +18,10 @@ import { becomeFollower } from "./role.ts";
 import type { PaxosState } from "./state.ts";
 import { onTimeoutNow } from "./transfer.ts";
 
-/** Decodes a peer's message, records the sender's priority and disk state, and calls the handler. */
+/**
+ * Decodes a peer's message, records the sender's priority and disk state, and calls the handler. Drops the message if
+ * it is malformed, has an invalid sender ID, or has a different phase 2 quorum size.
+ */
 export function onMessage(s: PaxosState, from: MemberId, bytes: Uint8Array): void {
   let envelope: Envelope;
   let message: Message;
@@ -98,8 +101,9 @@ function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message)
 
 /**
  * Handles a response from a higher round. If the sender is a member, this member adopts that round, so that a peer
- * whose round ran ahead can rejoin the cluster. A response from a removed member is ignored. A deposed leader campaigns
- * again soon, which keeps the outage short because its followers will accept it.
+ * whose round ran ahead can rejoin the cluster. A response from a non-member is ignored. A leader that is deposed in
+ * this way campaigns again soon, unless it was transferring leadership. This keeps the outage short, because its
+ * followers will accept it.
  */
 function onHigherRound(s: PaxosState, from: MemberId, round: number): boolean {
   if (!isMember(s.membership, from) && !isMember(s.memberships.active, from)) return false;

@@ -29,7 +29,10 @@ import { hasPhase1, phase1Possible } from "./quorums.ts";
 import { becomeFollower, resetElectionTimeout, setLeader } from "./role.ts";
 import type { PaxosState } from "./state.ts";
 
-/** Handles a tick on a non-leader, and starts a pre-vote if an election is due. */
+/**
+ * Handles a tick on a non-leader: starts a pre-vote if an election is due and this member may campaign. A candidate
+ * that is still waiting for promises resends its prepare instead.
+ */
 export function tickElection(s: PaxosState): void {
   const early = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !isUncontested(s);
   if ((!early && s.now < s.electionDeadline) || isReceivingPromise(s)) {

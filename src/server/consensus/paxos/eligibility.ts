@@ -37,13 +37,14 @@ export function isBlockedByLease(s: PaxosState, candidate: MemberId): boolean {
 }
 
 /**
- * Returns true if this member has a live leader and must therefore reject `candidate` (leader stickiness).
+ * Returns true if this member must reject `candidate` because of a lease promise or a live leader (leader stickiness).
+ * A leader counts itself as live while a quorum is active.
  *
- * A leader is live if a message from it arrived within the minimum election timeout and its link is up. A lost link is
- * treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot depose the leader,
- * because the members that are still connected reject the candidate. This shortcut does not apply to the lease promise
- * that lease reads depend on (../common/reads.ts): it holds until it expires, even if the link is lost or the member
- * restarts.
+ * For a follower, the leader is live if a message from it arrived within the minimum election timeout and its link is
+ * up. A lost link is treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot
+ * depose the leader, because the members that are still connected reject the candidate. This shortcut does not apply to
+ * the lease promise that lease reads depend on (../common/reads.ts): it holds until it expires, even if the link is
+ * lost or the member restarts.
  */
 export function isBoundToLeader(s: PaxosState, candidate: MemberId): boolean {
   if (isBlockedByLease(s, candidate)) return true;
@@ -104,7 +105,8 @@ export function hasPrecedence(s: PaxosState, peer: MemberId): boolean {
 
 /**
  * Schedules an election before the election timeout. The delay is staggered by priority and then by ID, to avoid
- * dueling proposers.
+ * dueling proposers. Does nothing if one is already scheduled, `maxEarlyAttempts` is reached, or this member may not
+ * campaign.
  */
 export function scheduleEarlyElection(s: PaxosState, delayMs: number): void {
   if (s.earlyElectionAt !== null || s.earlyAttempts >= maxEarlyAttempts || !canCampaign(s)) return;

@@ -1,4 +1,4 @@
-/** The initial disk contents of a Paxos member. */
+/** Returns the initial disk contents of a Paxos member. */
 
 import { createGenesis } from "../common/genesis.ts";
 import type { Genesis } from "../engine.ts";

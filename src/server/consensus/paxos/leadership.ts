@@ -1,4 +1,4 @@
-/** Becoming leader, appending the leader's own proposals, and creating the progress state of its peers. */
+/** Makes a candidate the leader, appends the leader's own proposals, and creates the progress state of its peers. */
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
@@ -19,7 +19,8 @@ export function costOf(data: Uint8Array): number {
 }
 
 /**
- * Completes phase 1: proposes `values` for the undecided slots, followed by a no-op of the new round.
+ * Completes phase 1 and becomes leader: proposes `values` for the undecided slots, followed by a no-op of the new
+ * round, and starts a heartbeat round.
  * @param values the values for consecutive slots, starting at the first undecided one.
  */
 export function becomeLeader(

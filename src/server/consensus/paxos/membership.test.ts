@@ -124,7 +124,7 @@ describe("membership", () => {
     assert.equal(harness.engine.status.epoch, epoch + 1);
   });
 
-  it("a removed member learns of its removal only after the remaining voters have decided a later slot", () => {
+  it("the leader tells a removed member that its removal is decided only after the remaining voters have decided a later slot", () => {
     const harness = new PaxosHarness();
     harness.settle();
     harness.step({ type: "reconfigure", id: 5, change: { set: [], remove: [3n] }, context: new Uint8Array(0) });

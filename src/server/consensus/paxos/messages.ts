@@ -90,7 +90,7 @@ export interface HeartbeatResponse {
    * As in `AcceptedMessage`, but not necessarily durable. It guides retransmission and does not count towards a quorum.
    */
   readonly held: number;
-  /** The first slot after the gap that was accepted in this round, or 0 if no slot after `held` was. */
+  /** The first slot after `held` that was accepted in this round, or 0 if there is none. It marks the end of a gap. */
   readonly resumes: number;
 }
 

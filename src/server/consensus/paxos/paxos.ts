@@ -1,5 +1,5 @@
 /**
- * Multi-Paxos as an `Engine` (../engine.ts): plugs its elections and replication into the step loop of
+ * Implements `Engine` (../engine.ts) for Multi-Paxos: plugs its elections and replication into the step loop of
  * ../common/base-engine.ts. Reads, status, leadership transfer and membership checks are shared, in ../common/.
  *
  *     election.ts         timeouts and pre-vote; eligibility.ts decides which members may campaign

@@ -15,7 +15,10 @@ import { BaseProgress } from "../common/progress.ts";
 
 export type ProgressState = "probe" | "replicate" | "snapshot";
 
-/** Records which slots were in flight when a heartbeat was sent. Any that the response does not report were lost. */
+/**
+ * The slots that were in flight when a heartbeat was sent. Those that the peer's response does not report as held are
+ * treated as lost.
+ */
 export interface LossCheck {
   readonly beat: number;
   /** The value of `Progress.next` when the heartbeat was sent. */

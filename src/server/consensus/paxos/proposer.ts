@@ -1,5 +1,5 @@
 /**
- * Phase 1, for both proposer and acceptor. A single prepare covers all undecided slots, the promises report the values
+ * Runs phase 1 for proposer and acceptor. A single prepare covers all undecided slots, the promises report the values
  * accepted there, and the proposer selects the values to propose.
  *
  * A proposer persists its own promise before using a round, so that it cannot reuse the round after a restart. It
@@ -51,7 +51,10 @@ function sendPrepare(s: PaxosState, candidacy: Candidacy, ids: Iterable<MemberId
   }
 }
 
-/** Resends the prepare once per heartbeat interval, in case it or a part of a promise was lost. */
+/**
+ * Resends the prepare once per heartbeat interval, in case it or a part of a promise was lost. Skips acceptors that
+ * have promised or refused, or whose promise is still arriving.
+ */
 export function repeatPrepare(s: PaxosState, candidacy: Candidacy): void {
   if (s.now < candidacy.resendAt) return;
   candidacy.resendAt = s.now + s.options.heartbeatIntervalMs;
@@ -119,7 +122,11 @@ export function onNack(s: PaxosState, from: MemberId, requestedRound: number): b
   return true;
 }
 
-/** Becomes leader if phase 1 has succeeded, or follower if it can no longer succeed. */
+/**
+ * Becomes leader if phase 1 has succeeded, or follower if it can no longer succeed or the promises contradict each
+ * other. If the selected values end in a membership change, also sends the prepare to the new voters and waits for a
+ * quorum of them.
+ */
 function checkPhase1(s: PaxosState, candidacy: Candidacy): void {
   const { membership } = s;
   if (!continueOrStepDown(s, candidacy, membership) || !hasPromiseQuorum(s, candidacy, membership)) return;

@@ -32,7 +32,10 @@ function addPeer(s: PaxosState, lead: Leadership, id: MemberId): void {
   lead.progress.set(id, newProgress(s, id));
 }
 
-/** Stops replicating to removed peers once they have been notified of their removal or their deadline has passed. */
+/**
+ * Stops replicating to removed peers that have been notified of their removal or whose deadline has passed. A peer is
+ * kept until a slot after its removal is decided.
+ */
 export function dropRemovedPeers(s: PaxosState, lead: Leadership): void {
   for (const [id, { departing, match, sentCommit }] of lead.progress) {
     if (departing === null || s.decided <= departing.index) continue;

@@ -1,5 +1,5 @@
 /**
- * Phase 2: replicating the leader's values and counting acceptances.
+ * Runs phase 2: replicates the leader's values and counts acceptances.
  *
  * The leader writes to its own disk in parallel with sending, and counts its own acceptance only as far as it is
  * durable. Messages are built once per event-loop iteration, so proposals that arrive together are sent together.

@@ -1,4 +1,4 @@
-/** Transitions to the follower role: following another leader and stepping down. */
+/** Handles transitions to the follower role: following another leader and stepping down. */
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
@@ -59,8 +59,9 @@ export function setLeader(s: PaxosState, leader: MemberId): void {
 }
 
 /**
- * Picks a new randomized election timeout. If priorities differ, the voters with the highest priority pick from the
- * first half of the range and the others from the second.
+ * Picks a new randomized election timeout, between 1 and 2 times `options.electionTimeoutMs` for a voter and between 2
+ * and 3 times for a non-voter. If priorities differ, the voters with the highest priority pick from the first half of
+ * their range and the others from the second.
  */
 export function resetElectionTimeout(s: PaxosState): void {
   const minTimeoutMs = s.options.electionTimeoutMs;

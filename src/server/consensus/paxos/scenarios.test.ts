@@ -84,7 +84,7 @@ describe("phase 1 (scenario 54)", () => {
     assert.deepEqual(harness.slots, ["1/2", "1/3", "=2/4"]);
   });
 
-  it("elects a leader that recovers all values when promise parts are lost", () => {
+  it("elects a leader that recovers the last accepted value despite 40% message loss and multi-part promises", () => {
     const c = cluster({ engine: { maxMessageBytes: 64 } });
     const old = c.elect();
     c.network.filter = (_from, _to, { type }) => type !== "accepted";
@@ -99,7 +99,7 @@ describe("phase 1 (scenario 54)", () => {
     assert.equal(text(c, leader, c.committed - 1), "value number 5 of six");
   });
 
-  it("a lagging candidate whose promises exceed the link's capacity gives up, and another member is elected", () => {
+  it("another member is elected if the promises to a lagging candidate exceed the link's capacity", () => {
     const c = cluster();
     const old = c.elect();
     const [lagging = 0n] = [...c.members.keys()].filter((id) => id !== old);
@@ -271,7 +271,7 @@ describe("dueling proposers (scenario 54)", () => {
     assert.deepEqual([c.leader, c.engine(leader).status.epoch], [leader, epoch]);
   });
 
-  it("a broken link between the leader and one follower does not cause repeated elections", () => {
+  it("30 s after the link between the leader and one follower breaks, the old leader is in the current leader's round", () => {
     const c = cluster();
     const leader = c.elect();
     const [a] = [...c.members.keys()].filter((id) => id !== leader) as [MemberId];

@@ -1,4 +1,4 @@
-/** The leader's outgoing messages: values, heartbeats, and snapshot requests for peers that need compacted slots. */
+/** Sends the leader's values and heartbeats, and requests snapshots for peers that need compacted slots. */
 
 import { entryOverheadBytes } from "../common/entry-log.ts";
 import { formatId } from "../common/format-id.ts";
@@ -6,7 +6,10 @@ import { confirmedRound } from "../common/reads.ts";
 import type { Progress } from "./progress.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
-/** Sends a peer as many values as its in-flight window allows. */
+/**
+ * Sends new values to a peer in the `replicate` state, until its in-flight window is full or the burst limit is
+ * reached. Requests a snapshot instead if the peer needs compacted slots.
+ */
 export function sendValues(s: PaxosState, p: Progress): void {
   const last = lastSlotFor(s, p);
   const burstEnd = p.burstEnd(s.options.maxMessageBytes);
@@ -17,7 +20,10 @@ export function sendValues(s: PaxosState, p: Progress): void {
   }
 }
 
-/** Retransmits slots `from` to `to`, in at most `maxInflightMessages` messages. */
+/**
+ * Retransmits slots `from` to `to`, in at most `maxInflightMessages` messages. Requests a snapshot instead if slot
+ * `from` has been compacted.
+ */
 export function retransmit(s: PaxosState, p: Progress, from: number, to: number): void {
   const last = Math.min(to, lastSlotFor(s, p));
   for (let left = s.options.maxInflightMessages; left > 0 && from <= last; left--) {
@@ -62,7 +68,10 @@ export function decidedIndexFor(s: PaxosState, { departing }: Progress): number 
   return s.decided > departing.index ? departing.index + 1 : Math.min(s.decided, departing.index - 1);
 }
 
-/** Requests that a snapshot be sent to a peer that needs compacted slots, if the peer has responded recently. */
+/**
+ * Requests that a snapshot be sent to a peer that needs compacted slots. A peer that has not responded recently goes
+ * back to the `probe` state instead.
+ */
 function requestSnapshot(s: PaxosState, p: Progress): void {
   if (p.incarnation === 0 || p.lastResponseAt < s.now - s.options.electionTimeoutMs) {
     // The peer is unresponsive. Its next heartbeat response triggers another attempt.

@@ -1,4 +1,4 @@
-/** Catching up by snapshot, on both the sending and the receiving side. */
+/** Handles catch-up by snapshot, on both the sending and the receiving side. */
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
@@ -23,8 +23,8 @@ export function onSnapshotSent(s: PaxosState, to: MemberId, index: number, ok: b
 
 /**
  * Handles a received snapshot that is on disk. It contains only decided state, so it is valid even if its sender is no
- * longer the leader. It is installed only if it is ahead of the local decided index. Values accepted after its index
- * are kept, unless they cannot have been chosen.
+ * longer the leader. It is installed only if it is ahead of the local decided index and this member is not the leader.
+ * Values accepted after its index are kept, unless they cannot have been chosen.
  */
 export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: SnapshotMeta): void {
   assert(s.applied <= s.decided, "applied is beyond decided");

@@ -1,4 +1,7 @@
-/** Resigning, and the target's side of a leadership transfer. The leader's side is in ../common/transfer.ts. */
+/**
+ * Handles a leader's resignation, and the target's side of a leadership transfer. The leader's side of a transfer is in
+ * ../common/transfer.ts.
+ */
 
 import type { MemberId } from "../../../environment.ts";
 import { nominateSuccessor } from "../common/transfer.ts";

@@ -3,7 +3,8 @@ import { decodeHardState, noHardState } from "./hard-state.ts";
 
 /**
  * Implements `AcceptedEpochs` for Raft. By log matching, the whole log is a prefix of the log of the leader that wrote
- * its last entry.
+ * its last entry, so every entry counts as accepted in the last entry's epoch. Committed entries yield Infinity, unless
+ * the hard state is untrusted.
  */
 export const acceptedEpochs: AcceptedEpochs = (bytes, last) => {
   const state = bytes === null ? noHardState : decodeHardState(bytes);

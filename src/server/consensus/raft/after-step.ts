@@ -1,5 +1,5 @@
 /**
- * The leader's follow-up work after every step: reacting to a new commit index and continuing a leadership transfer.
+ * Runs the leader's follow-up work after every step: reacts to a new commit index and continues a leadership transfer.
  */
 
 import { continueChange } from "../common/joint-consensus.ts";

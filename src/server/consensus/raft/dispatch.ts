@@ -22,7 +22,10 @@ import { becomeFollower } from "./role.ts";
 import type { RaftState } from "./state.ts";
 import { onTimeoutNow } from "./transfer.ts";
 
-/** Decodes a message from a peer, records the sender's priority and disk state, and dispatches the message. */
+/**
+ * Decodes a message from a peer, records the sender's priority and disk state, and dispatches the message. Drops it if
+ * it is malformed or has an invalid sender ID.
+ */
 export function onMessage(s: RaftState, from: MemberId, bytes: Uint8Array): void {
   let envelope: Envelope;
   let message: Message;

@@ -64,7 +64,7 @@ describe("elections", () => {
     assert.equal(harness.engine.status.settled, true);
   });
 
-  it("five voters that start at the same time elect a leader despite split votes", () => {
+  it("five voters that start at the same time elect a leader within 6 s", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const c = cluster({ seed, voters: [1n, 2n, 3n, 4n, 5n] });
       c.elect(6000);

@@ -30,7 +30,10 @@ import type { RaftState } from "./state.ts";
  */
 const maxEarlyAttempts = 3;
 
-/** Returns true if this member may become leader: it is a voter, it is trusted, and its disk is not stalled. */
+/**
+ * Returns true if this member may become leader: it is a voter in the committed membership or a later one, it is
+ * trusted, and its disk is not stalled.
+ */
 export function canCampaign(s: RaftState): boolean {
   return s.memberships.canCampaign(s.id, s.commit) && !s.untrusted && !s.diskStalled;
 }
@@ -41,12 +44,12 @@ function isBlockedByLease(s: RaftState, candidate: MemberId): boolean {
 }
 
 /**
- * Returns true if this member has a live leader and must therefore reject `candidate` (leader stickiness, thesis
- * §4.2.3).
+ * Returns true if this member must reject `candidate` because of a lease promise or a live leader (leader stickiness,
+ * thesis §4.2.3). A leader counts itself as live while a quorum is active.
  *
- * A leader is live if a message from it arrived within the minimum election timeout and its link is up. A lost link is
- * treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot depose the leader,
- * because the members that are still connected reject the candidate.
+ * For a follower, the leader is live if a message from it arrived within the minimum election timeout and its link is
+ * up. A lost link is treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot
+ * depose the leader, because the members that are still connected reject the candidate.
  *
  * This shortcut does not apply to the lease promise that lease reads depend on (../common/reads.ts), which holds until
  * it expires even if the link is lost. `promiseUntil` is set when this member responds to a heartbeat, uses the same
@@ -62,8 +65,8 @@ function isBoundToLeader(s: RaftState, candidate: MemberId): boolean {
 }
 
 /**
- * Starts a pre-vote if the election timeout has expired or an early election is due. Called on every member except the
- * leader.
+ * Starts a pre-vote if the election timeout has expired or an early election is due. Postpones it if this member may
+ * not campaign or is bound by a lease promise. Called on every member except the leader.
  */
 export function tickElection(s: RaftState): void {
   const early = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !isUnopposedCandidate(s);
@@ -94,7 +97,7 @@ function isUnopposedCandidate(s: RaftState): boolean {
   return s.role === "candidate" && ![...s.votes.values()].includes(false);
 }
 
-/** Schedules an early election because the link to the leader broke. */
+/** Marks the link to the leader as lost, and schedules an early election. */
 export function onLeaderLinkLost(s: RaftState): void {
   s.leaderLinkLost = true;
   scheduleEarlyElection(s, 0);
@@ -102,7 +105,7 @@ export function onLeaderLinkLost(s: RaftState): void {
 
 /**
  * Schedules an election before the election timeout. The delay is staggered by priority and then by ID, to avoid split
- * votes.
+ * votes. Does nothing if one is already scheduled, `maxEarlyAttempts` is reached, or this member may not campaign.
  */
 export function scheduleEarlyElection(s: RaftState, delayMs: number): void {
   if (s.earlyElectionAt !== null || s.earlyAttempts >= maxEarlyAttempts || !canCampaign(s)) return;
@@ -232,7 +235,7 @@ export function onVoteResponse(s: RaftState, from: MemberId, epoch: number, gran
   return true;
 }
 
-/** Records a member's first response. Duplicates are ignored. */
+/** Records a member's first response and recounts the votes. Duplicates are ignored. */
 function recordVote(s: RaftState, from: MemberId, granted: boolean): void {
   if (s.votes.has(from)) return;
   s.votes.set(from, granted);

@@ -1,4 +1,4 @@
-/** The initial disk contents of a Raft member. */
+/** Returns the initial disk contents of a Raft member. */
 
 import { createGenesis } from "../common/genesis.ts";
 import type { Genesis } from "../engine.ts";

@@ -1,5 +1,5 @@
 /**
- * The state that a member persists across crashes: its epoch, its vote in that epoch, and its lease promise.
+ * The state that a member persists across crashes: its epoch, vote, commit index, untrusted flag and lease promise.
  *
  *     version u8 (1) | flags u8 (1: untrusted) | epoch u64 | vote u64 | commit u64 | lease promise ms u32
  *

@@ -14,7 +14,7 @@ const defaults = { vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch:
 const largeIndex = 2 ** 45 + 7;
 
 describe("raftInspector", () => {
-  it("reads a message's claims about its sender's durable state from the first encoded piece", () => {
+  it("reads a message's claims about its sender's durable state from the first buffer of the encoded message", () => {
     const cases: [Message, Partial<InspectedMessage>][] = [
       [{ type: "voteResponse", granted: true }, { vote: "receiver" }],
       [{ type: "voteResponse", granted: false }, {}],

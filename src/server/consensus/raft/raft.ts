@@ -1,5 +1,5 @@
 /**
- * Raft as an `Engine` (../engine.ts): plugs its elections and replication into the step loop of
+ * Implements `Engine` (../engine.ts) for Raft: plugs its elections and replication into the step loop of
  * ../common/base-engine.ts. Reads, status, leadership transfer and membership checks are shared, in ../common/.
  *
  * `epoch` is what the Raft paper calls the "term". This code uses `epoch` because the Raft, Paxos and Zab engines share

@@ -151,7 +151,7 @@ describe("flow control", () => {
     assert.deepEqual([harness.engine.status.peers.get(2n)?.match, harness.engine.status.droppedMessages], [2, 2]);
   });
 
-  it("refuses proposals with the reason", () => {
+  it("refuses a proposal on a non-leader or with a stale epoch, and gives the reason", () => {
     const harness = new RaftHarness();
     assert.equal(harness.propose().refused[0]?.reason, "not leader");
     harness.settle();
@@ -182,7 +182,7 @@ describe("a peer that restarts", () => {
 });
 
 describe("an untrusted member (one that may have lost acknowledged entries)", () => {
-  it("does not count towards commits or elections until a quorum that excludes it has confirmed its log", () => {
+  it("does not count towards commits or elections until a quorum that excludes it is available and it has caught up", () => {
     const c = cluster({ checkDurable: false, voters: [1n, 2n, 3n] });
     const leader = c.elect();
     for (let i = 0; i < 10; i++) c.propose(leader, new Uint8Array([i]));

@@ -1,4 +1,4 @@
-/** Transitions to the follower role: following another leader and stepping down. */
+/** Handles transitions to the follower role: following another leader and stepping down. */
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";

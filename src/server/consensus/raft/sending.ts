@@ -1,6 +1,4 @@
-/**
- * The leader's outgoing messages: entries, heartbeats, and snapshot requests for followers that need compacted entries.
- */
+/** Sends the leader's entries and heartbeats, and requests snapshots for followers that need compacted entries. */
 
 import { entryOverheadBytes } from "../common/entry-log.ts";
 import { formatId } from "../common/format-id.ts";
@@ -8,7 +6,10 @@ import { confirmedRound } from "../common/reads.ts";
 import type { Progress } from "./progress.ts";
 import type { Leadership, RaftState } from "./state.ts";
 
-/** Sends a peer as many entries as its in-flight window allows. */
+/**
+ * Sends new entries to a peer until its in-flight window is full or the burst limit is reached. A peer in the `probe`
+ * state gets one message at a time. Requests a snapshot instead if the peer needs compacted entries.
+ */
 export function sendAppends(s: RaftState, p: Progress): void {
   const burstEnd = p.burstEnd(s.options.maxMessageBytes);
   while (p.canSend && p.inflightBytes < burstEnd && p.next <= s.log.lastIndex) {
@@ -42,7 +43,10 @@ export function sendAppend(s: RaftState, p: Progress): boolean {
   return true;
 }
 
-/** Requests that a snapshot be sent to a peer that needs compacted entries, if the peer has responded recently. */
+/**
+ * Requests that a snapshot be sent to a peer that needs compacted entries. If the peer has not responded recently,
+ * pauses replication to it instead.
+ */
 export function requestSnapshot(s: RaftState, p: Progress): void {
   if (p.incarnation === 0 || p.lastResponseAt < s.now - s.options.electionTimeoutMs) {
     // The peer is unresponsive. Its next heartbeat response triggers another attempt.

@@ -1,4 +1,4 @@
-/** Catching up by snapshot, on both the sending and the receiving side. */
+/** Handles catch-up by snapshot, on both the sending and the receiving side. */
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
@@ -23,7 +23,8 @@ export function onSnapshotSent(s: RaftState, to: MemberId, index: number, ok: bo
 
 /**
  * Handles a received snapshot that is on disk. It contains only committed state, so it is valid even if its sender is
- * no longer the leader. It is installed only if it is ahead of the local commit index.
+ * no longer the leader. It is installed only if it is ahead of the local commit index, this member is not the leader,
+ * and the log does not already contain the snapshot's last entry.
  */
 export function onSnapshotReceived(s: RaftState, from: MemberId, snapshot: SnapshotMeta): void {
   assert(s.applied <= s.commit, "applied is beyond commit");

@@ -15,7 +15,7 @@ describe("leadership transfer (scenario 17)", () => {
     assert.deepEqual([harness.engine.status.transferee, ofType(sent, "timeoutNow").length], [3n, 1]);
   });
 
-  it("is refused if the target is a learner, a non-member or an untrusted member", () => {
+  it("is refused on a non-leader or a single voter, or if the target is a learner, a non-member or untrusted", () => {
     const harness = new RaftHarness({ learners: [4n] });
     assert.equal(transfer(harness, 2n).refused[0]?.reason, "not leader");
     harness.settle();

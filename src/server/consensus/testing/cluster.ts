@@ -165,7 +165,7 @@ export class Cluster {
     this.feed(id, { type: up ? "linkUp" : "linkLost", peer });
   }
 
-  /** Pauses a member, like SIGSTOP. Its inputs are queued until it resumes. */
+  /** Pauses a member, like SIGSTOP. Its inputs are queued until it resumes, except for ticks, which are dropped. */
   pause(id: MemberId): void {
     this.member(id).paused = true;
   }

@@ -95,8 +95,9 @@ export class LivenessCheck {
   }
 
   /**
-   * Picks a random, often minimal, set of trusted members that forms a quorum in every membership that any member uses.
-   * The leader is likely to be excluded. Returns null if there are not enough trusted members.
+   * Picks a random, often minimal, set of trusted members that forms a quorum in every membership that any member uses,
+   * and includes a member whose log reaches the committed index. The leader is likely to be excluded. Returns null if
+   * the trusted members cannot form such a set.
    */
   #chooseQuorum(): MemberId[] | null {
     const { random } = this.#context;
@@ -141,7 +142,10 @@ export class LivenessCheck {
     } else cluster.isolate(id);
   }
 
-  /** Checks that a leader is elected, all members converge, and writes and reads succeed. */
+  /**
+   * Checks that a leader is elected, all members converge, and writes and reads succeed. Skipped if the cluster may
+   * lack a trusted quorum.
+   */
   #checkAllMembers(): void {
     const cluster = this.#cluster;
     if (this.#mayLackTrustedQuorum()) return;

@@ -83,8 +83,8 @@ export class ScenarioContext {
   }
 
   /**
-   * Repairs all links, members and disks, and waits up to 4 s for a leader to commit in its epoch. Returns the leader,
-   * or 0n if there is none.
+   * Repairs all links, members and disks, waits up to 4 s for a leader to commit in its epoch, and then runs for up to
+   * 400 ms more. Returns the leader, or 0n if there is none.
    */
   stabilize(): MemberId {
     const { cluster } = this;
@@ -110,8 +110,8 @@ export class ScenarioContext {
   }
 
   /**
-   * Crashes a member, discards a random suffix of its log (acknowledged or not), and restarts it as untrusted. Does
-   * nothing while another member is damaged.
+   * Crashes a member, discards a random suffix of its log (acknowledged or not) or undoes its last truncation, and
+   * restarts it as untrusted. Does nothing if any member is still damaged, or if this member is down or untrusted.
    */
   damage(id: MemberId): void {
     const { cluster, random } = this;

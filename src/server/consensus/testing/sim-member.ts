@@ -24,7 +24,7 @@ export class SimMember {
   /** This member's clock reads `offset + trueTime * rate`. */
   rate = 1;
   offset = 0;
-  /** While the process is paused, its inputs are queued in `waiting`. */
+  /** While the process is paused, its inputs other than ticks are queued in `waiting`. */
   paused = false;
   waiting: Input[] = [];
   /** The index of the last applied entry. */
@@ -77,7 +77,10 @@ export class SimMember {
     this.disk.crash(survivors);
   }
 
-  /** Steps the engine with one input and executes the resulting effects. */
+  /**
+   * Steps the engine with one input and executes the resulting effects. A stopped member ignores the input. A paused
+   * member queues it, unless it is a tick.
+   */
   feed(input: Input, trueTime: number, events: MemberEvents): void {
     if (this.engine === null) return;
     if (this.paused) {

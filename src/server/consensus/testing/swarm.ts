@@ -44,7 +44,7 @@ export function runSwarm(protocol: EngineKind, plan: SwarmPlan): SwarmResult {
     checkDurable: !plan.damage,
     reportLinks: plan.reportLinks,
   });
-  // Two clocks differ by at most the drift over an election timeout of 1000 ms.
+  // Limit the clock rates so that two clocks diverge by at most `clockDriftMs` during an election timeout of 1000 ms.
   const context = new ScenarioContext(cluster, random, ids, plan.clockDriftMs / 1000 / 2.2);
   const swarm = new Swarm(plan, context);
   try {
@@ -88,7 +88,10 @@ class Swarm {
     }
   }
 
-  /** Runs one step: client requests, possibly a targeted scenario and a fault, and then advances the clock. */
+  /**
+   * Runs one step: possibly runs a targeted scenario, sends up to three client requests, possibly injects a fault, and
+   * then advances the clock.
+   */
   step(): void {
     const random = this.#random;
     const { targetedScenarios, targetedRate } = this.#plan;

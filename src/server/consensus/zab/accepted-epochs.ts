@@ -2,8 +2,9 @@ import type { AcceptedEpochs } from "../engine-kind.ts";
 import { decodeHardState, noHardState } from "./hard-state.ts";
 
 /**
- * Treats the whole uncommitted log as accepted in `currentEpoch`, even before that epoch's leader appends an entry.
- * Committed entries rank above every epoch.
+ * Treats the whole uncommitted log as accepted in `currentEpoch` (or the last entry's epoch, if that is higher), even
+ * before that epoch's leader appends an entry. Committed entries rank above every epoch. The hard state of an untrusted
+ * member is ignored.
  */
 export const acceptedEpochs: AcceptedEpochs = (bytes, last) => {
   const saved = bytes === null ? noHardState : decodeHardState(bytes);

@@ -59,7 +59,7 @@ describe("a leader", () => {
     assert.deepEqual(indexes(harness.ack(4n, 3)), [3]);
   });
 
-  it("sends proposals to followers that acknowledged the epoch, and commits only to those that adopted it", () => {
+  it("sends proposals to followers that acknowledged the epoch, but the commit index only to those that adopted it", () => {
     const harness = new ZabHarness();
     harness.settle([2n]);
     harness.accept(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { counts: false });

@@ -80,7 +80,8 @@ export function onPropose(s: ZabState, from: MemberId, envelope: Envelope, m: Pr
 }
 
 /**
- * Handles the first message of a session. Requests a new session if the log lacks the entry that precedes the message.
+ * Handles the first message of a session. Requests a new session if the log lacks the entry that precedes the message,
+ * and otherwise processes it like any other message of the stream.
  */
 function onFirstPropose(s: ZabState, from: MemberId, m: Propose): boolean {
   const known = s.log.epochAt(m.prevIndex);
@@ -94,8 +95,9 @@ function onFirstPropose(s: ZabState, from: MemberId, m: Propose): boolean {
 }
 
 /**
- * Appends the stream's next message and acknowledges it. Returns false, and marks the stream broken, if the message is
- * invalid.
+ * Processes the stream's next message: appends its entries, adopts the history on NEWLEADER, advances the commit index
+ * if the epoch is adopted, and queues an acknowledgement. Returns false, and marks the stream broken, if the message
+ * does not continue the stream or conflicts with committed entries.
  */
 function onNextPropose(s: ZabState, from: MemberId, stream: Stream, m: Propose): boolean {
   if (m.prevIndex !== stream.match || conflictsWithCommitted(s, from, m)) {
@@ -173,8 +175,8 @@ function requestNewSession(s: ZabState, to: MemberId, { session }: Stream, posit
 }
 
 /**
- * Handles a ping that reports `sentCount` messages sent in this session. Repeats the acknowledgement if all of them
- * arrived, and otherwise requests a new session.
+ * Handles a ping that reports `sentCount` messages sent in `session`. Repeats the acknowledgement if all of them
+ * arrived and the stream is not broken, and otherwise requests a new session. Ignores a ping from an older session.
  */
 export function resendAckOrResync(s: ZabState, from: MemberId, session: number, sentCount: number): void {
   const { stream } = s;

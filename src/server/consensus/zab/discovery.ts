@@ -191,8 +191,9 @@ export function onFollowerInfo(
 }
 
 /**
- * Invites a late joiner, or pings a follower that has started looking so that it resumes its stream. The request does
- * not prove that the sender receives this member's messages, so `lastResponseAt` is not updated.
+ * Sends LEADERINFO to a late joiner or a restarted follower. Pings any other follower that has started looking, so that
+ * it resumes its stream. Returns false if the sender is not a tracked peer. The request does not prove that the sender
+ * receives this member's messages, so `lastResponseAt` is not updated.
  */
 function inviteMember(s: ZabState, lead: Leadership, from: MemberId, envelope: Envelope, session: number): boolean {
   const p = lead.progress.get(from);

@@ -188,7 +188,7 @@ describe("a member that cannot become leader", () => {
 });
 
 describe("a cluster", () => {
-  it("replaces a killed leader within a few round trips", () => {
+  it("replaces a killed leader within 40 ms, with links and disks of 1 ms", () => {
     const cluster = new Cluster(zabKind, { seed: 3, voters: [1n, 2n, 3n, 4n, 5n], reportLinks: true });
     const leader = cluster.elect();
     cluster.run(500);

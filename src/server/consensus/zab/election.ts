@@ -28,7 +28,8 @@ export function canCampaign(s: ZabState): boolean {
 }
 
 /**
- * Returns true if this member can vote in an election. A member with a stalled disk cannot lead, but can still vote.
+ * Returns true if this member can vote in an election: it is a voter, is trusted, and has no unexpired lease promise. A
+ * member with a stalled disk cannot lead, but can still vote.
  */
 function canVote(s: ZabState): boolean {
   return s.memberships.canCampaign(s.id, s.commit) && !s.untrusted && s.now >= s.promiseUntil;
@@ -52,7 +53,8 @@ export function isBoundToLeader(s: ZabState, candidate: MemberId): boolean {
 }
 
 /**
- * Starts an election on timeout, or resends the vote. Runs on members that are neither leading nor preparing an epoch.
+ * Starts an election on timeout, or restarts the timer if this member cannot vote. Before the timeout, a looking member
+ * resends its vote periodically. Runs on members that are neither leading nor preparing an epoch.
  */
 export function tickElection(s: ZabState): void {
   const looking = s.role === "preCandidate";
@@ -70,7 +72,10 @@ export function tickElection(s: ZabState): void {
   }
 }
 
-/** Handles the loss of the link to the leader. Starts an election immediately, or when the lease promise expires. */
+/**
+ * Handles the loss of the link to the leader. Starts an election immediately if this member can vote. If a lease
+ * promise is in effect, schedules the election for when it expires.
+ */
 export function onLeaderLinkLost(s: ZabState): void {
   s.leaderLinkLost = true;
   if (canVote(s)) return startLooking(s, `the link to ${formatId(s.joinedLeader)} broke`);
@@ -100,8 +105,9 @@ export function startLooking(s: ZabState, reason: string, round = 0): void {
 }
 
 /**
- * Ends a round that elected no leader. A member that received votes from less than a quorum is marked as cut off. It
- * could not prepare an epoch, and if it had the best vote it would block the members that can.
+ * Ends a round that elected no leader. If the round lasted at least half the minimum election timeout, a member that
+ * received votes from less than a quorum is marked as cut off. It could not prepare an epoch, and if it had the best
+ * vote it would block the members that can.
  */
 function endRound(s: ZabState): void {
   const startedAt = s.deadline - s.timeoutMs;

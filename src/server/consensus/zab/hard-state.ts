@@ -1,5 +1,5 @@
 /**
- * A Zab member's persistent state apart from the log: the accepted epoch, the current epoch and the lease promise.
+ * A Zab member's persistent state apart from the log. It is encoded as:
  *
  *     version u8 (1) | flags u8 (1: untrusted) | accepted epoch u64 | accepted from u64 | current epoch u64
  *     | commit u64 | lease promise ms u32

@@ -280,7 +280,7 @@ function encodePropose(envelope: Envelope, message: Propose): Uint8Array[] {
 
 /**
  * Decodes a message. Entry payloads are views of `bytes`.
- * @throws DecodeError for any message that a correct engine would not send.
+ * @throws DecodeError if the message is malformed, has an unsupported version or contains an invalid value.
  */
 export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope; readonly message: Message } {
   const reader = new ByteReader(bytes);

@@ -7,7 +7,8 @@ import { sendLeaderInfo } from "./sending.ts";
 import type { Leadership, ZabState } from "./state.ts";
 
 /**
- * Records contact with the peer and checks its incarnation. Returns false if the message must be ignored.
+ * Records contact with the peer and checks its incarnation. If it matches, also records whether the peer is trusted.
+ * Returns false if the incarnation differs or is not known yet, in which case the message must be ignored.
  *
  * A different incarnation that echoes the current session means that the peer has restarted. Its earlier
  * acknowledgements are then discarded, and it must acknowledge the epoch again. A different incarnation with another

@@ -15,7 +15,7 @@ describe("a peer's progress", () => {
     assert.throws(() => p.sent(1, 0), /outside of a session/);
   });
 
-  it("limits in-flight messages by count and bytes", () => {
+  it("limits the number of in-flight messages, and frees capacity when one is acknowledged", () => {
     const p = progress();
     p.begin(4, true);
     assert.deepEqual([p.next, p.canSend], [5, true]);

@@ -88,8 +88,9 @@ export class Progress extends BaseProgress<NumberedInflight> {
   }
 
   /**
-   * Called at each periodic heartbeat. If a message sent before the previous heartbeat is still unacknowledged, returns
-   * the number of messages sent by then. Returns 0 if nothing is overdue.
+   * Called at each periodic heartbeat. If a message sent before the previous heartbeat is still unacknowledged, or
+   * NEWLEADER has been sent but not acknowledged, returns the number of messages sent before that heartbeat. Otherwise
+   * returns 0.
    */
   overdue(): number {
     const before = this.#counterAtHeartbeat;

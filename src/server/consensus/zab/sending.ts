@@ -1,6 +1,6 @@
 /**
- * The messages that a leader sends: LEADERINFO, proposals and pings. Also requests snapshots for followers that need
- * compacted entries.
+ * Sends a leader's messages: LEADERINFO, proposals and pings. Also requests snapshots for followers that need compacted
+ * entries.
  */
 
 import { entryOverheadBytes } from "../common/entry-log.ts";
@@ -31,7 +31,11 @@ export function lastIndexToSend(s: ZabState, p: Progress): number {
   return p.learner && p.departing === null ? s.commit : s.log.lastIndex;
 }
 
-/** Sends as many proposals as the peer's window allows. A session's first message is sent even if it has no entries. */
+/**
+ * Sends pending proposals until the peer's window is full or the burst limit is reached. Stops and calls
+ * `requestSnapshot` if the entries are compacted. A session's first message and NEWLEADER are sent even without
+ * entries.
+ */
 export function sendProposals(s: ZabState, lead: Leadership, p: Progress): void {
   const burstEnd = p.burstEnd(s.options.maxMessageBytes);
   while (
@@ -83,7 +87,10 @@ function entriesUpTo(s: ZabState, from: number, to: number): readonly Entry[] {
   return last !== undefined && last.index > to ? entries.slice(0, to - from + 1) : entries;
 }
 
-/** Requests a snapshot for a peer that needs compacted entries, if the peer has been in contact recently. */
+/**
+ * Requests a snapshot for a peer that needs compacted entries. If the peer has not responded within an election
+ * timeout, resets it to idle and sends LEADERINFO instead.
+ */
 export function requestSnapshot(s: ZabState, lead: Leadership, p: Progress): void {
   if (p.lastResponseAt < s.now - s.options.electionTimeoutMs) {
     // The peer is unreachable. Send LEADERINFO instead until it responds.
@@ -101,7 +108,7 @@ export function requestSnapshot(s: ZabState, lead: Leadership, p: Progress): voi
   });
 }
 
-/** Starts a heartbeat round, which confirms all reads that arrived before it. */
+/** Starts a heartbeat round. A quorum of responses confirms all reads that arrived before the round started. */
 export function startRound(s: ZabState, lead: Leadership): void {
   lead.heartbeatRound++;
   lead.reads.batch(lead.heartbeatRound, s.commit);
@@ -110,8 +117,8 @@ export function startRound(s: ZabState, lead: Leadership): void {
 }
 
 /**
- * Sends the periodic heartbeat round. Also reports overdue acknowledgements, and resends LEADERINFO to peers that have
- * not acknowledged the epoch.
+ * Sends the periodic heartbeat round. Each ping asks the peer to check for lost messages if its acknowledgements are
+ * overdue. Also resends LEADERINFO to peers that have not acknowledged the epoch.
  */
 export function sendHeartbeats(s: ZabState, lead: Leadership): void {
   lead.nextHeartbeat = s.now + s.options.heartbeatIntervalMs;

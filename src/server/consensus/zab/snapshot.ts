@@ -1,4 +1,4 @@
-/** Sending and receiving snapshots (SNAP), for followers that cannot catch up from the log. */
+/** Handles the sending and receiving of snapshots (SNAP), for followers that cannot catch up from the log. */
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
@@ -22,8 +22,9 @@ export function onSnapshotSent(s: ZabState, to: MemberId, index: number, ok: boo
 
 /**
  * Handles a snapshot that has been received and stored. A snapshot is a prefix of every later leader's history, so it
- * is valid even if its sender has been deposed. It is installed only if it is ahead of the commit index. It does not
- * imply that an epoch was adopted, so `currentEpoch` stays unchanged, and understates the history, until NEWLEADER.
+ * is valid even if its sender has been deposed. It is installed only if it is ahead of the commit index, the log lacks
+ * its last entry, and this member is not a leader or prospective leader. It does not imply that an epoch was adopted,
+ * so `currentEpoch` stays unchanged, and understates the history, until NEWLEADER.
  */
 export function onSnapshotReceived(s: ZabState, from: MemberId, snapshot: SnapshotMeta): void {
   assert(s.applied <= s.commit, "applied is beyond commit");

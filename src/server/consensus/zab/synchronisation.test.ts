@@ -194,7 +194,7 @@ describe("synchronisation", () => {
     assert.deepEqual([counter, prevIndex, newLeader, entries.length, commit], [0, 3, true, 0, 0]);
   });
 
-  it("sends NEWLEADER after the history and before later proposals", () => {
+  it("does not set NEWLEADER on proposals that follow a late joiner's history", () => {
     const harness = new ZabHarness({ options: { maxMessageBytes: 1 } });
     harness.settle([2n]);
     for (let i = 0; i < 3; i++) harness.propose();

@@ -71,7 +71,8 @@ export function startSynchronisation(s: ZabState, lead: Leadership): void {
 }
 
 /**
- * Starts a stream for a peer whose log contains `hint`. The messages are sent at the end of the event-loop iteration.
+ * Starts a stream for a peer whose log contains `hint`, or calls `requestSnapshot` if the entries that it needs are
+ * compacted. The stream's messages are sent at the end of the event-loop iteration.
  */
 export function startSession(s: ZabState, lead: Leadership, p: Progress, hint: Position): void {
   const common = commonPoint(s.log, hint);
@@ -95,7 +96,7 @@ export function onAdopted(s: ZabState, lead: Leadership, p: Progress): void {
 
 /**
  * Becomes the established leader if a quorum has durably adopted the history. This member's own adoption counts once it
- * is durable.
+ * is durable. The new leader commits the history, appends a no-op entry and sends heartbeats.
  */
 export function maybeBecomeLeader(s: ZabState, lead: Leadership): void {
   if (lead.phase !== "synchronisation") return;

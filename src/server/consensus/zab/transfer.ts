@@ -1,5 +1,5 @@
 /**
- * Resigning, and the target's side of a leadership transfer. The leader's side is in ../common/transfer.ts.
+ * Implements resigning and the target's side of a leadership transfer. The leader's side is in ../common/transfer.ts.
  *
  * The Zab paper has no transfer. Here the target prepares the next epoch without an election and marks it as a
  * transfer, so that members accept it although they still have a leader.

@@ -36,7 +36,7 @@ describe("Zab engine startup", () => {
     assert.deepEqual([harness.engine.status.commit, harness.take().committed], [0, []]);
   });
 
-  it("as the only voter, becomes leader on the first tick", () => {
+  it("as the only voter, becomes leader after one tick, once its writes are durable", () => {
     const harness = new ZabHarness({ voters: [1n] });
     harness.tick(1);
     for (let i = 0; i < 3; i++) harness.sync();

@@ -124,8 +124,8 @@ function tickLeader(s: ZabState, lead: Leadership): void {
 }
 
 /**
- * Abandons the epoch. If this member can still campaign, it starts an election immediately, which also notifies its
- * followers.
+ * Abandons the epoch. A prospective leader also backs off from voting for itself. If this member can still campaign, it
+ * starts an election immediately, which also notifies its followers. Otherwise it steps down.
  */
 function giveUp(s: ZabState, reason: string): void {
   if (s.role === "candidate") backOff(s);

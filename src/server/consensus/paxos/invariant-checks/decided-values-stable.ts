@@ -1,4 +1,7 @@
-/** Checks that no acceptor replaces or drops a decided value, whether or not it knows that the value is decided. */
+/**
+ * Checks that no acceptor replaces or drops a decided value, except where a snapshot covers it. This applies whether or
+ * not the acceptor knows that the value is decided.
+ */
 import type { Effects, EngineStart, Entry } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";

@@ -1,4 +1,7 @@
-/** Checks that every decided command was proposed by a caller to the leader of the command's epoch. */
+/**
+ * Checks that every decided command was proposed by a caller to the leader of the command's epoch, and that no hole is
+ * decided.
+ */
 import { type Effects, EntryKind, type Input } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";

@@ -1,4 +1,7 @@
-/** Checks that a slot has at most one value per round, across all acceptors and restarts. */
+/**
+ * Checks that a slot has at most one value per round, across all acceptors and restarts. Also checks that holes have
+ * round 0 and undecided values do not.
+ */
 import type { Effects, EngineStart, Entry } from "../../engine.ts";
 import { EntryKind } from "../../engine.ts";
 import { fingerprint } from "../../invariant-checks/fingerprint.ts";

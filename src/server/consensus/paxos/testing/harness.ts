@@ -218,7 +218,7 @@ export function ofType<T extends Message["type"]>(
   );
 }
 
-/** An acceptor's report of one slot. */
+/** Builds an acceptor's report of one slot. */
 export function reported(entry: Entry, round: number): ReportedSlot {
   return { entry, round };
 }

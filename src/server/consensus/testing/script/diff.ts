@@ -1,4 +1,4 @@
-/** Line diff between a scenario's recorded output and its actual output. */
+/** Computes a line diff between a scenario's recorded output and its actual output. */
 
 /** The number of unchanged lines shown around each difference. */
 const contextLines = 2;

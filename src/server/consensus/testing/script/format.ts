@@ -17,7 +17,7 @@ export interface FormattedMessage {
   readonly type: string;
   /** The message text, without sender and receiver: `[3] append 3/4 x after 2/3, commit 2`. */
   readonly text: string;
-  /** True for periodic messages such as heartbeats, which are omitted from the transcript during `wait`. */
+  /** True for periodic messages such as heartbeats. During `wait`, the transcript omits them unless they are held. */
   readonly routine: boolean;
 }
 

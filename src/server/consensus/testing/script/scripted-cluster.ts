@@ -3,7 +3,7 @@
  *
  * Message delivery and disk writes take no simulated time. After each command, `settle` processes all pending events in
  * FIFO order, except those that the script holds or drops. The clock advances only in `wait` and `timeOut`. The safety
- * properties are checked at every step.
+ * properties are checked at every step, unless `checkSafety` is false.
  */
 import type { MemberId } from "../../../../environment.ts";
 import { InvariantViolation } from "../../../../errors.ts";
@@ -52,7 +52,7 @@ export class ScriptedCluster {
   readonly #kind: EngineKind;
   #work: (() => void)[] = [];
   #wakes: { readonly at: number; readonly id: MemberId; readonly incarnation: number }[] = [];
-  /** Transcript lines for the messages sent during the current drain of effects. */
+  /** Transcript lines for the messages sent with the batch of effects that is being handled. */
   #sentLines: string[] = [];
   /** Entries that are committed but not applied yet, by member. */
   readonly #unapplied = new Map<MemberId, Entry[]>();
@@ -183,7 +183,7 @@ export class ScriptedCluster {
     member.drain(this.#events);
   }
 
-  /** Crashes the member. Only its first `keeping` in-flight writes reach the disk. */
+  /** Crashes the member and drops its pending reads. Only its first `keeping` in-flight writes reach the disk. */
   crash(id: MemberId, keeping = 0): void {
     const member = this.member(id);
     this.engine(id);
@@ -243,7 +243,10 @@ export class ScriptedCluster {
     member.disk.release(meta.index);
   }
 
-  /** Applies `damage` to the disk of a stopped member, to simulate the loss of durable data. */
+  /**
+   * Applies `damage` to the disk of a stopped member, to simulate the loss of durable data. From then on, the commit
+   * rule checker no longer inspects the disks.
+   */
   damageDisk(id: MemberId, damage: (disk: SimMember["disk"]) => void): void {
     const member = this.member(id);
     if (member.up) throw new ScriptError(`member ${id} is running: crash it first`);

@@ -25,7 +25,7 @@ export class Transcript {
   }
 }
 
-/** Formats one drain of effects as transcript lines. `sent` holds the already formatted messages of that drain. */
+/** Formats one batch of engine effects as transcript lines. `sent` holds the batch's already formatted messages. */
 export function formatEffects(
   member: bigint,
   effects: Effects,

@@ -1,6 +1,6 @@
 /**
- * Requests membership changes immediately after an election, several at a time, and then partitions or crashes the
- * leader.
+ * Requests one to three membership changes immediately after an election, and then may cut some of the new leader's
+ * links. This repeats for up to three rounds, each of which usually starts by isolating or crashing the leader.
  */
 import type { MemberId } from "../../../../environment.ts";
 import type { MemberRole, MembershipChange } from "../../membership.ts";

@@ -30,7 +30,8 @@ export function figureEight(context: ScenarioContext): void {
 
 /**
  * Elects a leader by letting only one member request votes: `preferred` if it can win, otherwise the electable member
- * with the shortest log or a random one. Returns 0n if the election fails.
+ * with the shortest log or a random one. Isolates both the previous leader and the new one, unless the chosen member
+ * already leads. Returns the leader, or 0n if the election fails.
  */
 function electOne(context: ScenarioContext, preferred: MemberId): MemberId {
   const { cluster, random } = context;
@@ -77,8 +78,8 @@ function epochAt({ cluster }: ScenarioContext, id: MemberId, index: number): num
 }
 
 /**
- * Replicates the leader's entries to only some followers, for a message or two. The `excluded` member, unless 0n,
- * receives none.
+ * Proposes up to three entries, and briefly runs the cluster with the leader connected to only some followers. The
+ * `excluded` member, unless 0n, is never one of them.
  */
 function appendToFew(context: ScenarioContext, leader: MemberId, excluded: MemberId): void {
   const { cluster, random } = context;

@@ -1,6 +1,7 @@
 /**
  * Detects the events that the specification marks as impossible: a proposal that leaves a gap in its epoch or reuses a
- * zxid, a proposal sent by a member other than the epoch's leader, and an acknowledgement sent by that leader.
+ * zxid, a proposal sent by a member other than the epoch's leader, and a follower's response (ackEpoch, ack or pong)
+ * sent by that leader.
  *
  * Also records the proposals that other properties read.
  */
