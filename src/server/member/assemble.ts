@@ -135,8 +135,8 @@ async function build(
 
   let isRemoved = false;
   /**
-   * Shuts down after this member is removed from the cluster, whether it applied the removal itself or a peer reported
-   * it.
+   * Logs this member's removal from the cluster, and resolves `failed` after `REMOVAL_GRACE_MS`. Called when the member
+   * applies the removal itself or a peer reports it.
    */
   const onRemoved = (source: string): void => {
     if (isRemoved) return;

@@ -59,7 +59,7 @@ export class BootstrapId {
     this.#retryUntilSaved(member);
   }
 
-  /** Resolves when no write to the data directory is in flight. */
+  /** Stops retrying and listening for status changes. Resolves when no write to the data directory is in flight. */
   async stop(): Promise<void> {
     this.#id = this.value;
     this.#member = null;

@@ -104,7 +104,10 @@ export function newCluster(
   return { clusterId: initialClusterId([...ids], engine), self, members: unstarted };
 }
 
-/** Finds this member in a running cluster that it was added to. */
+/**
+ * Finds this member, by its peer URLs, in a running cluster that it was added to.
+ * @throws QuorateError CONFIG if no member has these URLs, or if that member has run before
+ */
 export function existingCluster(
   description: ClusterDescription,
   name: string,
@@ -126,8 +129,8 @@ export function existingCluster(
 }
 
 /**
- * Throws if this member was removed or has run before. It may have voted and acknowledged entries, so it must not
- * bootstrap again with an empty data directory.
+ * Throws if the description is of this member's cluster and shows that the member was removed or has run before. It may
+ * have voted and acknowledged entries, so it must not bootstrap again with an empty data directory.
  */
 export function refuseIfBootstrapped(description: ClusterDescription, cluster: InitialCluster, dataDir: string): void {
   if (description.clusterId !== cluster.clusterId) return;

@@ -1,4 +1,4 @@
-/** The gateway's error responses. They have the fields of both etcd 3.5 and etcd 3.7. */
+/** Formats the gateway's error responses, which have the fields of both etcd 3.5 and etcd 3.7. */
 import nodeHttp from "node:http";
 import { GrpcStatus, type QuorateError } from "../../errors.ts";
 

@@ -7,7 +7,7 @@ export interface JsonDocument {
   readonly parts: Iterator<string>;
   /** The bytes of memory that `parts` retains until it is exhausted. */
   readonly heldBytes: number;
-  /** If true, the document is written in one piece instead of slice by slice. */
+  /** If true, the document's slices are collected and sent in a single write instead of one by one. */
   readonly isOneChunk?: boolean;
 }
 

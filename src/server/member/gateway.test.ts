@@ -67,7 +67,7 @@ test("a metrics port does not serve gateway calls", async () => {
   });
 });
 
-test("slow range requests are spread over event-loop iterations, so that they do not block other clients", async () => {
+test("slow range requests are spread over event-loop iterations instead of running all at once", async () => {
   await withServer(async (harness) => {
     const { replica, clock } = harness;
     const { promise: allReceived, resolve } = Promise.withResolvers<void>();

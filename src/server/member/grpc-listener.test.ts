@@ -96,7 +96,7 @@ function patternBytes(length: number): Uint8Array {
   return Uint8Array.from({ length }, (_, n) => n % 251);
 }
 
-test("messages of every size up to the limit are echoed intact", async () => {
+test("messages of various sizes up to the limit are echoed intact, also in concurrent calls", async () => {
   await withListener([echo], async (fixture) => {
     for (const length of [0, 1, 100, 16_379, 16_380, 70_000, 1_000_000, MAX_RECEIVE]) {
       const request = patternBytes(length);

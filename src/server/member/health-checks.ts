@@ -24,8 +24,8 @@ export interface Check {
 }
 
 /**
- * Runs the `/health` check: alarms first, then the presence of a leader, then a read. `exclude` lists the alarms to
- * ignore.
+ * Runs the `/health` check: alarms first, then the presence of a leader, then a linearizable read. With `serializable`,
+ * skips the leader check and reads locally. `exclude` lists the alarms to ignore.
  */
 export async function checkHealth(
   context: HealthContext,

@@ -1,4 +1,7 @@
-/** `--cors` and `--host-whitelist`: which browser origins and host names may use a client port. */
+/**
+ * Implements `--cors` and `--host-whitelist`, which control the browser origins and host names that may use a client
+ * port.
+ */
 import type { HttpExchange } from "../../shared/grpc/http-exchange.ts";
 import type { MemberOptions } from "./member-options.ts";
 
@@ -14,8 +17,8 @@ export class HttpAccess {
   }
 
   /**
-   * Returns the request's host name if it is not allowed, and null otherwise. With TLS, the certificate already
-   * prevents DNS rebinding.
+   * Returns the request's host name if it is not allowed, and null otherwise. An empty list or `*` allows every host.
+   * TLS requests are always allowed, because the certificate already prevents DNS rebinding.
    */
   refusedHost(exchange: HttpExchange): string | null {
     if (this.#hosts.size === 0 || this.#hosts.has("*") || exchange.peer.isEncrypted === true) return null;

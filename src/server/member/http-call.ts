@@ -1,4 +1,4 @@
-/** One gateway call: translates between an HTTP exchange in JSON and a gRPC method. */
+/** Handles one gateway call by translating between an HTTP exchange in JSON and a gRPC method. */
 import { type DescMessage, type DescMethod, toBinary } from "@bufbuild/protobuf";
 import type { Clock } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";

@@ -13,8 +13,9 @@ import type { Socket } from "node:net";
 /** Timeout for the first request on a new connection. */
 const FIRST_REQUEST_MS = 10_000;
 /**
- * Timeout for the next request after a response. It is longer than proxies and clients keep an idle connection, because
- * a request that is sent while the member closes the connection is lost, and clients do not retry writes.
+ * Timeout for the next request after a response. It exceeds the idle timeouts of proxies and clients, so that they
+ * close the connection first. A request that is sent while the member closes the connection is lost, and clients do not
+ * retry writes.
  */
 const NEXT_REQUEST_MS = 120_000;
 /** The maximum number of pipelined requests per connection. A connection that exceeds it is closed. */
@@ -27,7 +28,7 @@ interface Connection {
 
 export class HttpConnections {
   readonly #open = new Map<Socket, Connection>();
-  /** Set by `close`, and then called each time a connection closes. Null until then. */
+  /** Called each time a connection closes during shutdown. Null until `close` is called. */
   #onConnectionClosed: (() => void) | null = null;
 
   add(socket: Socket): void {

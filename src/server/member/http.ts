@@ -1,4 +1,7 @@
-/** A member's plain HTTP routes, for HTTP/1 and HTTP/2: health, version, metrics and the JSON gateway. */
+/**
+ * Serves a member's plain HTTP routes over HTTP/1 and HTTP/2: health, version, metrics, `/debug/vars` and the JSON
+ * gateway.
+ */
 import { createServer, type Server } from "node:http";
 import type { Socket } from "node:net";
 import { GrpcStatus } from "../../errors.ts";

@@ -1,4 +1,4 @@
-/** Adapts a request to Node's HTTP/1 server to the `HttpExchange` interface. */
+/** Implements the `HttpExchange` interface for a request that Node's HTTP/1 server has received. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { CallPeer } from "../../shared/grpc/call.ts";

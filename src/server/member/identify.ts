@@ -41,8 +41,8 @@ export interface Identity {
   /** The peers to connect to until the log provides the membership. Empty if the directory was used before. */
   readonly knownPeers: readonly { readonly id: bigint; readonly peerUrls: readonly string[] }[];
   /**
-   * The start of an initial member's log. Null if the member joins a cluster, or if the directory's identity is damaged
-   * or does not match the flags.
+   * The start of an initial member's log. Null if `initialClusterState` is "existing", or if the directory's identity
+   * is damaged or does not match the flags.
    */
   readonly genesis: Genesis | null;
 }

@@ -13,7 +13,10 @@ export class InterceptedStream implements BidiCall, Linked<InterceptedStream> {
   queue: LinkedQueue<InterceptedStream> | null = null;
   previous: InterceptedStream | null = null;
   next: InterceptedStream | null = null;
-  /** Called with the first message or the end, whichever comes first. */
+  /**
+   * Records the call's outcome in the audit log. The outcome is known once the server sends its first message or the
+   * stream ends.
+   */
   recordOutcome: RecordOutcome | undefined;
   readonly #call: BidiCall;
   readonly #meter: CallMeter;
@@ -118,7 +121,7 @@ export class InterceptedStream implements BidiCall, Linked<InterceptedStream> {
     this.pause();
   }
 
-  /** Delivers the input that `hold` buffered. */
+  /** Resumes a stream that `hold` paused, and delivers the buffered input. Ends the stream if a handler throws. */
   release(): void {
     if (this.#held === null) return;
     try {

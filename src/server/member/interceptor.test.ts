@@ -8,7 +8,7 @@ import { withServer } from "./testing/harness.ts";
 const key = new TextEncoder().encode("k");
 const WATCH = "/etcdserverpb.Watch/Watch";
 
-test("a learner serves serializable ranges and its status, and nothing else", async () => {
+test("a learner serves serializable ranges and its status, and refuses linearizable ranges, puts and watches", async () => {
   await withServer(async ({ client, replica }) => {
     replica.setStatus({ learner: true, leader: 2n });
     const refused = { code: 9, details: "etcdserver: rpc not supported for learner" };

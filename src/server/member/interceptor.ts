@@ -7,7 +7,7 @@
  *   three election timeouts without a leader, so that the client can switch to a member that is not partitioned.
  * - With authentication enabled, most calls require a login or the root role.
  * - A call with a new JWT waits until it is verified.
- * - A call that stale users or roles could wrongly authorize waits until this member has caught up.
+ * - A unary call that stale user or role data could wrongly authorize waits until this member has caught up.
  * - With an audit log, each outcome is recorded. Services record the requests on bidirectional streams themselves.
  * - When the member stops, open streams end with `server stopped`, so that clients fail over immediately.
  */

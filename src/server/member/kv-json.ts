@@ -1,6 +1,6 @@
 /**
- * KV responses as JSON, generated lazily from the store's immutable records. A response that waits for its client holds
- * one reference per key, and no copy of the data.
+ * Generates KV responses as JSON, lazily, from the store's immutable records. A response that waits for its client
+ * holds one reference per key, and no copy of the data.
  */
 import type { KeyValue, ResponseHeader, ResponseOp } from "../../shared/wire/kv.ts";
 

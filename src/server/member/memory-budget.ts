@@ -21,8 +21,8 @@ const BASE_BYTES = 192 * MIB;
  */
 const BASE_HEAP_BYTES = 32 * MIB;
 /**
- * Stored bytes per byte of heap. The rest is headroom: snapshots retain extra data, and V8 can abort if over 80% of the
- * heap stays in use.
+ * The fraction of the heap that stored data may use. The rest is headroom: snapshots retain extra data, and V8 can
+ * abort if over 80% of the heap stays in use.
  */
 const HEAP_SHARE = 2 / 3;
 const MIN_CAPACITY_BYTES = 5 * MIB;
@@ -38,7 +38,7 @@ const BUFFERS = [
 
 type DataLimits = Pick<MemberOptions, "quotaBackendBytes" | "historyBudgetBytes">;
 
-/** Returns how many bytes of live data and history fit within the limits. */
+/** Returns how many bytes of live data and history fit within the limits, but at least `MIN_CAPACITY_BYTES`. */
 export function capacityOf({ total, heap }: MemoryLimits): number {
   const inTotal = (total - BASE_BYTES) / MEMORY_PER_BYTE;
   return Math.max(MIN_CAPACITY_BYTES, Math.min(inTotal, (heap - BASE_HEAP_BYTES) * HEAP_SHARE));
@@ -55,8 +55,8 @@ export function fitDataLimits(given: DataLimits, memory: MemoryLimits): Required
 }
 
 /**
- * Returns the bytes to reserve per key if the quota is derived from the heap size. Deleting keys, which is the remedy
- * for a full quota, first allocates a tombstone for each.
+ * Returns the bytes to reserve per key if the default quota was reduced to fit the memory limits, and 0 otherwise.
+ * Deleting keys, which is the remedy for a full quota, first allocates a tombstone for each.
  */
 export function keyReserveBytes(given: DataLimits, memory: MemoryLimits): number {
   const isFitted = !given.quotaBackendBytes && fitDataLimits(given, memory).quotaBackendBytes < DEFAULT_QUOTA_BYTES;
@@ -76,7 +76,7 @@ export function fitTuning(
   };
 }
 
-/** Caps each buffer at 1/16 of the limit, but leaves space for several of the largest requests. */
+/** Caps each buffer at 1/16 of the limit. The cap is at least 8 MiB, and at least four times `maxRequestBytes`. */
 export function withinMemory(
   tuning: Partial<MemberTuning>,
   limitBytes: number,

@@ -1,4 +1,6 @@
-/** The memory limits of this process: those of its cgroup (a container or a systemd unit) and of the V8 heap. */
+/**
+ * Determines the memory limits of this process: those of its cgroup (a container or a systemd unit) and of the V8 heap.
+ */
 import { readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { join } from "node:path";

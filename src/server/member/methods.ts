@@ -50,7 +50,7 @@ export interface MethodOptions extends SnapshotOptions {
   readonly maxPendingBytes?: number;
   /** As in `MemberTuning`. */
   readonly keyReserveBytes?: number;
-  /** The engine's election timeout. Default: 1,000. */
+  /** The engine's election timeout in milliseconds. Default: 1,000. */
   readonly electionTimeoutMs?: number;
   /**
    * Interval between progress notifications to idle watchers that request them. Default: 10 minutes. Minimum: 100 ms.
@@ -69,9 +69,9 @@ export interface MethodTable {
   readonly view: ClusterView;
   readonly metrics: ServerMetrics;
   readonly limits: ServiceLimits;
-  /** Ends open streams, and calls that wait for other clients, with `server stopped`. */
+  /** Sends a `server stopped` error to open streams and to calls that are waiting for other clients. */
   refuse(): void;
-  /** Releases the replica and flushes the audit log. */
+  /** Unsubscribes from the replica's status changes, and flushes and closes the audit log. */
   close(): Promise<void>;
 }
 

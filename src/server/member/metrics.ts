@@ -108,7 +108,7 @@ export class Metrics {
     return this.histograms(name, help, bounds)({});
   }
 
-  /** A histogram with labels. The returned function finds or creates a series. */
+  /** Registers a histogram with labels. The returned function finds or creates a series. */
   histograms(name: string, help: string, bounds: readonly number[]): (labels: Labels) => Histogram {
     const series = new Map<string, Histogram>();
     this.#add({ name, help, type: "histogram", lines: () => [...series.values()].flatMap((each) => each.lines()) });
@@ -120,19 +120,19 @@ export class Metrics {
     };
   }
 
-  /** A gauge with labels. The returned function finds or creates a series. */
+  /** Registers a gauge with labels. The returned function finds or creates a series. */
   gauges(name: string, help: string): (labels: Labels) => Cell {
     const cells = new Counter(name);
     this.#add({ name, help, type: "gauge", lines: () => cells.lines() });
     return (labels) => cells.cell(labels);
   }
 
-  /** A gauge that is read during the scrape. */
+  /** Registers a gauge whose value is read during the scrape. */
   gauge(name: string, help: string, read: () => number): void {
     this.observed("gauge", name, help, read);
   }
 
-  /** A counter that is read during the scrape. */
+  /** Registers a counter whose value is read during the scrape. */
   total(name: string, help: string, read: () => number): void {
     this.observed("counter", name, help, read);
   }
@@ -142,7 +142,7 @@ export class Metrics {
     this.collected(type, name, help, () => [[labels, read()]]);
   }
 
-  /** A family whose series are listed during the scrape. */
+  /** Registers a metric family whose series `read` returns during the scrape. */
   collected(type: "counter" | "gauge", name: string, help: string, read: () => (readonly [Labels, number])[]): void {
     const lines = (): string[] => read().map(([labels, value]) => `${name}${labelText(labels)} ${numberText(value)}`);
     this.#add({ name, help, type, lines });

@@ -1,7 +1,7 @@
 /**
  * Publishes this member's name and client URLs through the log as soon as there is a leader. The member counts as not
- * started until then. Publishing is retried until it succeeds, and is repeated after a restart if the values have
- * changed.
+ * started until its name is published. Publishing is retried until it succeeds, and is repeated after a restart if the
+ * values have changed.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
 import type { Replica } from "../replica/interface.ts";

@@ -20,7 +20,10 @@ export class QuotaGuard {
     this.#keyReserveBytes = keyReserveBytes;
   }
 
-  /** @throws QuorateError if adding `bytes` would exceed the quota */
+  /**
+   * Raises the NOSPACE alarm and throws if adding `bytes` would exceed the quota. A quota of 0 is unlimited.
+   * @throws QuorateError if the quota would be exceeded
+   */
   check(bytes: number): void {
     const { liveBytes, keyCount } = this.#replica.keyspace;
     if (this.#quotaBytes === 0 || liveBytes + keyCount * this.#keyReserveBytes + bytes <= this.#quotaBytes) return;

@@ -31,7 +31,7 @@ export interface Seed {
   readonly state: Pick<ImageState, "members"> & Partial<ImageState>;
 }
 
-/** Makes `self` the only member, and permanently excludes all others. */
+/** Returns a seed state in which `self` is the only member and all other members are permanently excluded. */
 export function soleMemberState(members: MemberRegistry, self: Member, random: Random): Seed["state"] {
   const known = [...members.removed(), ...members.list().map(({ id }) => id)];
   return {

@@ -38,7 +38,7 @@ test("call latency is reported in seconds, and per-method histograms exist only 
     assert.doesNotMatch(metricsOf(harness).text(), /grpc_server_handling_seconds/);
   }));
 
-test("clients cannot create an unbounded number of series", () =>
+test("the client_api_version label has a bounded number of values, and further versions count as unknown", () =>
   withServer(async (harness) => {
     const metrics = metricsOf(harness);
     const meter = metrics.meter("/etcdserverpb.KV/Put", "unary");

@@ -1,4 +1,4 @@
-/** A member's metrics, with etcd's names, labels and buckets, so that etcd's dashboards and alerts work. */
+/** Registers a member's metrics with etcd's names, labels and buckets, so that etcd's dashboards and alerts work. */
 import type { Clock } from "../../environment.ts";
 import type { Replica } from "../replica/interface.ts";
 import type { ClusterView } from "./cluster-view.ts";

@@ -1,4 +1,4 @@
-/** Graceful shutdown of a member: leadership transfer, and the order in which its components stop. */
+/** Shuts a member down gracefully: transfers leadership, and stops the member's components in order. */
 import type { Clock, Logger } from "../../environment.ts";
 import type { PeerTransport } from "../peers/links.ts";
 import type { Storage } from "../persistence/storage.ts";
@@ -16,7 +16,8 @@ interface MemberComponents {
 }
 
 /**
- * If this member is the leader, transfers leadership so that the cluster does not have to wait for an election timeout.
+ * If this member is the leader and there are other voters, transfers leadership so that the cluster does not have to
+ * wait for an election timeout. Waits at most `LEADERSHIP_TRANSFER_TIMEOUT_MS`, and only logs a failure.
  */
 export async function transferLeadershipIfLeader(
   replica: Pick<GroupReplica, "status" | "transferLeadership">,

@@ -1,11 +1,14 @@
-/** `--warning-unary-request-duration`: logs slow requests, without their keys, values or passwords. */
+/** Implements `--warning-unary-request-duration`: logs slow requests, without their keys, values or passwords. */
 import type { Clock, Logger } from "../../environment.ts";
 import type { Method } from "./grpc-listener.ts";
 
 /** These methods wait for other clients, so a long duration does not indicate a slow member. */
 const BLOCKING: ReadonlySet<string> = new Set(["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"]);
 
-/** Wraps a method so that its slow requests are logged. Returns the method unchanged if the threshold is 0. */
+/**
+ * Wraps a method so that its slow requests are logged. Returns the method unchanged if the threshold is 0, or if the
+ * method is streaming or listed in `BLOCKING`.
+ */
 export function logSlowRequests(
   method: Method,
   thresholdMs: number,

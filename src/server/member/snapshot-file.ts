@@ -1,11 +1,17 @@
-/** The file that Maintenance.Snapshot streams: header, keyspace image, padding, SHA-256. See docs/internals/backup.md. */
+/**
+ * Encodes the file that Maintenance.Snapshot streams: a header, the keyspace image, padding and a SHA-256 digest. See
+ * docs/internals/backup.md.
+ */
 import { createHash, randomBytes } from "node:crypto";
 import { withSecret } from "../state-machine/auth/change.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
 import type { ImageState } from "../state-machine/snapshot-writer.ts";
 import { ETCD_CLUSTER_VERSION, QUORATE_VERSION } from "./version.ts";
 
-/** etcd's clients accept a download only if it is a multiple of this size, plus the digest. The header fills one sector. */
+/**
+ * etcd's clients accept a download only if its length, excluding the digest, is a multiple of this size. The header
+ * fills one sector.
+ */
 export const SECTOR_BYTES = 512;
 export const DIGEST_BYTES = 32;
 export const SNAPSHOT_FORMAT = 1;

@@ -54,8 +54,8 @@ const REQUIRED: ReadonlyMap<string, Requirement> = new Map([
   ...requiring("currentLogin", "v3electionpb.Election", ["Campaign", "Proclaim", "Leader", "Observe", "Resign"]),
 ]);
 /**
- * Unary methods that skip the catch-up, because they linearize and check the caller themselves, or must work without a
- * quorum.
+ * Unary methods that do not wait for this member to catch up with the cluster. They either linearize and check the
+ * caller themselves, or must work without a quorum.
  */
 const NO_CATCH_UP: ReadonlySet<string> = new Set([
   "/etcdserverpb.KV/Range",

@@ -59,7 +59,10 @@ export class AuditFile {
     this.#writing ??= this.#writeAndPause();
   }
 
-  /** Writes and syncs the buffered lines. Gives up after five seconds. */
+  /**
+   * Writes and syncs the buffered lines, then closes the file. Gives up after five seconds. Failures are logged, not
+   * thrown.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#pause?.cancel();
@@ -138,7 +141,10 @@ export class AuditFile {
     this.#written = 0;
   }
 
-  /** Reopens the path if the file was renamed or deleted. Returns true in that case, or if the file was truncated. */
+  /**
+   * Reopens the path if the file was renamed or deleted. Returns true in that case, or if the file is empty, as after a
+   * truncation.
+   */
   async #followRotation(): Promise<boolean> {
     const opened = await promisify(fs.fstat)(this.#fd);
     const named = await promisify(fs.stat)(this.#path).catch(() => null);

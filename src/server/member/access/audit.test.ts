@@ -27,7 +27,7 @@ async function advanceUntil(clock: SteppedClock, isDone: () => boolean): Promise
   }
 }
 
-test("every call is recorded with only its user, keys and authorization result", async (t) => {
+test("calls are recorded with their user, operation, keys and authorization result, but without values or passwords", async (t) => {
   const auditLog = join(temporaryDirectory(t), "audit.log");
   const value = btoa("private");
   const long = "x".repeat(2_000);

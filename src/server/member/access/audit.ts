@@ -1,4 +1,7 @@
-/** Records each call when its outcome is known, which includes the permission check at apply time. */
+/**
+ * Writes an audit record for each call once its outcome is known, so that the record also reflects the permission check
+ * at apply time.
+ */
 import { GrpcStatus, type QuorateError } from "../../../errors.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { Call } from "../grpc-listener.ts";

@@ -129,7 +129,7 @@ export class CryptoQueue<T> {
   }
 }
 
-/** The client's address without its port. Empty for a call from the same process. */
+/** Returns the client's address without its port, or an empty string for a call from the same process. */
 export function hostOf({ peer }: Requester): string {
   return peer?.address.replace(/:\d+$/, "") ?? "";
 }

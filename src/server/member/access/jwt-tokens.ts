@@ -74,7 +74,10 @@ export class JwtTokens implements Tokens {
     return (issued as Verified).token;
   }
 
-  /** Binds cached claims to the call. Returns false if its token has to go through `verify` first. */
+  /**
+   * Binds the cached claims of the call's token to the call. Returns false if the token is not cached and has to go
+   * through `verify` first. Returns true for a call without a token.
+   */
   bindCached(call: Call): boolean {
     const token = tokenOf(call);
     if (token === "") return true;

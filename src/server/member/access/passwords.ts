@@ -41,7 +41,8 @@ export class Passwords {
     const id = createHmac("sha256", this.#key)
       .update(JSON.stringify([user, hashed, password]))
       .digest("base64url");
-    // Only a host that has presented this password bypasses the queue. Others could use the bypass to guess at full speed.
+    // Only a host that has presented this password before bypasses the queue. Otherwise any host could test guesses
+    // against the cache at full speed.
     const fromHost = `${id} ${hostOf(call)}`;
     if (this.#correct.get(fromHost)) return true;
     const [salt = "", hash = ""] = (hashed ?? "").split(".");

@@ -1,4 +1,4 @@
-/** A revoked token is refused on every path, even by a member that has not applied the revocation yet. */
+/** Tests that a revoked token is refused, even by a member that has not applied the revocation yet. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -107,7 +107,7 @@ test("calls and stream messages keep their order while a new token is verified",
       ids.map((id) => id + 1),
     );
 
-    // The gateway half-closes before verification ends.
+    // The JSON gateway half-closes the stream before the token has been verified.
     const response = await fetch(`http://127.0.0.1:${address.port}/v3/lease/keepalive`, {
       method: "POST",
       headers: { authorization: await sign({ jti: "gateway" }) },

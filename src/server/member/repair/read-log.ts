@@ -63,7 +63,8 @@ export class LogReader {
   /** @param hasSetAsideFiles whether the directory has snapshots that were set aside */
   finish(hasSetAsideFiles: boolean): LogFindings {
     this.#endFragment();
-    // An earlier start detected data loss but kept no evidence of it, as version 0.1.0 does.
+    // The member was marked untrusted at an earlier start, but no evidence of the damage remains. Version 0.1.0 keeps
+    // none.
     const isUnexplained = this.#isUntrusted && this.#damage.length === 0 && !hasSetAsideFiles;
     return { damage: this.#damage, isEndKnown: this.#isEndKnown && !isUnexplained };
   }
@@ -88,7 +89,8 @@ export class LogReader {
     switch (type) {
       case RecordType.entry:
         this.#append({ index, epoch, kind: kind as EntryKind, isIntact, data: this.#dataOf(record) });
-        // Later entries reveal the contents of a lost range, unless a leader was only resending them after the loss.
+        // An entry after a lost range shows that the loss was not at the end of the log. That does not hold while the
+        // member is untrusted, because a leader may only have been resending the lost entries.
         if (!this.#isUntrusted) this.#isEndKnown = true;
         return;
       case RecordType.truncate:

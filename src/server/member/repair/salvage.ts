@@ -48,7 +48,11 @@ interface Source {
   readonly identity: StorageIdentity;
 }
 
-/** @throws QuorateError DATA_DIR if a directory is in use, holds no member, or belongs to another cluster */
+/**
+ * Reads the newest usable snapshot and the logs of all directories, and merges the logs.
+ * @throws QuorateError DATA_DIR if no directory is given, or if one is in use, holds no member, or belongs to another
+ * cluster or another bootstrap of the cluster
+ */
 export async function salvage(realDisk: Disk, engines: Engines, directories: readonly string[]): Promise<Salvaged> {
   const disk = skippingBadSectors(realDisk);
   const sources: Source[] = [];

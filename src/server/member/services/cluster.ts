@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.Cluster: membership management. This service only validates requests. The leader decides whether a
- * change is safe (`server/replica/`).
+ * etcdserverpb.Cluster: membership management. For an addition, removal or promotion, this service only validates the
+ * request, and the leader decides whether the change is safe (`server/replica/`).
  */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";

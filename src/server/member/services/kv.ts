@@ -2,7 +2,8 @@
  * etcdserverpb.KV. Serializable reads run immediately, linearizable reads run after the replica has caught up, and
  * writes go through the log.
  *
- * A write is logged as the bytes that the client sent. It is decoded here only to reject requests that cannot succeed.
+ * A Put, DeleteRange or writing Txn is logged as the bytes that the client sent. It is decoded here only to validate
+ * and classify it.
  */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";

@@ -87,7 +87,7 @@ test("alarms can be listed, activated and deactivated", async () => {
   });
 });
 
-test("HashKV depends on content and revision only", async () => {
+test("later writes do not change the HashKV of a past revision, and a future revision is rejected", async () => {
   await withServer(async ({ client, replica }) => {
     for (const key of ["a", "b", "c"]) put(replica, key);
     const hash = (revision: bigint) => client.call(HASH, HashKVRequestSchema, HashKVResponseSchema, { revision });

@@ -12,7 +12,10 @@ import { ETCD_CLUSTER_VERSION } from "../version.ts";
 const PATH = "/etcdserverpb.Maintenance/Snapshot";
 
 export interface SnapshotOptions {
-  /** See unconfirmed-log.ts. */
+  /**
+   * Returns the state rebuilt from the whole recovered log if the member has had no leader since it started, or null to
+   * send the applied state. See unconfirmed-log.ts.
+   */
   readonly unconfirmedState?: () => Promise<Keyspace | null>;
 }
 

@@ -90,8 +90,9 @@ export class WaitQueue {
   }
 
   /**
-   * Joins the queue, and resolves when no older key remains. A lease has only one key in a queue, so a repeated call
-   * keeps its position. A call that fails or is cancelled leaves the queue.
+   * Joins the queue, and resolves when no older key remains. Grants a new lease if `requestedLease` is 0. A lease has
+   * only one key in a queue, so a repeated call keeps its position. A call that fails or is cancelled while waiting
+   * deletes the key if it still owns it.
    */
   async acquire(
     requestedLease: LeaseId,
@@ -123,7 +124,7 @@ export class WaitQueue {
     return await this.#commitIf({ key, ...createdBy(revision) }, { type: "put", request });
   }
 
-  /** Deletes the key. Returns false if it was already deleted. */
+  /** Deletes the key. Returns false if it was already deleted or has a different create revision. */
   leave({ key, revision }: WaiterKey): Promise<boolean> {
     return this.#commitIf({ key, ...createdBy(revision) }, deletionOf(key));
   }
@@ -176,7 +177,10 @@ export class WaitQueue {
     }
   }
 
-  /** Resolves when no older key remains. Returns false if another call has written the key since this call joined. */
+  /**
+   * Resolves when no older key remains. Returns false if another call has written the key since this call joined.
+   * @throws QuorateError if the call is cancelled, the member stops, the key is deleted, or the linearizable read fails
+   */
   async #waitForHead({ key, revision, written, isFirst }: JoinResult, call: Call): Promise<boolean> {
     const { replica, stopping } = this.#context;
     let wake = (): void => undefined;

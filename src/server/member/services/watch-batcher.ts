@@ -1,7 +1,7 @@
 /**
  * Merges the events of each watcher on a stream while the pacer delays them or the stream is full.
  *
- * The hub counts these events as delivered. They must be flushed before any progress notification or cancellation.
+ * The watch hub counts these events as delivered, so flush them before any progress notification or cancellation.
  */
 import type { Clock } from "../../../environment.ts";
 import type { WatchEvent } from "../../../shared/wire/kv.ts";
@@ -40,7 +40,10 @@ export class WatchBatcher {
     this.#outbox = outbox;
   }
 
-  /** Takes the arguments of `WatchSink.events`. Returns false if the watcher must pause until the outbox is empty. */
+  /**
+   * Sends a watcher's events, or adds them to its batch if they must wait. `events`, `revision` and `fanOut` are the
+   * arguments of `WatchSink.events`. Returns false if the watcher must pause until the outbox is empty.
+   */
   add(batch: WatchBatch, events: readonly WatchEvent[], revision: number, fanOut: number): boolean {
     if (batch.events !== null) {
       this.#pacer.recordMerge();

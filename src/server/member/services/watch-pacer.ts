@@ -1,11 +1,13 @@
 /**
  * Decides when watchers of a popular key get their next response. One instance serves all streams of a member.
  *
- * For a client, a separate response costs several times as much as one more event in a response. A watcher that was just sent a response therefore waits
- * for an interval proportional to the event's fan-out, and the events of that interval share one response. A watcher that
- * has been idle, or that shares its events with few others, is never delayed.
+ * For a client, a separate response costs several times as much as one more event in a response. A watcher that was
+ * just sent a response therefore waits for an interval proportional to the event's fan-out, and the events of that
+ * interval share one response. A watcher that has been idle, or that shares its events with few others, is never
+ * delayed.
  *
- * Waiting gains nothing if the writer itself waits for the watchers. Pacing is suspended when that happens repeatedly.
+ * Waiting gains nothing if the writer itself waits for the watchers. Pacing is therefore suspended, with exponential
+ * backoff, when successive delays merge no events.
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 

@@ -9,7 +9,8 @@
  * - Canceling an unknown ID gets no response.
  * - A progress notification is sent only if every watcher that it covers has caught up to its revision.
  *
- * A watcher is authorized again before each delivery, and canceled if its login was revoked or it lost its permission.
+ * After a change to users or roles, a watcher is authorized again before its next delivery. It is canceled if its login
+ * was revoked or it lost its permission.
  */
 import type { Scheduled } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -272,8 +273,8 @@ class WatchStream {
   }
 
   /**
-   * Sends one progress response for the whole stream, but only if every watcher is synced to the current revision and
-   * none starts at a later one. Otherwise it sends nothing, and the client must ask again.
+   * Sends one progress response for the whole stream, but only if the outbox is empty, every watcher is synced to the
+   * current revision and none starts at a later one. Otherwise it sends nothing, and the client must ask again.
    */
   #handleProgressRequest(): void {
     const { revision } = this.#context.replica.keyspace;

@@ -22,7 +22,10 @@ export interface SocketAddress {
   close(): Promise<void>;
 }
 
-/** @throws QuorateError DATA_DIR if the socket's folder belongs to another user */
+/**
+ * Restricts the private folder and the socket's folder to their owner, and returns the socket's address.
+ * @throws QuorateError DATA_DIR if either folder is not a directory or belongs to another user
+ */
 export async function socketAddress(dataDir: string): Promise<SocketAddress> {
   const folder = folderOf(dataDir);
   await makePrivate(folder);

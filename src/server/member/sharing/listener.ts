@@ -1,4 +1,4 @@
-/** The gRPC server for the other processes of a shared data directory. Runs in the member's thread. */
+/** Serves gRPC to the other processes that share the data directory. Runs in the member's thread. */
 import fs from "node:fs";
 import { GrpcServer } from "../../../shared/grpc/server.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";

@@ -1,8 +1,10 @@
 /**
- * A data directory that several processes use at once: one hosts the member, and the others attach over a Unix socket.
+ * Lets several processes use one data directory at once: one hosts the member, and the others attach over a Unix
+ * socket.
  *
- * A takeover is an ordinary reconnection of `RemoteStore`, whose dialler may start the member first. Sessions and watches
- * therefore survive it as they survive a server's restart, and an idle process takes over too.
+ * When the host exits, another process takes over. A takeover is an ordinary reconnection of `RemoteStore`, whose
+ * dialler may start the member first. Sessions and watches therefore survive it as they survive a server's restart, and
+ * an idle process takes over too.
  */
 import fs from "node:fs";
 import { holdProcess } from "../../../client/connection/connect-store.ts";

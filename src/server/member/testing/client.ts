@@ -51,7 +51,10 @@ export class TestClient {
     return fromBinary(output, response);
   }
 
-  /** Makes a call that is expected to fail, and returns the failure. @throws Error if the call succeeds */
+  /**
+   * Makes a call that is expected to fail, and returns the failure.
+   * @throws Error if the call succeeds
+   */
   async failure<I extends DescMessage>(
     path: string,
     input: I,
@@ -127,7 +130,10 @@ export class TestStream<I extends DescMessage, O extends DescMessage> {
     this.call.write(toBinary(this.#input, create(this.#input, message)));
   }
 
-  /** Returns the next message. @throws Error if the stream ends or fails first */
+  /**
+   * Returns the next message.
+   * @throws Error if the stream ends or fails first
+   */
   async next(): Promise<MessageShape<O>> {
     for (;;) {
       const message = this.#received.shift();

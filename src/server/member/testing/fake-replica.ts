@@ -26,7 +26,7 @@ export class FakeReplica implements Replica {
   readonly counters: ReplicaCounters = Object.assign(new ReplicaCounters(), { leaderChanges: 3 });
   /** If set, all proposals, linearizable reads and lease renewals fail with this error. */
   failWith: QuorateError | null = null;
-  /** The number of linearizable reads served. Serializable reads do not count. */
+  /** The number of linearizable reads handled, including failed ones. Serializable reads do not count. */
   reads = 0;
   readonly proposed: Uint8Array[] = [];
   transferredTo: MemberId | null = null;

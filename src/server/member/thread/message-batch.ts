@@ -20,7 +20,7 @@ const HEADER_BYTES = 17;
 const MAX_STRING_BYTES = 4096;
 const NOTHING = new Uint8Array(0);
 
-/** Collects messages, and sends them at the end of the current event. */
+/** Collects messages, and sends them as one batch when the current event handler has finished (`Clock.afterEvent`). */
 export class MessageBatcher<Message extends AnyMessage> {
   readonly #port: Pick<MessagePort, "postMessage">;
   readonly #clock: Pick<Clock, "afterEvent">;

@@ -131,8 +131,8 @@ export const EMBEDDED_MEMBER: Spec<MemberOptions> = {
 const addresses = is.arrayOf(is.text);
 
 /**
- * Rules for the options of `startMember()`, which has no defaults and no recommended ranges. The member reports
- * unusable settings as `CONFIG`.
+ * Rules for the options of `startMember()`. Unlike `start()`, it requires the name, the data directory and the
+ * cluster's URLs, and relaxes most ranges. The member reports unusable settings as `CONFIG`.
  */
 export const MEMBER: Spec<MemberOptions> = {
   ...EMBEDDED_MEMBER,

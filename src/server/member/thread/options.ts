@@ -9,8 +9,8 @@ import type { MemberOptions } from "../member-options.ts";
 import { EMBEDDED_MEMBER } from "./option-checks.ts";
 
 /**
- * Options for an embedded member. It forms a single-member cluster unless `initialCluster` lists others. Times are in
- * milliseconds.
+ * Options for an embedded member. It forms a single-member cluster unless `initialCluster` lists others. Options whose
+ * names end in `Ms` are in milliseconds.
  *
  * The data directory stores the member's identity, so restarting a single member needs only `dataDir`.
  */

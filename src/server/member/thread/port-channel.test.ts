@@ -122,7 +122,7 @@ describe("a call", () => {
     assert.equal(failure.code, "REQUEST_TOO_LARGE");
   });
 
-  test("that times out or is aborted rejects immediately, and its service is notified", async () => {
+  test("that times out or is aborted rejects with the matching code, and a timeout notifies the service", async () => {
     const { method: never, started } = silent();
     await using fixture = setUp(never);
     const late = failed(fixture.channel.call(method("/silent"), "", { timeoutMs: 20 }));

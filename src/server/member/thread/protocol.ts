@@ -48,7 +48,7 @@ export const REPLY_COST = 64;
 /** The `workerData` of the member's thread. */
 export interface ThreadConfig {
   readonly options: MemberOptions;
-  /** Whether the application has a logger. If not, only errors are sent to it. */
+  /** Whether the application has a logger. If not, the thread forwards only error-level log records. */
   readonly logs: boolean;
   /** The application's Node flags, which also set this thread's heap limit. */
   readonly nodeFlags: readonly string[];

@@ -1,6 +1,7 @@
 /**
- * Adaptive spinning. Waking a sleeping thread costs about as much as a small request, so while the application sends each
- * request right after the previous response, the member's event loop polls for it instead of sleeping.
+ * Implements adaptive spinning. Waking a sleeping thread costs about as much as a small request. While the application
+ * sends each request right after the previous response, the member's event loop therefore polls for the next request
+ * instead of sleeping.
  */
 import type { Clock } from "../../../environment.ts";
 

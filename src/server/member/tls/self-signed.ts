@@ -1,4 +1,4 @@
-/** The certificates of `--auto-tls` and `--peer-auto-tls`, stored where etcd stores them. */
+/** Generates and renews the certificates of `--auto-tls` and `--peer-auto-tls`, and stores them where etcd does. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
