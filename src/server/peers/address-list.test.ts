@@ -101,7 +101,7 @@ suite("addresses in a hello", () => {
     );
   });
 
-  test("are optional, and are ignored by an older reader", () => {
+  test("are optional, and are appended after the fields that an older version reads", () => {
     const bare = bodyOf(encodeHello(hello, crc32));
     const withAddresses = bodyOf(encodeHello({ ...hello, addresses: [addressOf("m1")] }, crc32));
     assert.deepEqual(withAddresses.subarray(0, bare.length), bare);

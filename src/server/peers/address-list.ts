@@ -1,5 +1,5 @@
 /**
- * The advertised addresses in a hello, which follow its fixed fields. Numbers are little-endian.
+ * Encodes and decodes the advertised addresses that follow a hello's fixed fields. Numbers are little-endian.
  *
  *     addresses { u8 count, count times { u16 port, u8 length of host, host } }
  *

@@ -21,7 +21,7 @@ test("a caller without a member ID receives the cluster description", async () =
   }
 });
 
-test("a query creates no link and emits no frames or events", async () => {
+test("a query emits no frames or events on the queried member", async () => {
   const w = createWorld();
   const member = await w.start({ id: 1n, describe: () => new Uint8Array(3) });
   await query(w, 1n);
@@ -29,7 +29,7 @@ test("a query creates no link and emits no frames or events", async () => {
   await w.close();
 });
 
-test("fails with an error that names the address if nothing listens there or the description is too long", async () => {
+test("a query fails if nothing listens at the address, or if the description is too long", async () => {
   const w = createWorld();
   const unreachable = await query(w, 5n);
   assert(unreachable instanceof Error);
@@ -43,7 +43,7 @@ test("fails with an error that names the address if nothing listens there or the
   await w.close();
 });
 
-test("times out if the port accepts the connection but never responds", async () => {
+test("a query times out if the port accepts the connection but never responds", async () => {
   const w = createWorld();
   await w.environmentAt(portOf(3n)).network.listen(addressOf(portOf(3n)), () => {});
   const silent = await query(w, 3n);

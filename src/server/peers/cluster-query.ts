@@ -41,7 +41,8 @@ export function encodeClusterDescription(description: Uint8Array, checksum: Chec
 
 /**
  * Returns the cluster description of the member at `address`.
- * @throws QuorateError INQUIRY if the response times out or is invalid.
+ * @throws QuorateError INQUIRY if the response times out or is invalid, or the connection closes first; the errors of
+ * `Network.connect`
  */
 export async function queryCluster(
   { network, clock, random }: Pick<Environment, "network" | "clock" | "random">,

@@ -104,7 +104,7 @@ export class Inbound {
     this.#connection.destroy(new Error(reason));
   }
 
-  /** Ends the connection if the peer has turned out to belong to another cluster. */
+  /** Ends the connection if the peer's bootstrap ID conflicts with this member's. */
   checkBootstrapId(): void {
     const conflict = bootstrapConflict(this.#peerBootstrapId, this.#context.bootstrapId);
     if (conflict !== null) this.#end(conflict);

@@ -112,7 +112,7 @@ suite("keepalive", () => {
   test("a slow link that makes progress stays up", async () => {
     const w = await startPair();
     w.faults.link("m1", "m2").bytesPerMs = 0.5;
-    send(w.a, 2n, "x".repeat(10_000)); // 20 seconds
+    send(w.a, 2n, "x".repeat(10_000)); // Takes 20 seconds to arrive.
     w.a.transport.flush();
     await w.advance(15_000);
     assert.deepEqual(texts(w.b), []);
@@ -239,7 +239,7 @@ suite("membership changes and transport lifecycle", () => {
     });
     a.transport.setPeers([peer(2n)]);
     await w.advance(10);
-    // Merge the pieces, so that all frames arrive in one chunk.
+    // Concatenate the buffers of each write, so that all frames arrive in one chunk.
     const [connection] = w.network.dialled(portOf(2n));
     assert.ok(connection);
     const write = connection.write.bind(connection);
@@ -278,7 +278,7 @@ suite("membership changes and transport lifecycle", () => {
     await w.close();
   });
 
-  test("fails with PEER_LISTEN if an address is in use, naming it and releasing the other addresses", async () => {
+  test("createTransport fails with PEER_LISTEN if an address is in use, releasing the other addresses, and rejects member ID 0", async () => {
     const w = createWorld();
     await w.start({ id: 1n, port: 7001 });
     const listenAddresses = [7009, 7001].map((port) => ({ host: "m1", port }));

@@ -193,7 +193,8 @@ export class Link {
   }
 
   /**
-   * Updates the peer's addresses and dial-back flag. Reconnects if the current connection is inconsistent with them.
+   * Updates the peer's addresses and dial-back flag. Reconnects if the current address is no longer listed, or if the
+   * link has become a dial-back link since its hello was sent.
    */
   update(peer: LinkTarget): void {
     this.#peer = peer;

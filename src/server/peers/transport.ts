@@ -7,7 +7,8 @@
  * - Queues are bounded. A frame that cannot be sent is dropped and counted.
  * - A broken link is reported immediately and reconnected with backoff.
  *
- * There is a link to each peer passed to `setPeers`, and a dial-back link to each other member that connects to us.
+ * There is a link to each peer passed to `setPeers`. There is also a dial-back link to each other member that connects
+ * to us on its own initiative and advertises an address.
  */
 import type { Address, ClusterId, GroupId, MemberId } from "../../environment.ts";
 
@@ -57,7 +58,7 @@ export interface LinkStatus {
   readonly connected: boolean;
   readonly queuedBytes: number;
   readonly droppedFrames: number;
-  /** Why the last attempt failed, if it did. */
+  /** Why the link last broke or failed to connect. Null if it is up or has not failed yet. */
   readonly lastError: string | null;
 }
 
@@ -69,7 +70,10 @@ export interface Transport {
   send(to: MemberId, group: GroupId, kind: FrameKind, pieces: readonly Uint8Array[], bulk: boolean): boolean;
   /** Sends the frames queued since the last flush, with one write per link. */
   flush(): void;
-  /** Sets the peers to keep links to. Other members that connect to us are dialled back while they stay connected. */
+  /**
+   * Sets the peers to keep links to. Other members that connect to us on their own initiative are dialled back at their
+   * advertised addresses while they stay connected.
+   */
   setPeers(peers: readonly Peer[]): void;
   link(peer: MemberId): LinkStatus | null;
   close(): Promise<void>;

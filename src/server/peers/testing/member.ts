@@ -97,7 +97,7 @@ export async function startMember(
   return { id, transport, address, frames, events, log };
 }
 
-/** Encodes a string as the pieces of a frame payload. */
+/** Encodes a string as a frame payload that consists of one buffer. */
 export function text(value: string): Uint8Array[] {
   return [new TextEncoder().encode(value)];
 }
