@@ -23,7 +23,7 @@ import {
 const commitDataBytes = 16;
 export const commitRecordBytes: number = recordBytes(commitDataBytes);
 
-/** Data of at least this size is written as a separate piece instead of being copied into the arena. */
+/** Data of at least this size becomes its own buffer in the vectored write, instead of being copied into the arena. */
 const zeroCopyMinBytes = 16 * 1024;
 /** Size of the arena buffers that collect headers and small data. The first arena is reused for every batch. */
 const arenaBytes = 128 * 1024;
@@ -60,7 +60,7 @@ export function decodeCommit(data: Uint8Array): Commit | null {
   };
 }
 
-/** Encodes batches one at a time. A batch's pieces are valid only until the next call to `begin`. */
+/** Encodes batches one at a time. The buffers of an encoded batch are valid only until the next call to `begin`. */
 export class BatchEncoder {
   readonly #firstArena: Buffer = Buffer.allocUnsafeSlow(arenaBytes);
   #arena: Buffer = this.#firstArena;

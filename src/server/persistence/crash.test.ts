@@ -1,6 +1,8 @@
 /**
  * Runs random workloads with repeated crashes at random disk operations, on a disk that may lose unsynced data. After
  * each crash, the recovered state must be a prefix of the writes that includes every write reported as durable.
+ *
+ * As in faults.test.ts, numbered scenarios reproduce failures reported in other systems' bug trackers.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -156,8 +158,8 @@ async function check(running: OpenedStorage, models: readonly GroupModel[], cont
 }
 
 /**
- * Runs `count` incarnations of random work for one seed. Each ends with a crash at a random disk operation, possibly
- * during recovery.
+ * Starts the storage `count` times for one seed, and runs random work each time. Each run (incarnation) ends with a
+ * crash: at a random disk operation, possibly during recovery, or after the work has finished.
  */
 async function runIncarnations(seed: number, count: number): Promise<void> {
   const machine = new Machine(seed);

@@ -1,4 +1,4 @@
-/** Storage errors, and classification of system errors from the disk. */
+/** Creates storage errors, and classifies system errors from the disk. */
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 
 /** Returns true if a write failed for lack of space or quota. The write was not acknowledged and may be retried. */

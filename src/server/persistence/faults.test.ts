@@ -1,4 +1,4 @@
-/** Scripted disk faults. Numbered scenarios reproduce failures reported in other systems' bug trackers. */
+/** Tests scripted disk faults. Numbered scenarios reproduce failures reported in other systems' bug trackers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { QuorateError } from "../../errors.ts";

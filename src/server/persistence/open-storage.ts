@@ -54,9 +54,9 @@ export interface StorageOptions {
    */
   readonly repairable: boolean;
   readonly events: StorageEvents;
-  /** Initializes a directory that holds unrelated files, with a warning. */
+  /** If true, a directory that holds unrelated files is initialized with a warning instead of being refused. */
   readonly allowOtherFiles?: boolean;
-  /** The size of a log segment, from 4 KiB to 256 MiB. Default: 64 MiB. */
+  /** The size of a log segment: a multiple of 8 bytes, from 4 KiB to 256 MiB. Default: 64 MiB. */
   readonly segmentBytes?: number;
   readonly segmentReuse?: ReusePolicy;
 }
@@ -266,8 +266,8 @@ function parentOf(directory: string): string {
 }
 
 /**
- * Returns the directory's identity after checking it against the expected one. Restores it from the second copy if
- * necessary, and initializes an unused directory.
+ * Returns the directory's identity after checking it against the expected one. Restores a missing or damaged identity
+ * file from the copy in the tail file, and initializes an unused directory.
  */
 async function loadOrCreateIdentity(
   environment: StorageEnvironment,

@@ -21,7 +21,9 @@ export interface DirectoryContent {
 }
 
 /**
- * @throws QuorateError with code `DATA_DIR` if the directory is in use or contains no member data
+ * Locks the directory, and reads its identity and the group's snapshot and log.
+ * @throws QuorateError with code `DATA_DIR` if the directory is in use or unreadable, contains no member data, or has
+ * another version's format
  * @throws DiskError on any other disk failure
  */
 export async function readDirectory(
@@ -65,8 +67,8 @@ export async function readDirectory(
 }
 
 /**
- * Reads the identity from the identity file or, failing that, from its second copy.
- * @throws QuorateError DATA_DIR if neither is readable
+ * Reads the identity from the identity file or, if that is missing or damaged, from the copy in the tail file.
+ * @throws QuorateError DATA_DIR if neither is readable, or the directory has another version's format
  */
 export async function readStoredIdentity(disk: Disk, directory: string): Promise<StorageIdentity> {
   const stored = await readIdentityFile(disk, directory);

@@ -54,7 +54,8 @@ export interface RecoverOptions {
 
 /**
  * Recovers the log without modifying the disk.
- * @throws QuorateError with code `DATA_CORRUPT` if data was lost and no peer can repair it
+ * @throws QuorateError with code `DATA_CORRUPT` if data was lost and no peer can repair it, or if records with valid
+ * checksums contradict each other
  */
 export async function recoverLog(options: RecoverOptions): Promise<RecoveredLog> {
   const { disk, directory, hint, snapshots } = options;

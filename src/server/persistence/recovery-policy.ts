@@ -1,6 +1,6 @@
 /**
- * Classifies a log after a crash. The two decision tables are pure, total functions, so tests can enumerate every case.
- * `docs/internals/storage.md` describes and proves them.
+ * Classifies a log after a crash. `logEnd` and `decide` are decision tables written as pure, total functions, so tests
+ * can enumerate every case. `docs/internals/storage.md` describes and proves them.
  */
 
 /** How the log ends. */

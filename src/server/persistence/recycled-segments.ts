@@ -20,7 +20,9 @@ export interface ReusePolicy {
   readonly busyMs: number;
 }
 
-/** With smaller batches there is time to zero-fill a spare segment, so released segments are deleted immediately. */
+/**
+ * With batches below 64 KiB there is time to zero-fill a spare segment, so released segments are deleted immediately.
+ */
 export const defaultReusePolicy: ReusePolicy = { batchBytes: 64 * 1024, busyMs: 30_000 };
 
 interface Context {
@@ -33,7 +35,7 @@ interface Context {
 
 type Released = Pick<PreallocatedSegment, "path" | "bytes">;
 
-/** Deletes the files that a crash has left in the log's directory. */
+/** Deletes the recycled segment files that a crash has left in the log's directory. */
 export async function removeRecycled(disk: Disk, directory: string): Promise<void> {
   for (const name of await disk.list(directory)) if (name.startsWith(PREFIX)) await disk.remove(`${directory}/${name}`);
 }
@@ -56,7 +58,10 @@ export class RecycledSegments {
     return this.#files.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Records that the log has filled a segment. */
+  /**
+   * Records that the log has filled a segment. If this happened fast enough and with large enough batches
+   * (`ReusePolicy`), the log counts as busy for the next `busyMs`.
+   */
   filled(averageBatchBytes: number): void {
     const { clock, segmentReuse } = this.#context;
     if (averageBatchBytes < segmentReuse.batchBytes) return;
@@ -68,7 +73,8 @@ export class RecycledSegments {
   }
 
   /**
-   * Keeps a released segment for reuse if the log is busy. If this returns false, the caller must delete the segment.
+   * Keeps a released segment for reuse if the log is busy, the limit of `MAX_SEGMENTS` is not reached, and the disk has
+   * space for the rename. If this returns false, the caller must delete the segment.
    */
   async keep(segment: Released & { readonly sequence: number }): Promise<boolean> {
     const { disk, directory, segmentBytes } = this.#context;

@@ -20,7 +20,7 @@ export interface SegmentFile {
   readonly sequence: number;
   readonly path: string;
   readonly size: number;
-  /** Null if the header is damaged. */
+  /** Null if the header is damaged, or names another cluster, member or sequence number. */
   readonly header: SegmentHeader | null;
 }
 
@@ -124,7 +124,10 @@ export interface ReplayOptions {
   readonly hintBatch: number;
 }
 
-/** Replays the chain up to its end or the first damage. */
+/**
+ * Replays the chain up to its end or the first damage.
+ * @throws QuorateError DATA_CORRUPT if a record has valid checksums but cannot follow the earlier ones
+ */
 export async function replay(options: ReplayOptions): Promise<Replay> {
   const { disk, chain, snapshots, hintBatch } = options;
   const groups = new Map<GroupId, GroupReplay>();

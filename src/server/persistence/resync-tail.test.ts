@@ -30,7 +30,8 @@ async function killDuringWrite(seed: number, injectFault: (machine: Machine) => 
   return machine;
 }
 
-// Scenario 51, and simulator seed 1043: the second startup reported entry 2 as durable, and the third had lost it.
+// Regression test for scenario 51 (see faults.test.ts for numbered scenarios) and simulator seed 1043: the second
+// startup reported entry 2 as durable, and the third had lost it.
 for (const [description, injectFault] of [
   ["a sync that hung", (machine: Machine): void => void (machine.disk.hangs = (kind) => kind === "sync")],
   ["a sync that failed", (machine: Machine): void => void (machine.disk.fails = (kind) => kind === "sync")],

@@ -82,7 +82,7 @@ const anyRecord: fc.Arbitrary<LogRecord> = fc.record({
 });
 const anyBatches = fc.array(fc.array(anyRecord, { maxLength: 6 }), { maxLength: 6 });
 
-test("a scan returns exactly the encoded batches, followed by zeros", () => {
+test("a scan of a zero-padded segment returns exactly the encoded batches, and finds only zeros after them", () => {
   fc.assert(
     fc.property(anyBatches, (batches) => {
       const { bytes, ends } = segmentOf(batches);
@@ -99,7 +99,7 @@ test("a scan returns exactly the encoded batches, followed by zeros", () => {
   );
 });
 
-test("a corrupt byte stops the scan at its batch, and any later batch is detected", () => {
+test("a corrupt byte either has no effect or stops the scan at its batch, and any later batch is then detected", () => {
   fc.assert(
     fc.property(
       fc.array(fc.array(anyRecord, { minLength: 1, maxLength: 3 }), { minLength: 2, maxLength: 5 }),

@@ -35,8 +35,8 @@ const growthFactor = 4;
 const largeBatchBytes = 64 * 1024;
 
 /**
- * A group's last position, engine state and trust flag at one point in the log. Each segment starts with a checkpoint
- * of every group.
+ * A group's last position, engine state and `untrusted` flag at one point in the log. Each segment starts with a
+ * checkpoint of every group.
  */
 export interface Checkpoint {
   readonly last: Position;
@@ -249,7 +249,10 @@ export class SegmentChain {
     this.#active = null;
   }
 
-  /** Returns the active segment if it can take `bytes` more, or null if a new segment is needed. */
+  /**
+   * Returns the active segment if `bytes` more fit, or null if a new segment is needed. While no next segment is ready,
+   * the active one may grow to twice `segmentBytes`.
+   */
   #activeWithSpaceFor(bytes: number): ActiveSegment | null {
     const active = this.#active;
     if (active === null) return null;
@@ -353,7 +356,11 @@ export class SegmentChain {
     return records;
   }
 
-  /** Runs after the first new segment is durable. Until then, the unusable segments are the only evidence of a loss. */
+  /**
+   * Sets aside unusable segments, deletes orphans, and truncates the last recovered segment if only zeros follow its
+   * last batch. Runs only after the first new segment is durable, because until then the unusable segments are the only
+   * evidence of a loss.
+   */
   async #cleanUpAfterRecovery(): Promise<void> {
     const { disk, directory } = this.#context;
     const { orphans, unusable, endsCleanly } = this.#leftovers;

@@ -7,7 +7,7 @@
  *
  * The header records where the log ends in the previous segment. Anything after that offset, such as a torn batch or
  * data abandoned after damage, is not part of the log. The header and first batch are durable before the file gets its
- * final name, so an invalid header always means damage, never a torn write.
+ * final name, so an invalid header always means damage, never a torn write. `hc` is the header checksum.
  */
 import type { ClusterId, MemberId } from "../../environment.ts";
 import { checksum, mix } from "./checksum.ts";

@@ -3,8 +3,8 @@ const smallBytes = 2048;
 const slabBytes = 16 * 1024;
 
 /**
- * Returns a function that copies data out of a reusable buffer, so that retaining a small piece does not retain a whole
- * segment. Large pieces get their own allocation, and small ones share 16 KiB slabs.
+ * Returns a function that copies data out of a reusable buffer, so that retaining a small record does not retain a
+ * whole segment. Data of up to 2 KiB is copied into shared 16 KiB slabs, and larger data gets its own allocation.
  */
 export function createSlabs(): (data: Uint8Array) => Uint8Array {
   let slab = new Uint8Array(0);

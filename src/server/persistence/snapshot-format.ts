@@ -1,7 +1,8 @@
 /**
- * The snapshot file format: a header, the content in checksummed blocks, and a footer.
+ * The snapshot file format: a header, the content in checksummed blocks, and a footer. The header is padded to a
+ * multiple of 8 bytes, and `hc` is its checksum. The numbers below are byte offsets.
  *
- *     | header, membership, zeros to 8 | block | block | ... | last block (shorter) | footer |
+ *     | header, membership, padding | block | block | ... | last block (may be shorter) | footer |
  *
  *     header  0 magic  8 hc  12 format  16 cluster  24 member  32 group  36 nonce  40 index  48 epoch
  *             56 membership bytes  60 block bytes

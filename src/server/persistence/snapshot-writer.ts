@@ -109,7 +109,10 @@ export class SnapshotFileWriter implements SnapshotWriter {
     await this.#owner.discard();
   }
 
-  /** Runs one operation, and rejects concurrent ones. A failure ends the snapshot and deletes its file. */
+  /**
+   * Runs one operation, and rejects if another is in flight or the snapshot has ended. A failed operation ends the
+   * snapshot and deletes its file.
+   */
   async #run(work: () => Promise<void>): Promise<void> {
     if (this.#state !== "open") throw new InvariantViolation(`a snapshot that is ${this.#state} cannot be written to`);
     this.#state = "busy";

@@ -71,7 +71,10 @@ export class Snapshots {
     return this.#published.get(group)?.meta ?? null;
   }
 
-  /** Finds and verifies the newest snapshot of each group. Does not modify the disk; see `removeObsolete`. */
+  /**
+   * Finds the newest intact snapshot of each group, and reports newer ones that fail verification. Does not modify the
+   * disk; see `removeObsolete`.
+   */
   async load(): Promise<FoundSnapshots> {
     const { disk, directory } = this.#context;
     const newest = new Map<GroupId, SnapshotMeta>();
@@ -171,7 +174,8 @@ export class Snapshots {
 
   /**
    * Publishes a snapshot after all earlier log writes are durable, so that it never reaches the disk before the entries
-   * and epoch that it depends on.
+   * and epoch that it depends on. The previous snapshot is deleted once it has no readers. If the previous snapshot's
+   * index is at least as high, the new one is discarded instead.
    */
   async #publish(group: GroupId, meta: SnapshotMeta, from: string, to: string, fileBytes: number): Promise<void> {
     const { disk, directory, barrier } = this.#context;

@@ -4,7 +4,7 @@
  *
  * Guarantees:
  * - Writes become durable in the order in which they were submitted.
- * - A total decision table distinguishes a torn tail from damage.
+ * - Recovery distinguishes a torn tail from damage by a decision table that covers every case.
  * - Damaged data is never returned as valid.
  * - An fsync error fails the storage permanently.
  */

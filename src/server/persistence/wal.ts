@@ -148,7 +148,10 @@ export class Wal {
     await this.barrier().catch(() => undefined);
   }
 
-  /** Calls `finish`, writes the tail hint and closes the files. */
+  /**
+   * Calls `finish` and closes the files. Unless the log has failed, first writes the tail hint and truncates stale
+   * records from a recycled active segment.
+   */
   async close(): Promise<void> {
     if (this.#state.type === "closed") return;
     await this.finish();

@@ -34,7 +34,10 @@ export interface StoredSnapshot extends Position {
   readonly header: SnapshotHeader | null;
 }
 
-/** Yields every segment, oldest first. `durableBatch` is the tail hint's batch number, or 0 if there is no hint. */
+/**
+ * Yields the segments, oldest first, skipping a file whose content equals the previous one's. A segment of another
+ * cluster is reported as entirely lost. `durableBatch` is the tail hint's batch number, or 0 if there is no hint.
+ */
 export async function* salvageSegments(
   disk: Disk,
   directory: string,
@@ -62,7 +65,7 @@ export async function* salvageSegments(
   }
 }
 
-/** The snapshots of a group, intact or not. */
+/** Returns the snapshots of a group, whether or not they are intact. */
 export async function storedSnapshots(disk: Disk, directory: string, group: GroupId): Promise<StoredSnapshot[]> {
   const found: StoredSnapshot[] = [];
   for (const { name, path } of await filesOf(disk, directory, snapshotsName)) {
@@ -76,7 +79,10 @@ export async function storedSnapshots(disk: Disk, directory: string, group: Grou
   return found;
 }
 
-/** The membership with the highest position among all readable entries and snapshot headers. */
+/**
+ * Returns the membership with the highest position among all readable entries and snapshot headers, or null if there is
+ * none.
+ */
 export async function newestMembership(
   disk: Disk,
   directory: string,

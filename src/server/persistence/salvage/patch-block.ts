@@ -4,7 +4,7 @@
  * difference is the damage.
  */
 
-/** The two snapshots are aligned by searching for pieces of this size. */
+/** The two snapshots are aligned by searching the donor for parts of the block that have this many bytes. */
 const ANCHOR_BYTES = 64;
 /** Differences that are separated by fewer than this many equal bytes count as one. */
 const GAP_BYTES = 16;
@@ -15,7 +15,8 @@ const GAP_BYTES = 16;
 const MAX_ATTEMPTS = 4096;
 
 /**
- * Returns the block with one range replaced by the donor's bytes, or null if no such range makes it valid.
+ * Returns the block with one range replaced by the donor's bytes, or null if no range makes it valid within
+ * `MAX_ATTEMPTS` attempts.
  * @param donor a part of the other snapshot's content
  * @param expectedAt where the block would start in `donor` if both snapshots were equal
  */
@@ -37,7 +38,10 @@ export function patchBlock(
   return null;
 }
 
-/** Returns the candidate offsets of the block in `donor`, ordered by how many of its pieces match there. */
+/**
+ * Returns the candidate offsets of the block in `donor`. The offset at which the most `ANCHOR_BYTES`-sized parts of the
+ * block match comes first.
+ */
 function alignments(block: Buffer, donor: Buffer, expectedAt: number): number[] {
   const matches = new Map([[expectedAt, 0]]);
   for (let at = 0; at + ANCHOR_BYTES <= block.length; at += ANCHOR_BYTES) {
@@ -52,8 +56,8 @@ function alignments(block: Buffer, donor: Buffer, expectedAt: number): number[] 
 }
 
 /**
- * Yields the ranges of the block to try replacing: the whole block, each difference, and each byte of a short
- * difference.
+ * Yields the ranges of the block to try replacing: its whole overlap with the donor, each difference, and each
+ * differing byte of a short difference.
  */
 function* differences(block: Buffer, donor: Buffer, shift: number): Generator<readonly [number, number]> {
   const start = Math.max(0, -shift);

@@ -38,7 +38,9 @@ function unshift(value: number, bits: number): number {
   return value ^ ((value ^ (value >>> bits)) >>> bits);
 }
 
-/** The inverse of an odd number modulo 2^32, by Newton's method: each step doubles the correct bits. */
+/**
+ * Returns the inverse of an odd number modulo 2^32, by Newton's method: each step doubles the number of correct bits.
+ */
 function inverse(odd: number): number {
   let result = odd;
   for (let step = 0; step < 4; step++) result = Math.imul(result, 2 - Math.imul(odd, result));

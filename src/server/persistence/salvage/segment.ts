@@ -76,7 +76,7 @@ function startOfBatch(parts: readonly SegmentPart[], batch: number): number {
   return previous < 0 ? parts.length : previous + 1;
 }
 
-/** Whether the bytes from `offset` have the length of one commit record, followed by zeros. */
+/** Returns true if the non-zero bytes from `offset` appear to end after the length of one commit record. */
 function endsWithCommitRecord(bytes: Buffer, offset: number): boolean {
   const end = offset + commitRecordBytes;
   const isUsed = (byte: number): boolean => byte !== 0;
