@@ -130,7 +130,10 @@ export class Applier {
     return { index: this.#index, epoch: this.#epoch, membership: this.#membership };
   }
 
-  /** The weight of committed entries that could be applied now. Entries that wait for a snapshot to load do not count. */
+  /**
+   * The size of the queued committed entries, as measured by `entryWeight`. 0 while a snapshot is being installed,
+   * because no entry can be applied then.
+   */
   get backlogBytes(): number {
     return this.#installing ? 0 : this.#queuedBytes;
   }

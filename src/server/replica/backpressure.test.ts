@@ -30,7 +30,7 @@ test("under writes at ten times the disk bandwidth, the leader keeps its leaders
   for (const id of THREE) assert.equal((await cluster.run(id, command)).type, "put");
 });
 
-test("a burst of short commands is applied in order, a few in each event-loop iteration", async () => {
+test("a burst of short commands is applied in order, at most 128 in each event-loop iteration", async () => {
   const cluster = await TestCluster.bootstrap(THREE, { maxBacklogBytes: MIB });
   const leader = await cluster.leader();
   const { keyspace } = cluster.replica(leader);
@@ -68,7 +68,7 @@ test("no snapshot contains a partly applied entry, and slow commands end a slice
   );
 });
 
-test("a backlog in the applier stops proposals and acknowledgements, but not votes", () => {
+test("a backlog in the applier stops proposals and acknowledgements, but acknowledgements continue while there is no leader", () => {
   const applier = { backlogBytes: 101 };
   const backpressure = new Backpressure(100, applier);
   backpressure.durable(1);

@@ -34,7 +34,8 @@ export class ReplicaCounters {
   leasesGranted = 0;
   leasesRenewed = 0;
   /**
-   * Renewal batches for which the forwarding follower confirmed the leadership, so that no heartbeat round was needed.
+   * Number of lease renewal batches that needed no heartbeat round, because the forwarding follower confirmed the
+   * leadership.
    */
   endorsedRenewalBatches = 0;
   leasesRevoked = 0;
@@ -45,7 +46,7 @@ export class ReplicaCounters {
   snapshotsSent = 0;
   snapshotsInstalled = 0;
   installingSnapshot = false;
-  /** Unix time in milliseconds, or 0. */
+  /** Time of the last compaction as Unix time in milliseconds, or 0 if there has been none. */
   lastCompactionAt = 0;
   /** One entry for each current peer. */
   readonly peers: Map<MemberId, PeerCounters> = new Map();

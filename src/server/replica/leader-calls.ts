@@ -47,7 +47,7 @@ export interface LeaderCallPorts {
 export class LeaderCalls {
   readonly #ports: LeaderCallPorts;
   readonly #renewals: RenewalBatcher;
-  /** The last epoch whose leader was too old to accept a batch of renewals. */
+  /** The last epoch whose leader ran a version too old to accept a batch of renewals. */
   #unbatchedEpoch = -1;
 
   constructor(ports: LeaderCallPorts) {

@@ -9,7 +9,7 @@ import type { MemberChange } from "./interface.ts";
 import type { LeaderCalls } from "./leader-calls.ts";
 import { Operation, type RpcHandler } from "./peer-rpc.ts";
 
-/** @param calls is evaluated lazily, not before the first request */
+/** @param calls returns the `LeaderCalls`; it is not called before the first request */
 export function leaderHandlers(calls: () => LeaderCalls): ReadonlyMap<number, RpcHandler> {
   /** A request is forwarded at most once: a member that is not the leader rejects it with NOT_LEADER. */
   const asLeader =

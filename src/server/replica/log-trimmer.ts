@@ -1,6 +1,7 @@
 /**
- * Drops log entries from memory once every member has applied and synced them, without waiting for a snapshot. They stay
- * on disk. While a member lags, is down or does not support the request, only snapshots shorten the log.
+ * Drops log entries from memory once every member has applied and synced them, without waiting for a snapshot. They
+ * stay on disk. While a member lags, is down or does not support the `retainedIndex` request, only snapshots shorten
+ * the log.
  *
  * Trimming is always safe: a member that still needs a dropped entry, such as a new member, receives a snapshot.
  */
@@ -8,7 +9,9 @@ import type { Engine, Input } from "../consensus/engine.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { Operation, type PeerRpc, type RpcHandler } from "./peer-rpc.ts";
 
-/** The log is trimmed in steps of this many bytes, and the last full step is kept. */
+/**
+ * The log is trimmed in steps of this many bytes, or of `catchUpBytes` if that is smaller. The last full step is kept.
+ */
 const STEP_BYTES: number = 1 << 20;
 /** Approximate memory used by an entry, excluding its data. */
 const ENTRY_OVERHEAD_BYTES = 256;

@@ -137,8 +137,9 @@ function requiredVoters(voters: number, { phase2Quorum }: Status): number {
 }
 
 /**
- * Throws unless enough voters will have started at least once after the change. Adding a second member to a
- * single-member cluster is always allowed. A promoted learner has caught up, so it counts as started.
+ * Throws unless enough voters will have started at least once after the change. Adding a second voter to a single
+ * started one, and removing a member that never started, are always allowed. A promoted learner has caught up, so it
+ * counts as started.
  */
 function requireStarted(
   members: readonly Member[],

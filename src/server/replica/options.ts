@@ -30,7 +30,7 @@ export interface ReplicaOptions {
   readonly snapshotResendMs: number;
   readonly compactor: CompactorOptions;
   readonly strictReconfigCheck: boolean;
-  /** Default: 1. */
+  /** Maximum number of learners in the cluster. Default: 1. */
   readonly maxLearners?: number | undefined;
   readonly callTimeoutMs: number;
   readonly tickMs: number;

@@ -24,7 +24,7 @@ import type { ProposeOptions } from "./interface.ts";
 export interface PendingCommand {
   readonly command: Uint8Array;
   readonly done: (result: CommandResult) => void;
-  /** On the monotonic clock, in milliseconds. */
+  /** The time at which the command times out, on the monotonic clock, in milliseconds. */
   readonly deadline: number;
   /** The only epoch in which the command may be executed, or null for any epoch. */
   readonly onlyInEpoch: number | null;
@@ -81,7 +81,10 @@ export class Proposals {
     return this.#inFlight.size > 0;
   }
 
-  /** Queues a command. Returns false if that would exceed the limit on pending commands or bytes. */
+  /**
+   * Queues a command. Returns false if that would exceed the limit on pending commands or bytes. A command with
+   * `onlyInEpoch` is exempt from the limits.
+   */
   add(
     command: Uint8Array,
     done: (result: CommandResult) => void,

@@ -82,7 +82,10 @@ export class Proposer {
     return this.#proposals.count;
   }
 
-  /** Queues a command. Returns false if that would exceed the limit on pending commands or bytes. */
+  /**
+   * Queues a command. Returns false if that would exceed the limit on pending commands or bytes. A command with
+   * `onlyInEpoch` is exempt from the limits.
+   */
   add(command: Uint8Array, done: (result: CommandResult) => void, deadline: number, options: ProposeOptions): boolean {
     return this.#proposals.add(command, done, deadline, options);
   }
@@ -103,7 +106,8 @@ export class Proposer {
 
   /**
    * Called at the end of an event-loop iteration. Submits about `allowance` bytes of forwarded commands and the same
-   * amount of local commands.
+   * amount of local commands, unless there is no leader or the delay after a refusal is still running. First updates
+   * the watcher hint, and fails the commands that are restricted to another epoch.
    */
   feed(status: Status, now: number, revision: number, allowance: number): void {
     const { role, leader, epoch } = status;

@@ -51,7 +51,7 @@ export class Reconfigurations {
 
   /**
    * Completes a change that is final on disk, fails those past their deadline, and proposes the first in the queue
-   * unless it is already in flight.
+   * unless it is already in flight or is waiting out the delay after a refusal.
    */
   run(now: number, nextId: () => number, durableIndex: number): void {
     if (this.#queue.length === 0) return;

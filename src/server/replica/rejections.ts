@@ -9,7 +9,9 @@ type Done = (result: CommandResult) => void;
 export class Rejections {
   readonly #clock: Pick<Clock, "soon">;
   readonly #revision: () => number;
-  /** All rejections share one error, because capturing a stack trace costs more than the rest of a rejection. */
+  /**
+   * All overload rejections share one error, because capturing a stack trace costs more than the rest of a rejection.
+   */
   readonly #overloaded = etcdErrors.tooManyRequests();
   readonly #waiting: { readonly done: Done; readonly error: QuorateError }[] = [];
 

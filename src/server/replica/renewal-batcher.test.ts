@@ -16,7 +16,7 @@ async function withLeases() {
   return { cluster, leader, follower, renew, requests };
 }
 
-test("concurrent renewals share one request, which itself confirms the leadership", async () => {
+test("concurrent renewals on a follower share one request, and the leader needs no heartbeat round for it", async () => {
   const { cluster, leader, renew, requests } = await withLeases();
   assert.deepEqual(await cluster.settle(renew([12n, 99n, 10n, 12n])), [12, 0, 10, 12]);
   const { readIndexes, leasesRenewed } = cluster.replica(leader).counters;
@@ -72,7 +72,7 @@ test("a renewal does not wait for an earlier one to return from a distant leader
 test("if the leader does not support batches, one batch is attempted and then each lease is renewed separately", async () => {
   const { cluster, renew, requests } = await withLeases();
   const send = cluster.network.send.bind(cluster.network);
-  // An older leader ignores the field.
+  // Rename the `ids` field, to simulate an older leader that ignores it.
   cluster.network.send = (from, to, kind, payload) =>
     send(from, to, kind, Buffer.from(Buffer.from(payload).toString("latin1").replace('"ids"', '"new"'), "latin1"));
   assert.deepEqual(await cluster.settle(renew([10n, 11n])), [10, 11]);
@@ -80,7 +80,7 @@ test("if the leader does not support batches, one batch is attempted and then ea
   assert.equal(requests(), 1 + 4);
 });
 
-test("a batch survives the loss of the leader", async () => {
+test("a batch of renewals succeeds when the leader is partitioned from the other members", async () => {
   const { cluster, leader, renew } = await withLeases();
   cluster.network.isolate(leader);
   assert.deepEqual(await cluster.settle(renew([10n, 11n])), [10, 11]);

@@ -112,7 +112,7 @@ test("a restarted member recovers from its snapshot and the log entries after it
   for (let i = 0; i < 35; i++) assert.equal(await cluster.read(leader, `k${i}`), `v${i}`);
 });
 
-test("a member that is too far behind receives a snapshot in chunks while writes continue", async () => {
+test("a member that is too far behind receives a snapshot in chunks, and catches up with later writes", async () => {
   const { cluster, leader, followers } = await startThreeMembers({ snapshotEntries: 10, catchUpEntries: 2 });
   const [lagging] = followers;
   assert(lagging !== undefined);
@@ -239,7 +239,7 @@ test("an expired lease is revoked with its keys on all members, and a renewed le
   assert.equal(left?.grantedTtl, 2);
 });
 
-test("a new leader restarts each lease with its full TTL", async () => {
+test("a new leader restarts a lease's countdown, so the lease outlives its original deadline and then expires", async () => {
   const { cluster, leader } = await startThreeMembers();
   await cluster.run(leader, { type: "leaseGrant", id: 5n, ttl: 10 });
   await cluster.run(leader, put("a", "v", 5n));

@@ -437,8 +437,9 @@ export class GroupReplica implements Replica {
   }
 
   /**
-   * Applies one slice of committed entries. Returns true if the applied index advanced, in which case the engine may
-   * have new effects.
+   * Applies one slice of committed entries, unless applying has to wait for a snapshot being taken. Also sends the
+   * messages that backpressure no longer delays, notifies watchers and pending reads, and drops some compacted history.
+   * Returns true if the applied index advanced, in which case the engine may have new effects.
    */
   #apply(): boolean {
     const before = this.#applier.index;

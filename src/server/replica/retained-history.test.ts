@@ -11,7 +11,7 @@ async function overwrite(cluster: TestCluster): Promise<void> {
   await cluster.timeline.run(20, () => false);
 }
 
-test("a download that would retain too much history is aborted", async () => {
+test("a frozen keyspace that would retain too much history fails with IMAGE_OVERTAKEN", async () => {
   const cluster = await TestCluster.bootstrap([1n], LIMITS);
   await cluster.leader();
   const image = cluster.replica(1n).keyspace.freeze();

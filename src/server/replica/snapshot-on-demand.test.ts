@@ -34,7 +34,7 @@ test("the leader takes only one snapshot for a new member, even if that takes ma
   assert.equal(await join(({ clock }) => new Promise((resolve) => clock.after(2_000, resolve))), 1);
 });
 
-test("a waiting member does not shorten the pause after a snapshot has filled the disk", async () => {
+test("after a snapshot fails with DISK_FULL for 5 s, the leader makes only one more attempt, although a new member is waiting", async () => {
   const full = new QuorateError("DISK_FULL", GrpcStatus.resourceExhausted, "the disk is full");
   assert.equal(await join((_, sinceMs) => (sinceMs < 5_000 ? Promise.reject(full) : Promise.resolve())), 2);
 });

@@ -29,7 +29,8 @@ class Transfer {
   sent = 0;
   acked = 0;
   /**
-   * Number of chunks that may be in flight. Starts at one and doubles with each acknowledgement that makes progress.
+   * Number of chunks that may be in flight. Starts at one and, unless `isSlow` is set, doubles with each
+   * acknowledgement that makes progress, up to `WINDOW_CHUNKS`.
    */
   window = 1;
   /**
@@ -113,8 +114,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Starts a transfer. Resolves to false if there is no snapshot at or above `index` yet. Never rejects: a snapshot
-   * that cannot be opened is reported as a failed transfer.
+   * Starts a transfer, unless one to this peer is already active or paused. Resolves to false if there is no snapshot
+   * at or above `index` yet. Never rejects: a snapshot that cannot be opened is reported as a failed transfer.
    */
   async begin(to: MemberId, index: number): Promise<boolean> {
     if (this.isSendingTo(to)) return true;

@@ -13,8 +13,8 @@ import type { SnapshotTarget } from "./timed-snapshots.ts";
 const SNAPSHOT_CHUNK_BYTES: number = 128 << 10;
 
 /**
- * Error codes after which a snapshot is retried, with the delay for each. If writes overtook the frozen keyspace, the
- * retry is immediate. If the disk is full, it waits.
+ * Error codes after which a snapshot is retried, with the delay for each. If the frozen keyspace was released because
+ * it retained too much history (`IMAGE_OVERTAKEN`), the retry is immediate. If the disk is full, it waits.
  */
 const RETRY_DELAYS_MS: ReadonlyMap<string, number> = new Map([
   ["IMAGE_OVERTAKEN", 0],
@@ -143,7 +143,7 @@ export class SnapshotTaker {
 
   /**
    * Starts writing a snapshot of `image`, the state right after the entry at `meta`. If a snapshot is already being
-   * taken, only releases `image`.
+   * taken or `stop` was called, only releases `image`.
    */
   take(meta: SnapshotMeta, image: KeyspaceImage): void {
     if (this.#taking !== null || this.#stopped) return image.release();

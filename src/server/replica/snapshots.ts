@@ -120,8 +120,10 @@ export class Snapshots {
   }
 
   /**
-   * Keeps the compacted history that frozen keyspaces retain from filling the heap. Downloads and hashes are aborted.
-   * The member's own snapshot has to finish for the log to shrink, so applying waits for it.
+   * Keeps the compacted history that frozen keyspaces retain from filling the heap. If the state exceeds
+   * `maxStateBytes` because of it, all frozen keyspaces are released, which aborts snapshot downloads and hash
+   * computations. The member's own snapshot has to finish for the log to shrink, so while one is being taken, applying
+   * waits instead.
    * @returns whether entries may be applied now
    */
   limitRetainedHistory(): boolean {
@@ -135,7 +137,10 @@ export class Snapshots {
     return true;
   }
 
-  /** Called when the applied index advances to `index`. Takes a snapshot if one is due. */
+  /**
+   * Called when the applied index advances to `index`. Abandons an incoming snapshot that is no longer needed, and
+   * takes a snapshot if one is due.
+   */
   applied(index: number): void {
     this.#receiver.applied(index);
     this.#takeIfDue();
@@ -214,8 +219,9 @@ export class Snapshots {
   }
 
   /**
-   * Returns the lowest index that a peer has replicated or is receiving a snapshot of. That peer needs the entries
-   * after it. Returns Infinity if there is no such peer.
+   * Returns the lowest index that an active, replicating peer has reached, or that a snapshot being sent covers. That
+   * peer needs the entries after it. Peers that need already dropped entries are ignored. Returns Infinity if there is
+   * no such peer.
    */
   #minPeerIndex(): number {
     const { firstIndex, peers } = this.#ports.status();
