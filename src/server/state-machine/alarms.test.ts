@@ -34,7 +34,7 @@ test("a NOSPACE alarm rejects puts and lease grants, but allows reads, deletes a
   driver.put("a");
 });
 
-test("a CORRUPT alarm rejects all writes but allows reads", () => {
+test("a CORRUPT alarm rejects puts, deletes, transactions, compaction and lease grants and revocations, but allows reads", () => {
   const driver = new Driver();
   driver.grant(1n);
   driver.put("a");

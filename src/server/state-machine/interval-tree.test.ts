@@ -47,7 +47,7 @@ test("stab finds exactly the values whose interval contains the key", () => {
   );
 });
 
-test("a stab among 100,000 intervals visits only a few dozen nodes", () => {
+test("finding the intervals that contain a key visits only a few dozen nodes in a tree of 100,000 intervals", () => {
   const tree = new IntervalTree<Item>();
   const count = 100_000;
   const name = (n: number): string => `key/${String(n).padStart(8, "0")}`;

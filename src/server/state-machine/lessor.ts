@@ -2,7 +2,7 @@
  * Tracks lease deadlines, on the leader only. The leases and their attached keys are part of the replicated state
  * (`leases.ts`), so an expiry takes effect only when its revocation is applied.
  *
- *     granted ─▶ active ─(deadline)─▶ expired: reported every 3 s until `revoked` is called
+ *     granted ─▶ active ─(deadline)─▶ expired: reported every `retryMs` (default 3 s) until `revoked` is called
  *                ▲    │
  *                └renew┘
  *
@@ -216,8 +216,8 @@ export class Lessor {
   }
 
   /**
-   * Returns the checkpoints to propose now, so that the next leader does not restart long leases with their full TTL. A
-   * checkpoint reset is returned again after `retryMs` if it has not been applied by then.
+   * Returns up to `CHECKPOINT_BATCH` checkpoints to propose now, so that the next leader does not restart long leases
+   * with their full TTL. A checkpoint reset is returned again after `retryMs` if it has not been applied by then.
    */
   checkpoints(now: number): LeaseCheckpoint[] {
     const due: LeaseCheckpoint[] = [];

@@ -2,7 +2,8 @@
  * Loads a snapshot (see `snapshot-format.ts`) from chunks that may be split at any offsets. The tree is built
  * bottom-up, without key lookups.
  *
- * Malformed input throws a `QuorateError` with code SNAPSHOT_DAMAGED, and produces no keyspace.
+ * Malformed input throws a `QuorateError` with code SNAPSHOT_DAMAGED, or SNAPSHOT_VERSION if its format version is
+ * unknown, and produces no keyspace.
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";

@@ -233,7 +233,8 @@ export class Mvcc {
   }
 
   /**
-   * Commits the write transaction. Returns the store's revision, which advances only if the transaction made a change.
+   * Commits the write transaction, and sweeps up to `SWEPT_PER_WRITE` compacted records if it made a change. Returns
+   * the store's revision, which advances only if the transaction made a change.
    */
   end(): number {
     if (this.#pendingChanges > 0) {
@@ -249,7 +250,8 @@ export class Mvcc {
   // Compaction
 
   /**
-   * Makes all revisions before `revision` unreadable.
+   * Makes all revisions before `revision` unreadable, and releases any pin that then retains more than
+   * `maxPinnedBytes`.
    * @throws QuorateError if the revision is already compacted or is in the future
    */
   compact(revision: number): void {
@@ -340,7 +342,7 @@ export class Mvcc {
 
   // Images
 
-  /** A clone of the tree, for an image that holds a pin. */
+  /** Returns a clone of the tree, for an image that holds a pin. */
   cloneTree(): Tree {
     return this.#tree.clone();
   }
@@ -357,7 +359,7 @@ export class Mvcc {
   }
 }
 
-/** The version of a key at a revision, given its newest record; null if it did not exist. */
+/** Returns the version of a key at a revision, given its newest record, or null if the key did not exist then. */
 function versionAt(head: KeyRecord, revision: number): KeyRecord | null {
   let record: KeyRecord | null = head;
   while (record !== null && record.modRevision > revision) record = record.older;

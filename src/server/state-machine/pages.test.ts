@@ -104,7 +104,7 @@ test("unsupported requests are rejected immediately; compacting past a stream's 
   );
 });
 
-test("a sort target without an order is sorted across pages", () => {
+test("a request with a sort target but no sort order returns the same keys in pages as in a single range", () => {
   const { keyspace } = filled();
   for (const sortTarget of [1, 2, 3, 4]) {
     const request = { ...ALL, sortTarget };

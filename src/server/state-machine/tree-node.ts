@@ -1,5 +1,5 @@
 /**
- * B+tree nodes, and operations on one node or two siblings. `tree.ts` describes the tree as a whole.
+ * Defines B+tree nodes, and operations on one node or two siblings. `tree.ts` describes the tree as a whole.
  *
  * Each node has an `owner`, a token held by at most one tree. Only that tree may modify the node in place; any other
  * tree must copy it first. Cloning a tree therefore only creates two new tokens, and visits no nodes.

@@ -47,7 +47,8 @@ function assertMatchesModel({ tree, model }: TreeAndModel): void {
 }
 
 /**
- * Keys have one or two of 24 letters, about 600 in all. The "fill" step adds enough keys for a tree of three levels.
+ * Keys have one or two of 24 letters, about 600 in all. Each "fill" step sets 400 further keys, so that several of them
+ * produce a tree of three levels.
  */
 const letter = fc.integer({ min: 0, max: 23 }).map((n) => String.fromCharCode(97 + n));
 const key = fc.tuple(letter, letter).map(([a, b]) => (b === "a" ? a : a + b));

@@ -68,7 +68,7 @@ export class Tree {
     return this.#root.live;
   }
 
-  /** An independent tree with the same content. O(1). */
+  /** Returns an independent tree with the same content, in O(1). */
   clone(): Tree {
     const copy = new Tree();
     copy.#root = this.#root;
@@ -198,8 +198,8 @@ export class Tree {
     const path = this.#innerPath();
     const slots = this.#slots;
     const depth = path.length;
-    // Ascending keys (job numbers, dates) would leave every node half empty after an even split, so split off only the
-    // tail.
+    // With ascending keys (job numbers, dates), an even split would leave every node half empty. An append at the end
+    // of the tree therefore splits off only the last record, or the last two children of an inner node.
     let isAppend = at === leaf.records.length - 1;
     for (let i = 0; isAppend && i < depth; i++) isAppend = slots[i] === (path[i] as Inner).children.length - 1;
     let node: Node = leaf;

@@ -62,8 +62,8 @@ const NONE_DELETED: DeleteRangeResult = { deleted: 0, prevKvs: [] };
 const ONE_DELETED: DeleteRangeResult = { deleted: 1, prevKvs: [] };
 
 /**
- * Returns true if a transaction has only ranges, and so can bypass the log. As in etcd, a nested transaction counts as
- * a write.
+ * Returns true if a transaction has only range operations, and so can bypass the log. As in etcd, a nested transaction
+ * counts as a write.
  */
 export function isReadOnly(request: TxnRequest): boolean {
   return request.success.every(isRange) && request.failure.every(isRange);

@@ -101,7 +101,7 @@ test("operations inside a transaction are checked like those outside, in etcd's 
   assert.equal(check({ success: [put("k"), put("k"), { type: "empty" }] }), "KEY_NOT_FOUND");
 });
 
-test("no path through a transaction may put a key twice, or both put and delete it", () => {
+test("a transaction that could put a key twice, or put and delete it, is rejected, unless a nested put precedes a nested delete", () => {
   const table: [string, RequestOp[]][] = [
     ["ok", [put("a"), put("b"), range("a")]],
     ["DUPLICATE_KEY", [put("a"), put("a")]],

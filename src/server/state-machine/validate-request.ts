@@ -80,8 +80,8 @@ function checkOp(op: RequestOp, maxTxnOps: number): void {
 }
 
 /**
- * Returns true if a put shares its key with another write in any branch. That is rare, and this check is much cheaper
- * than `checkWrites`.
+ * Returns true if a put shares its key with another write among these operations, including both branches of nested
+ * transactions. That is rare, and this check is much cheaper than `checkWrites`.
  */
 function mayOverlap(ops: readonly RequestOp[]): boolean {
   const puts: ByteString[] = [];

@@ -4,7 +4,7 @@ import { Client, History, request } from "./testing/watch-fixture.ts";
 import type { Watcher, WatchSink } from "./watch.ts";
 import { WatchHub } from "./watch-hub.ts";
 
-test("a watcher without a start revision receives later changes to its keys, in one call per batch", () => {
+test("a watcher without a start revision receives later changes to its keys, in one sink call per publish", () => {
   const history = new History();
   history.change("a");
   const hub = new WatchHub(history);
@@ -150,7 +150,7 @@ test("a compaction ends a paused watcher whose next revision it removes, and lea
   assert.equal(hub.size, 1);
 });
 
-test("if unpublished changes are compacted, watchers that need them are notified instead of skipping them", () => {
+test("if unpublished changes are compacted, a watcher that needs them is told of the compaction instead of skipping them", () => {
   const history = new History();
   const hub = new WatchHub(history);
   const now = new Client();
@@ -218,7 +218,7 @@ test("an empty range is rejected with etcd's error message", () => {
   assert.equal(hub.size, 0);
 });
 
-test("with a million watchers, a put needs only a few dozen index lookups", () => {
+test("with a million watchers, a put needs fewer than 60 index lookups on average", () => {
   const history = new History();
   const hub = new WatchHub(history);
   const silent: WatchSink = {

@@ -113,7 +113,8 @@ export class WatchHub {
 
   /**
    * Delivers all changes since the last call to the synced watchers. Call it once per applied batch, and before
-   * applying a compaction to the source, so that a compaction never ends a synced watcher.
+   * applying a compaction to the source. If their next revision has already been compacted, the synced watchers are
+   * ended instead.
    */
   publish(): void {
     while (this.#published < this.#source.revision) {

@@ -190,7 +190,7 @@ test("a snapshot preserves users, roles and permissions, and they are enforced a
   assert.equal(copy.apply("ann", put("b")), "PERMISSION_DENIED");
 });
 
-test("a command signed with an arbitrary user name is decoded and authorized as that user", () => {
+test("a command signed with an arbitrary user name is denied only if auth is enabled and the name is not root or the cluster", () => {
   fc.assert(
     fc.property(fc.string({ unit: "grapheme", maxLength: 40 }), fc.boolean(), (name, isEnabled) => {
       const fixture = isEnabled ? AuthFixture.enabled() : new AuthFixture();
@@ -210,7 +210,7 @@ test("look-alike user names are not confused with root or the cluster", () => {
   }
 });
 
-test("a logged compaction by a user without the root role is still applied on replay", () => {
+test("a compaction command from a user without the root role is applied, so that existing logs can be replayed", () => {
   const fixture = AuthFixture.enabled();
   for (const key of ["a/1", "a/2"]) assert.equal(fixture.apply("root", put(key)), "ok");
   assert.equal(fixture.apply("ben", { type: "compact", revision: 3 }), "ok");

@@ -12,14 +12,15 @@ import { Grants, type Permission } from "./grants.ts";
 /** The name of both the superuser and the superuser role. */
 export const ROOT = "root";
 /**
- * The maximum length of a user name. Every command of a user carries the name, with a 16-bit length prefix (`signed`).
+ * The maximum length of a user name. Each command from a user carries the name, with a 16-bit length prefix (see
+ * `signed` in `../command.ts`).
  */
 export const MAX_USER_NAME_LENGTH = 1_024;
 const FULL_ACCESS: Permission = { access: Access.readWrite, key: "", rangeEnd: "\0" };
 
 /**
- * Returns true if this is a valid user name. Names from tokens and certificates must be checked with it, because "" in
- * the log means the cluster itself.
+ * Returns true for a non-empty string of at most `MAX_USER_NAME_LENGTH` characters. Names from tokens and certificates
+ * must be checked with it, because a logged command with the name "" is treated as issued by the cluster itself.
  */
 export function isUserName(name: unknown): name is string {
   return typeof name === "string" && name !== "" && name.length <= MAX_USER_NAME_LENGTH;

@@ -43,7 +43,10 @@ export interface AuthChange {
   readonly rangeEnd?: ByteString;
 }
 
-/** Returns the same users and roles with a new signing secret, which invalidates all previously issued tokens. */
+/**
+ * Returns a copy of `state` with a new token signing secret, which invalidates all previously issued tokens. Nothing
+ * changes if authentication is disabled.
+ */
 export function withSecret<State extends { readonly changes: readonly AuthChange[] }>(
   state: State,
   secret: string,

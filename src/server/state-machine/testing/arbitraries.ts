@@ -107,7 +107,7 @@ export function txnRequest(depth: number): fc.Arbitrary<TxnRequest> {
   );
 }
 
-/** Commands, mostly writes. */
+/** Generates random commands, mostly writes. */
 export const command: fc.Arbitrary<Command> = fc.oneof(
   { weight: 14, arbitrary: putRequest.map((request): Command => ({ type: "put", request })) },
   { weight: 3, arbitrary: deleteRangeRequest.map((request): Command => ({ type: "deleteRange", request })) },
