@@ -42,8 +42,8 @@ export const MISPLACED: unique symbol = Symbol("misplaced options");
 export const STRICT: unique symbol = Symbol("strict options");
 
 /**
- * Set in a spec to reject a bare number in place of the options, where other libraries read it as a duration or count:
- * `acquire(5000)`, `put(k, v, 60)`.
+ * Set in a spec to reject a bare number in place of the options, instead of ignoring it as an `Array.map` index. Use it
+ * for calls where other libraries read the number as a duration or count: `acquire(5000)`, `put(k, v, 60)`.
  */
 export const NO_INDEX: unique symbol = Symbol("rejects a number as options");
 
@@ -135,8 +135,10 @@ export function implementation<Options>(spec: Spec<Options>): Rule {
 const NONE = {};
 
 /**
- * Returns a plain copy with the known options that are set, so it can be spread and passed on without a second warning.
- * @throws QuorateError `INVALID_ARGUMENT`
+ * Validates `options` against `spec`. Returns a plain copy with the known options that are set, so it can be spread and
+ * passed on without a second warning.
+ * @throws QuorateError `INVALID_ARGUMENT` if an option is invalid, missing, misspelled or misplaced, or is unknown to a
+ * strict spec
  */
 export function checkOptions<T extends object>(call: string, options: T | undefined, spec: NoInfer<Spec<T>>): T {
   const isIgnored = isCallbackArgument(options, spec);
@@ -145,8 +147,9 @@ export function checkOptions<T extends object>(call: string, options: T | undefi
 }
 
 /**
- * Returns true for a value that is passed in place of options by `Array.map`, `process.on("SIGTERM")` or
- * `condition && options`.
+ * Returns true for a value that is passed in place of options by accident: an index from `Array.map` (unless the spec
+ * sets `NO_INDEX`), a signal name from `process.on("SIGTERM")`, or false from `condition && options`. Always returns
+ * false for a strict spec.
  */
 function isCallbackArgument(value: unknown, spec: Pick<AnySpec, typeof STRICT | typeof NO_INDEX>): boolean {
   if (typeof value === "object" || spec[STRICT]) return false;

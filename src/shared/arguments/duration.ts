@@ -1,4 +1,4 @@
-/** Durations in the syntax of Go's `time.ParseDuration`: `5s`, `1m30s`, `500ms`, `1.5h`. */
+/** Parses and formats durations in the syntax of Go's `time.ParseDuration`: `5s`, `1m30s`, `500ms`, `1.5h`. */
 
 const UNIT_MS: Readonly<Record<string, number>> = { ns: 1e-6, us: 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 

@@ -46,7 +46,10 @@ function located({ path, value }: Loss): string {
   return path === "" ? describe(value) : `${describe(value)} at ${path}`;
 }
 
-/** Matches a number that may be rounded or overflow. Most documents have none, and need no reviver. */
+/**
+ * Matches a number that may be rounded or may overflow when parsed. Most documents have none, and are parsed without a
+ * reviver.
+ */
 const LONG_NUMBER = /(?<![.\w"])(?:\d{16}|\d+(?:\.\d+)?[eE]\+?\d{3})/;
 
 /**

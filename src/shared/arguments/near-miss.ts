@@ -78,14 +78,21 @@ function flat(name: string): string {
   return name.replace(/[-_\s]/g, "").toLowerCase();
 }
 
-/** Short words that differ in a letter are usually different words (`host`, `cost`), so they get less tolerance. */
+/**
+ * Returns true if the names differ by a plural "s", or start with the same letter and differ by one edit (two edits
+ * from 10 letters up). Edits are not tolerated below five letters, because short words that differ in a letter are
+ * usually different words.
+ */
 function isTypo(key: string, option: string): boolean {
   if (key === `${option}s` || option === `${key}s`) return true;
   const length = Math.max(key.length, option.length);
   return length >= 5 && key[0] === option[0] && isWithinEdits(key, option, length >= 10 ? 2 : 1);
 }
 
-/** An edit inserts, deletes or replaces a letter, or swaps two adjacent ones. */
+/**
+ * Returns true if at most `edits` edits turn `a` into `b`. An edit inserts, deletes or replaces a letter, or swaps two
+ * adjacent ones.
+ */
 function isWithinEdits(a: string, b: string, edits: number): boolean {
   if (a === b) return true;
   if (edits === 0 || Math.abs(a.length - b.length) > edits) return false;

@@ -49,7 +49,11 @@ function warnLossy(description: string, problem: string): void {
   warnOnce(`${description} ${problem}`, "QUORATE_LOSSY_RESULT", description);
 }
 
-/** Replaces the largest fields with null. This keeps small fields, such as the ID that a compensation needs. */
+/**
+ * Replaces the largest fields with null until `excessBytes` are saved, and returns the JSON. This keeps small fields,
+ * such as the ID that a compensation needs. Returns "null" if the value is an array or a primitive, or cannot be shrunk
+ * enough.
+ */
 function withoutLargestFields(value: unknown, excessBytes: number): string {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return "null";
   const fields = new Map<string, unknown>(Object.entries(value));

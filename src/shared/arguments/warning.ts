@@ -9,7 +9,8 @@ const MAX_WARNINGS = 1_000;
 const warned = new Set<string>();
 
 /**
- * Emits a process warning in Node, and writes to the console elsewhere.
+ * Emits a process warning in Node, and writes to the console elsewhere. Does nothing if `subject` was already reported
+ * or `MAX_WARNINGS` is reached.
  * @param subject the deduplication key; pass it if the message varies with the data
  */
 export function warnOnce(message: string, code = "QUORATE_UNKNOWN_OPTION", subject: string = message): void {
