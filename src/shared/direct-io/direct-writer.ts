@@ -1,11 +1,11 @@
 /**
- * Durable appends with `O_DIRECT | O_DSYNC`: one system call, and no page cache to fill and write back. The real disk and
+ * Appends durably with `O_DIRECT | O_DSYNC`, in one system call that bypasses the page cache. The real disk and
  * the simulated disk both use this class, and supply only the system call.
  *
  * Direct IO transfers whole blocks, as writeback does. Each write repeats the earlier bytes of its first block, and
  * fills its last block with zeros:
  *
- *     | earlier bytes | pieces ... | zeros |
+ *     | earlier bytes | new bytes  | zeros |
  *     ^ block boundary                     ^ block boundary
  */
 import type { DiskFile } from "../../environment.ts";
@@ -20,7 +20,10 @@ const BLOCKING_MS = 1;
 
 /** A file that is open with `O_DIRECT | O_DSYNC`. */
 export interface DirectDescriptor {
-  /** Aligned memory, in whole blocks. Larger appends go through the page cache. */
+  /**
+   * An aligned buffer whose size is a multiple of the block size. Appends that may not fit in it go through the page
+   * cache.
+   */
   readonly buffer: Uint8Array;
   /**
    * Writes the first `length` bytes of the buffer, and resolves to the number written.
@@ -31,7 +34,7 @@ export interface DirectDescriptor {
 
 export interface DirectWriterOptions {
   readonly descriptor: DirectDescriptor;
-  /** The same file, through the page cache. */
+  /** The same file, opened for ordinary IO through the page cache. */
   readonly cached: Pick<DiskFile, "read" | "writeAndSync">;
   readonly now: () => number;
   readonly mayBlock: () => boolean;
@@ -74,7 +77,10 @@ export class DirectWriter {
     this.#options.descriptor.buffer.set(earlier);
   }
 
-  /** Resolves to true once the pieces are durable, or to false if all must be written again through the page cache. */
+  /**
+   * Writes the buffers with direct IO. Resolves to true once they are durable, or to false if all of them must be
+   * written again through the page cache.
+   */
   async #write(pieces: readonly Uint8Array[], offset: number, blocking: boolean): Promise<boolean> {
     const { descriptor } = this.#options;
     const { buffer } = descriptor;
