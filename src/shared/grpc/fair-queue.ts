@@ -1,11 +1,12 @@
 /**
- * Fair scheduling of expensive work, such as building large responses. Connections are served round-robin, one work
- * item at a time, and together get one time slice per event-loop iteration. A client that requests a lot at once delays
- * only itself: heartbeats, writes and other clients' calls run in between.
+ * Schedules expensive work, such as building large responses, fairly among connections. Each connection has a queue of
+ * work items, called a flow. Flows are served round-robin, one item at a time, and together get one time slice per
+ * event-loop iteration. A client that requests a lot at once delays only itself: heartbeats, writes and other clients'
+ * calls run in between.
  *
  *     flow of connection A    [ item | item | item ]─┐
  *     flow of connection B    [ item ]───────────────┴▶ round-robin for one slice ─▶ next iteration
- *     flow over its limit     [ item | item ]           waits until its client has read
+ *     flow over its limit     [ item | item ]           waits until its client has read earlier responses
  *
  * Under light load an item runs immediately, and the only overhead is two clock reads.
  */

@@ -7,13 +7,16 @@ export interface HttpExchange {
   /** The path and query, as sent. */
   readonly target: string;
   readonly peer: CallPeer;
-  /** Schedules the work of a multiplexed connection. Null for HTTP/1. */
+  /** The connection's entry in the fair queue, which schedules expensive work. Null for HTTP/1. */
   readonly flow: Flow | null;
   /** True if the response is complete or aborted, or the client has disconnected. Later writes are dropped. */
   readonly isClosed: boolean;
   /** A request header by its lower-case name. `host` includes HTTP/2's `:authority`. */
   header(name: string): string | null;
-  /** Receives the request body, which is discarded unless the handler calls this before it returns. */
+  /**
+   * Registers callbacks for the request body. The body is discarded unless the HTTP handler calls this method before it
+   * returns.
+   */
   readBody(onData: (chunk: Uint8Array) => void, onEnd: () => void): void;
   /** Applies backpressure to the body. Chunks in flight still arrive. */
   pause(): void;

@@ -5,7 +5,7 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 import { type Linked, LinkedQueue } from "./http2/linked-queue.ts";
 
-/** A pending timer gets a real timer after at most this delay. */
+/** The maximum delay before a pending lazy timer is given its own clock timer. */
 const ARM_AFTER_MS = 100;
 
 class LazyTimer implements Scheduled, Linked<LazyTimer> {

@@ -8,7 +8,7 @@ import { bytesOf, TestServer } from "./testing/test-server.ts";
 
 const BDP_PING = frame(FrameType.ping, Flag.none, 0, Uint8Array.of(2, 4, 16, 16, 9, 14, 7, 7));
 
-test("grpc-go's bandwidth probe is acknowledged late while responses are small, and other pings immediately", () => {
+test("grpc-go's bandwidth-probe PING is acknowledged after a delay while responses are small; other pings immediately", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Echo", "x"));
@@ -21,7 +21,7 @@ test("grpc-go's bandwidth probe is acknowledged late while responses are small, 
   assert.deepEqual(client.frames.at(-1)?.payload, BDP_PING.subarray(9));
 });
 
-test("a delayed probe is acknowledged before a large response, and later probes are not delayed while it is sent", () => {
+test("a delayed bandwidth-probe PING is acknowledged before a large response, and later probes immediately while it is sent", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(BDP_PING);
@@ -36,7 +36,7 @@ test("a delayed probe is acknowledged before a large response, and later probes 
 });
 
 for (const halfCloses of [false, true]) {
-  test(`cancelling ${halfCloses ? "completed" : "open"} streams after their response never closes the connection`, () => {
+  test(`cancelling ${halfCloses ? "completed" : "open"} streams after their response keeps the connection open, but repeated resets of one stream cause GOAWAY`, () => {
     const budget = { burst: 5, perSecond: 1 };
     const client = new TestServer({ resets: budget, idleFrames: budget }).connect();
     const { script } = client;
@@ -60,7 +60,7 @@ test("queued messages share a DATA frame", () => {
   assert.deepEqual([client.count(FrameType.data), client.response(1).texts], [1, texts]);
 });
 
-test("new calls share one timer, and a call that outlives it still expires on time", () => {
+test("new calls share one deadline timer, and a call that outlives the shared timer still expires on time", () => {
   const { clock, held, grpcServer } = new TestServer();
   const client = new RawClient(grpcServer);
   const timers = clock.pending;

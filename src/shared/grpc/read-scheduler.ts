@@ -11,7 +11,10 @@ const SLICE_MS = 10;
  * A time slice starts only after this many bytes of input, so that a light load needs no extra callback per request.
  */
 const UNTIMED_BYTES = 64 * 1024;
-/** The time is checked between pieces of this size, because one read can hold thousands of requests. */
+/**
+ * Input is split into chunks of at most this size, and the time is checked between them, because one read can hold
+ * thousands of requests.
+ */
 const PIECE_BYTES = 64 * 1024;
 
 export class ReadScheduler {

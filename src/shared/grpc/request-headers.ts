@@ -32,7 +32,10 @@ export interface CallHead extends RequestHead {
 
 const TOO_MANY_FIELDS: RequestHead = { fields: [], method: "", path: "", contentLength: -1, malformed: null };
 
-/** @param fields null if the header list exceeds `maxListBytes` */
+/**
+ * Validates a request's headers and looks up its method.
+ * @param fields null if the header list exceeds `maxListBytes`
+ */
 export function readCallHead(
   fields: readonly Field[] | null,
   maxListBytes: number,

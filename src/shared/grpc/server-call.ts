@@ -133,8 +133,8 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
   }
 
   /**
-   * The `StreamConsumer` methods start here. This one validates the call, starts its deadline and invokes a
-   * bidirectional handler.
+   * Rejects an invalid or already expired call. Otherwise starts the deadline timer and, for a bidirectional call,
+   * invokes the handler. This is the first of the `StreamConsumer` methods.
    */
   opened(): void {
     const { target, refusal, timeoutMs } = this.#head;
@@ -200,7 +200,10 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
     this.end();
   }
 
-  /** Queues a message. If it is too large or the connection's send buffer is full, only this call fails. */
+  /**
+   * Queues a message. Fails this call, but not the connection, if the message is too large, or if the connection's send
+   * buffer is full and the message was not built through the fair queue.
+   */
   #send(message: OutgoingMessage, usesFairQueue = false): void {
     const { maxSendBytes } = this.#context;
     const { length } = message;
@@ -226,7 +229,7 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
     this.#notifyCancelled();
   }
 
-  /** The `MessageConsumer` members start here. */
+  /** False once the response has ended. This is the first of the `MessageConsumer` members. */
   get wantsMessages(): boolean {
     return !this.#isResponseEnded;
   }

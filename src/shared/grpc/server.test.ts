@@ -52,7 +52,7 @@ test("a service sees the path, peer address and metadata of a call", () => {
   );
 });
 
-test("a status message may contain any characters, and is truncated to 4096 bytes", () => {
+test("a status message keeps percent signs, newlines and non-ASCII text, and is truncated to 4096 bytes", () => {
   const server = new TestServer();
   for (const text of ["no such key", "100 % wrong\n", "schlüssel 鍵 🔑", ""]) {
     assert.deepEqual(expectFailure(server, requestFields("/t.T/Fail"), prefixed(text)), [5, text]);
@@ -216,7 +216,7 @@ test("a request is accepted with padding, priorities, CONTINUATION frames, trail
   assert.deepEqual([client.response(1).texts, client.response(1).status], [["padded"], 0]);
 });
 
-test("a bidirectional stream delivers its messages however they are split into frames", () => {
+test("a bidirectional stream delivers messages that span many frames, and messages that share one frame", () => {
   const server = new TestServer();
   const client = server.connect();
   const { script } = client;

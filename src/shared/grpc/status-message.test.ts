@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { Field } from "./hpack/field.ts";
 import { percentDecode, percentEncode } from "./status-message.ts";
 
-test("only percent signs and characters that are invalid in a field value are encoded", () => {
+test("percent signs, control characters, non-ASCII characters and leading or trailing spaces are percent-encoded", () => {
   assert.equal(percentEncode("etcdserver: key not found"), "etcdserver: key not found");
   assert.equal(percentEncode(" 100%\n naïve "), "%20100%25%0A na%C3%AFve%20");
 });

@@ -302,7 +302,7 @@ test("RST_STREAM after the end of the response is ignored", () => {
   assert.deepEqual([recorder.outcome, t.shutdownReasons.length], ["status 0", 0]);
 });
 
-test("invalid metadata throws INVALID_ARGUMENT without revealing its value, and nothing is sent", () => {
+test("invalid metadata throws INVALID_ARGUMENT with the reason, and nothing is sent", () => {
   const t = new TestClient();
   for (const [metadata, errorPattern] of [
     [{ authorization: "a\nb" }, /value of authorization contains CR, LF or NUL/],

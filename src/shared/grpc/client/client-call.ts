@@ -104,7 +104,10 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
     });
   }
 
-  /** The `ResponseConsumer` methods start here. This one checks that the response is a gRPC response. */
+  /**
+   * Ends the call if the response headers have an HTTP status other than 200 or a non-gRPC content type. This is the
+   * first of the `ResponseConsumer` methods.
+   */
   head({ httpStatus, isGrpc, contentType, encoding }: ResponseHead): void {
     if (httpStatus !== 200) {
       const status = httpStatus ?? 0;
@@ -152,7 +155,7 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
     this.#events.failed({ reason: isLost ? "lost" : "broken", status, text, mayHaveArrived });
   }
 
-  /** The `MessageConsumer` members start here. */
+  /** False once the call has ended. This is the first of the `MessageConsumer` members. */
   get wantsMessages(): boolean {
     return !this.#isEnded;
   }

@@ -159,7 +159,10 @@ export class ClientConnection {
     this.#sendControl(frame(FrameType.ping, Flag.none, 0, new Uint8Array(8)));
   }
 
-  /** Stops accepting streams, and closes the connection once the streams that the server accepted have ended. */
+  /**
+   * Stops accepting streams and fails those that the server will not process. Closes the connection once the streams
+   * that the server accepted have ended.
+   */
   drain(reason: Error): void {
     if (this.#state === "draining" || this.#state === "closed") return;
     this.#state = "draining";
@@ -415,7 +418,10 @@ export class ClientConnection {
     }
   }
 
-  /** The `ClientStreamHost` methods start here. This one schedules a stream that has data to send. */
+  /**
+   * Schedules a stream that has data to send, unless it is still waiting for a stream slot. This is the first of the
+   * `ClientStreamHost` methods.
+   */
   queued(stream: ClientStream): void {
     if (!stream.isAdmitted) return;
     this.#sender.schedule(stream);

@@ -113,7 +113,10 @@ export class ClientStream extends Outgoing<ClientStream> {
     this.#host.grant(this, STREAM_WINDOW - this.receiveWindow);
   }
 
-  /** Grows the receive window to at least `bytes`, so that a large message needs only one WINDOW_UPDATE. */
+  /**
+   * Grows the receive window to at least `bytes`, so that a large message needs only one WINDOW_UPDATE. Does nothing
+   * while the stream is paused.
+   */
   expect(bytes: number): void {
     const missing = bytes - this.receiveWindow;
     if (missing > 0 && !this.#isPaused && !this.isClosed) this.#host.grant(this, missing);

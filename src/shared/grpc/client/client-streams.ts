@@ -38,7 +38,8 @@ export class ClientStreams {
   }
 
   /**
-   * Assigns an ID to the oldest waiting stream and returns it. Returns null if no stream is waiting or none may start.
+   * Assigns an ID to the oldest waiting stream and returns it. Returns null if no stream is waiting, the concurrency
+   * limit is reached, or no stream IDs are left.
    */
   admit(): ClientStream | null {
     if (this.areIdsExhausted || this.#admitted.size >= this.maxConcurrent) return null;

@@ -25,7 +25,8 @@ export class Keepalive {
   /** True if a PING was sent and nothing has arrived since. */
   #isPingOutstanding = false;
   /**
-   * The timer is left to expire when the client becomes idle, because calls start and end far more often than it fires.
+   * The keepalive timer. It is not cancelled when the client becomes idle, because calls start and end far more often
+   * than it fires.
    */
   #timer: Scheduled | null = null;
 

@@ -205,7 +205,7 @@ test("a server that acknowledges pings stays connected, and is pinged again afte
   assert.deepEqual([t.shutdownReasons.length, recorder.isEnded], [0, false]);
 });
 
-test("an idle client sends no pings, and its timers expire", () => {
+test("an idle client sends no pings and has no pending timers, and idle time does not count towards the next ping", () => {
   const t = new TestClient();
   const { call } = t.stream();
   call.cancel();

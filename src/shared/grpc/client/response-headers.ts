@@ -24,7 +24,10 @@ export interface ResponseHead {
   readonly malformed: string | null;
 }
 
-/** @param fields null if the header list exceeds `maxListBytes` */
+/**
+ * Parses and validates a header block of a response.
+ * @param fields null if the header list exceeds `maxListBytes`
+ */
 export function readResponseHead(fields: readonly Field[] | null, maxListBytes: number): ResponseHead {
   const values = new Map<string, string>();
   const malformed = fields === null ? `more than ${maxListBytes} bytes of header fields` : findHeaderError(fields);

@@ -150,7 +150,7 @@ const piece = fc.oneof(
   { weight: 1, arbitrary: fc.integer({ min: 0, max: 512 }) },
 );
 
-test("decodes any valid encoding while the dynamic table overflows, shrinks and grows", () => {
+test("decodes random mixes of field representations while the dynamic table overflows, shrinks and grows", () => {
   fc.assert(
     fc.property(fc.array(fc.array(piece, { maxLength: 12, size: "max" }), { maxLength: 12, size: "max" }), (blocks) => {
       const encoder = new CompressingEncoder(512);

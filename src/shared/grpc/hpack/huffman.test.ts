@@ -9,7 +9,7 @@ function decode(bytes: readonly number[]): number[] | null {
   return octets === null ? null : [...octets];
 }
 
-test("the code is complete and matches the table in RFC 7541", () => {
+test("the code is complete, and samples of every code length match the table in RFC 7541", () => {
   const codes = huffmanCodes();
   assert.equal(codes.length, 257);
   assert.equal(

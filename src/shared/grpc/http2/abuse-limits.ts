@@ -16,7 +16,8 @@ export class AbuseLimits {
   readonly #pings: PingGuard;
   readonly #maxLateResets: number;
   /**
-   * The number of late resets that are still allowed, because a reset may cross the end of its stream on the network.
+   * The remaining allowance for resets of streams that are already closed. A client may send such a reset before it
+   * receives the end of the stream.
    */
   #lateResets = 0;
 
@@ -38,13 +39,17 @@ export class AbuseLimits {
     if (!this.#resets.spend(this.#clock.now())) throw excessiveLoadError("too many streams were reset");
   }
 
-  /** Counts a stream whose response was completed, which entitles the client to one late reset. */
+  /**
+   * Counts a stream whose response was completed. This allows the client one more late reset, up to
+   * `maxConcurrentStreams`.
+   */
   recordCompletion(): void {
     if (this.#lateResets < this.#maxLateResets) this.#lateResets += 1;
   }
 
   /**
-   * Counts a reset of a closed stream. One is allowed per completed stream, and any others count as idle frames.
+   * Counts a late reset: a reset of a stream that is already closed. One is allowed per completed stream, and any
+   * others count as frames that make no progress.
    * @throws ConnectionError if there were too many
    */
   recordLateReset(): void {
@@ -69,8 +74,8 @@ export class AbuseLimits {
   }
 
   /**
-   * Counts a PING. It also counts as an idle frame, unless the server has sent response data since the previous one:
-   * many libraries ping after each response to estimate the bandwidth-delay product.
+   * Counts a PING. It also counts as a frame that makes no progress, unless the server has sent response data since the
+   * previous PING: many libraries ping after each response to estimate the bandwidth-delay product.
    * @throws ConnectionError if there were too many
    */
   recordPing(hasResponded: boolean): void {

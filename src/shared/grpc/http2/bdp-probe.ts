@@ -1,6 +1,7 @@
 /**
- * grpc-go estimates the bandwidth-delay product (BDP) by sending a PING and a WINDOW_UPDATE whenever it receives data and
- * has no such PING outstanding. With small responses, that doubles the packets and system calls of both ends.
+ * Delays the acknowledgement of grpc-go's bandwidth probes. grpc-go estimates the bandwidth-delay product (BDP) by
+ * sending a PING and a WINDOW_UPDATE whenever it receives data and has no such PING outstanding. With small responses,
+ * that doubles the packets and system calls of both ends.
  *
  * The estimate only matters when responses approach the flow-control window. While they are far below it, the
  * acknowledgement is delayed, so the client probes less often. Other pings, such as keepalives, are never delayed.
@@ -42,7 +43,10 @@ export class BdpProbe {
     return true;
   }
 
-  /** Reports a queued response. `unsentBytes` includes it. */
+  /**
+   * Counts a queued response, and sends the delayed acknowledgement once `SIGNIFICANT_BYTES` is reached. `unsentBytes`
+   * includes this response.
+   */
   queued(bytes: number, unsentBytes: number): void {
     this.#bytes += bytes;
     if (this.#timer !== null && this.#bytes >= SIGNIFICANT_BYTES) this.#acknowledge(unsentBytes);

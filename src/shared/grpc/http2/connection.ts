@@ -56,7 +56,7 @@ import { Streams } from "./streams.ts";
  * streams.
  */
 const CONNECTION_WINDOW = 8 << 20;
-/** See `Limits.maxTotalUnfinishedBytes`. */
+/** A buffer increase below this size is not checked against the server-wide `Limits.maxTotalUnfinishedBytes`. */
 const LARGE_REQUEST_BYTES = 16 * 1024;
 const GUARANTEED_SHARE = 1 / 128;
 

@@ -6,7 +6,7 @@ import { DEFAULT_WINDOW, ErrorCode, FrameType, Setting } from "./frames.ts";
 
 const BIDI = requestFields("/t.T/Bidi");
 
-test("a response and its prefix obey the stream window byte by byte", () => {
+test("a response, including its length prefix, is sent one byte per byte of stream window", () => {
   const client = new TestServer().connect([[Setting.initialWindowSize, 0]]);
   client.send(client.script.call(1, "/t.T/Echo", "hello"));
   const response = client.response(1);

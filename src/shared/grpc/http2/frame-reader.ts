@@ -99,7 +99,9 @@ export class FrameReader {
   }
 }
 
-/** Rejects frames above the default SETTINGS_MAX_FRAME_SIZE, because we never advertise a larger one. */
+/**
+ * Rejects frames above the default SETTINGS_MAX_FRAME_SIZE, because this implementation never advertises a larger one.
+ */
 function checkLength(length: number): void {
   if (length <= DEFAULT_MAX_FRAME) return;
   const text = `a frame of ${length} bytes is larger than SETTINGS_MAX_FRAME_SIZE, ${DEFAULT_MAX_FRAME}`;

@@ -285,7 +285,7 @@ test("a response larger than maxUnreadBytes fails only its own call", () => {
   assert.deepEqual(client.response(5).texts, ["next"]);
 });
 
-test("the responses of reset streams do not count against maxUnreadBytes", () => {
+test("a client that resets each stream without reading its large response is not disconnected", () => {
   const server = new TestServer({ maxUnreadBytes: 1 << 20 });
   const client = server.connect([[Setting.initialWindowSize, 0]]);
   for (let id = 1; id < 100; id += 2) {
@@ -315,7 +315,7 @@ test("partial requests are limited by the memory that they use, not by their ann
   assert.equal(client.response(id).status, null);
 });
 
-test("large requests are bounded across connections, and each connection keeps a share", () => {
+test("memory for large requests is limited across all connections, and each connection keeps a guaranteed share", () => {
   const perRequest = 8 * 15_995;
   const server = new TestServer({ maxTotalUnfinishedBytes: 256 * perRequest });
   const beginning = prefixed(new Uint8Array(1 << 20)).subarray(0, 16_000);

@@ -60,8 +60,8 @@ export interface Limits {
    */
   readonly settings: RateLimit;
   /**
-   * A PING that arrives sooner than this, with no response sent in between, is a strike. More than `maxPingStrikes`
-   * strikes cause GOAWAY.
+   * A PING that arrives sooner than this after the previous PING, with no response sent in between, counts as a strike.
+   * More than `maxPingStrikes` strikes cause GOAWAY.
    */
   readonly minPingIntervalMs: number;
   readonly maxPingStrikes: number;

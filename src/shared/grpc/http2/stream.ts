@@ -28,7 +28,7 @@ export interface StreamConsumer {
 
 /** The operations that a stream needs from its connection. */
 export interface StreamHost {
-  /** The connection's flow in the fair queue, where work for its streams waits to be scheduled. */
+  /** The connection's entry in the fair queue, where work for its streams waits to be scheduled. */
   readonly flow: Flow;
   /** Schedules the stream for sending, and adds `bytes`, which may be negative, to the connection's queued bytes. */
   queued(stream: Stream, bytes: number): void;
@@ -61,7 +61,8 @@ export class Stream extends Outgoing<Stream> {
   /** Request bytes that are buffered for this stream and count against the connection's limit. */
   bufferedBytes = 0;
   /**
-   * Size of a response that was produced through the fair queue. The flow counts it as unread until the stream closes.
+   * Size of a response that was produced through the fair queue. It counts towards the connection's unread bytes until
+   * the stream closes.
    */
   responseBytes = 0;
   remoteEnded = false;
@@ -87,7 +88,8 @@ export class Stream extends Outgoing<Stream> {
   }
 
   /**
-   * Queues the single message of a response that was produced through the fair queue, and charges its size to the flow.
+   * Queues the single message of a response that was produced through the fair queue, and adds its size to the
+   * connection's unread bytes.
    */
   respond(message: OutgoingMessage): void {
     if (this.isClosed || this.trailers !== null) return;
@@ -140,13 +142,19 @@ export class Stream extends Outgoing<Stream> {
     this.replenish();
   }
 
-  /** Restores the receive window to its default size once at least half of it has been used. */
+  /**
+   * Restores the receive window to its default size once at least half of it has been used. Does nothing if the stream
+   * is paused or closed, or the request is complete.
+   */
   replenish(): void {
     if (this.#isPaused || this.remoteEnded || this.isClosed || this.receiveWindow > DEFAULT_WINDOW / 2) return;
     this.#host.grant(this, DEFAULT_WINDOW - this.receiveWindow);
   }
 
-  /** Grows the receive window to `bytes` in one WINDOW_UPDATE, when that much data is known to follow. */
+  /**
+   * Grows the receive window to `bytes` in one WINDOW_UPDATE, when that much data is known to follow. Does nothing if
+   * the stream is paused or the request is complete.
+   */
   expect(bytes: number): void {
     const missing = bytes - this.receiveWindow;
     if (missing > 0 && !this.#isPaused && !this.remoteEnded) this.#host.grant(this, missing);

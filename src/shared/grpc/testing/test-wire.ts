@@ -1,4 +1,4 @@
-/** The server's end of an in-memory connection. The test acts as the client. */
+/** An in-memory connection for the server or client under test. The test acts as the peer. */
 import type { Connection } from "../../../environment.ts";
 
 export class TestWire implements Connection {
@@ -31,7 +31,7 @@ export class TestWire implements Connection {
     return this.#queue.reduce((sum, { length }) => sum + length, 0);
   }
 
-  /** Delivers bytes from the client to the server. */
+  /** Delivers bytes from the test to the server or client under test. */
   receive(chunk: Uint8Array): void {
     if (!this.isClosed) this.#onData(chunk);
   }
