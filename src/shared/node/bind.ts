@@ -12,8 +12,9 @@ const MAX_PATH_BYTES = process.platform === "linux" ? 107 : 103;
 const NO_DUAL_STACK: ReadonlySet<unknown> = new Set(["EAFNOSUPPORT", "EPROTONOSUPPORT", "EADDRNOTAVAIL", "EADDRINUSE"]);
 
 /**
- * Returns the bound address. Replaces a socket file on which no process listens. As in Go, both 0.0.0.0 and :: accept
- * IPv4 and IPv6 connections, or only IPv4 on a machine without IPv6.
+ * Starts listening and returns the bound address. Replaces an empty file, or a socket file on which no process listens.
+ * As in Go, both 0.0.0.0 and :: accept IPv4 and IPv6 connections, or only IPv4 on a machine without IPv6. 0.0.0.0 also
+ * accepts only IPv4 if `ipv4Only` is set or the port is already in use on IPv6.
  */
 export async function bind(
   server: Server,

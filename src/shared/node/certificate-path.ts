@@ -63,8 +63,10 @@ export function findPath(
 }
 
 /**
- * Whether a path exists that allows the usage, by name or through `anyExtendedKeyUsage`. Name constraints are not
- * evaluated, so a certificate that has them is never part of it.
+ * Returns true if a certification path exists in which every certificate allows `usage`, by name or through
+ * `anyExtendedKeyUsage`. A certificate cannot be part of the path if it has a weak RSA key, a weak signature (except an
+ * anchor), an unknown critical extension or an exceeded path length limit. Name constraints are not evaluated, so a
+ * certificate that has them is also excluded.
  */
 export function hasPathFor(
   usage: string,

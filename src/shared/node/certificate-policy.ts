@@ -1,4 +1,4 @@
-/** Checks on the remote side's certificate, after OpenSSL has verified its chain. */
+/** The additional checks that the remote side's certificate must pass after OpenSSL has verified its chain. */
 import type { X509Certificate } from "node:crypto";
 import dns from "node:dns";
 import { isIP } from "node:net";
@@ -20,8 +20,9 @@ export interface CertificatePolicy {
 const chains = new WeakMap<TLSSocket, readonly X509Certificate[]>();
 
 /**
- * The certificates that the remote side sent, leaf first. Node returns intermediates only to the first caller of
- * `getPeerX509Certificate`, and on a server calls it itself before `secureConnection`.
+ * Returns the certificates that the remote side sent, leaf first. The result is cached, because Node returns
+ * intermediates only to the first caller of `getPeerX509Certificate`. On a server, Node calls that method itself before
+ * `secureConnection`.
  */
 export function presentedBy(socket: TLSSocket): readonly X509Certificate[] {
   const known = chains.get(socket);

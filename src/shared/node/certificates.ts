@@ -18,7 +18,7 @@ export interface CertificateRequest {
   /** DNS names and IP addresses. Without this list, the certificate authenticates only clients. */
   readonly hosts?: readonly string[];
   readonly days: number;
-  /** Default: the certificate is self-signed. */
+  /** The issuing CA. By default the certificate is self-signed. */
   readonly issuer?: KeyPair;
   readonly isCa?: boolean;
 }

@@ -2,7 +2,7 @@ import type * as PerfHooks from "node:perf_hooks";
 import type { Clock, Scheduled } from "../../environment.ts";
 import { MAX_TIMER_MS } from "../arguments/times.ts";
 
-/** Loaded on first use, to keep importing the package cheap. */
+/** The `node:perf_hooks` module. It is loaded on first use, to keep importing the package cheap. */
 let perfHooks: typeof PerfHooks | undefined;
 
 /** The system clock. A timer keeps the process alive only if `held` is true. */

@@ -7,7 +7,7 @@ test("control characters are escaped and other text is kept", () => {
   assert.equal(escapeControls("Köln 東京 👩‍💻 C:\\dir"), "Köln 東京 👩‍💻 C:\\dir");
 });
 
-test("multiline text keeps line breaks and tabs, but no CR that overwrites a line", () => {
+test("with multiline, LF, CRLF and tabs are kept, but a lone CR is escaped", () => {
   assert.equal(escapeControls("a\r\n\tb\rc\n", { multiline: true }), "a\r\n\tb\\rc\n");
 });
 

@@ -65,7 +65,7 @@ it("appends keep earlier bytes, at any alignment and size, and between other wri
 });
 
 describe("direct appends", { skip: lacksDirectIo() }, () => {
-  it("are one write to a synchronous descriptor", async (t) => {
+  it("are a single write to an O_DSYNC descriptor, without fdatasync", async (t) => {
     const log = await openLog(t);
     const [write, sync] = [t.mock.method(fs, "write").mock, t.mock.method(fs, "fdatasync").mock];
     await log.add(100);

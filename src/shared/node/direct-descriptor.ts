@@ -1,4 +1,4 @@
-/** A second descriptor of an open file, with `O_DIRECT | O_DSYNC`. Linux only. */
+/** Opens a second descriptor for an open file, with `O_DIRECT | O_DSYNC`. Works only on Linux. */
 import fs from "node:fs";
 import type { DirectDescriptor } from "../direct-io/direct-writer.ts";
 
@@ -7,7 +7,10 @@ const BUFFER_BYTES = 5 * 1024 * 1024;
 
 export class NodeDirectDescriptor implements DirectDescriptor {
   readonly #descriptor: number;
-  /** Direct IO needs aligned memory, and V8 allocates resizable buffers in whole pages. */
+  /**
+   * The memory behind `buffer`. It is resizable because direct IO needs aligned memory, and V8 allocates resizable
+   * buffers in whole pages.
+   */
   readonly #memory = new ArrayBuffer(BUFFER_BYTES, { maxByteLength: BUFFER_BYTES });
   readonly buffer: Uint8Array = new Uint8Array(this.#memory, 0, BUFFER_BYTES);
 

@@ -28,7 +28,10 @@ import { diskError } from "./disk-error.ts";
 /** Maximum length of a socket path. The limit is 108 bytes on Linux and 104 on macOS, including the terminating NUL. */
 const maxSocketPathBytes = 103;
 const prefix = "lock-";
-/** `lock-<pid>-<random>`. All releases use this name, so that they exclude each other. */
+/**
+ * Matches the name of a lock socket, `lock-<pid>-<random>`. All Quorate versions use this format, so that their locks
+ * exclude each other.
+ */
 const socketName = /^lock-\d+-[0-9a-f]{12}$/;
 const maxAttempts = 5;
 /**
@@ -192,8 +195,8 @@ function stop(server: net.Server): Promise<void> {
 }
 
 /**
- * Returns true if a process listens on the socket. Errors count as listening, unless the connection is refused or the
- * socket is gone.
+ * Returns true if a process listens on the socket. A connection error also counts as listening, unless the connection
+ * is refused, or the path is missing or is not a socket.
  */
 function isListening(path: string): Promise<boolean> {
   return new Promise((resolve) => {

@@ -27,7 +27,7 @@ test("opens files in read, create and write mode", async (context) => {
   await reader.close();
 });
 
-test("write and writeAndSync store buffers contiguously, for any number and size of buffers", async (context) => {
+test("write and writeAndSync store buffers contiguously, from one small buffer to thousands, and for megabyte sizes", async (context) => {
   const path = join(directoryFor(context), "file");
   const file = await nodeDisk.open(path, "create");
   const cases: { count: number; size: number }[] = [

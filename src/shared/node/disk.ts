@@ -117,7 +117,10 @@ class NodeFile implements DiskFile {
   readonly path: string;
   readonly #descriptor: number;
   readonly #mayBlock: () => boolean;
-  /** The writer for direct IO, which the first append opens. */
+  /**
+   * The writer for direct IO. Undefined until the first append opens it, and null if direct IO is unavailable or the
+   * file is closed.
+   */
   #direct: DirectWriter | null | undefined;
   #directDescriptor: NodeDirectDescriptor | null = null;
 
@@ -207,7 +210,10 @@ class NodeFile implements DiskFile {
   }
 }
 
-/** Returns `pieces` without their first `written` bytes. A system call may write fewer bytes than it was given. */
+/**
+ * Returns the buffers of a vectored write without their first `written` bytes. A system call may write fewer bytes than
+ * it was given.
+ */
 function skipBytes(pieces: Uint8Array[], written: number): Uint8Array[] {
   let at = 0;
   while (at < pieces.length) {

@@ -1,11 +1,12 @@
 /**
- * TLS for one kind of connection, with certificates from PEM files that are reloaded when they change.
+ * Provides TLS for either client or peer connections, with certificates from PEM files that are reloaded when they
+ * change.
  *
  *     incoming   requires a client certificate if `trustedCaFile` or `clientCertAuth` is set
- *     outgoing   requires a certificate for the dialled host
+ *     outgoing   requires a certificate for the dialled host, unless `skipsVerification` is set
  *
- * A verified certificate must then pass the policy, before any of the connection's data is used. Its connection is closed
- * when it expires, is revoked or loses its CA.
+ * A verified certificate must then pass the `CertificatePolicy`, before any of the connection's data is used. The
+ * connection is closed when its certificate expires or is revoked, or when its CA is no longer trusted.
  */
 import crypto from "node:crypto";
 import { unwatchFile, watchFile } from "node:fs";
@@ -162,7 +163,11 @@ export class Encryption implements Disposable {
     return socket;
   }
 
-  /** Applies the policy after a handshake. Returns null, or closes the socket and returns the reason. */
+  /**
+   * Applies the certificate policy after a handshake. Returns null if the connection is accepted, or closes the socket
+   * and returns the reason. Unless `skipsVerification` is set, also registers the connection to be closed if its
+   * certificate later becomes invalid.
+   */
   async verify(socket: TLSSocket, isIncoming: boolean): Promise<string | null> {
     const { policy, exchangesRejections = false, skipsVerification = false } = this.#options;
     socket.on("error", () => socket.destroy());

@@ -1,4 +1,7 @@
-/** Decompresses gzip data. Returns null as soon as the output exceeds `maxBytes`. @throws Error if the data is invalid */
+/**
+ * Decompresses gzip data. Returns null as soon as the output exceeds `maxBytes`.
+ * @throws Error if the data is invalid
+ */
 export function gunzip(compressed: Uint8Array, maxBytes: number): Uint8Array | null {
   try {
     return process.getBuiltinModule("node:zlib").gunzipSync(compressed, { maxOutputLength: maxBytes });

@@ -1,8 +1,10 @@
-/** Host name resolution through the system resolver. Nothing is cached, so every connection attempt sees current records. */
+/**
+ * Resolves host names through the system resolver. Nothing is cached, so every connection attempt sees current records.
+ */
 import dns, { type LookupAddress } from "node:dns";
 import type { LookupFunction } from "node:net";
 
-/** The distinct IPv4 and IPv6 addresses of a host, in the resolver's order. */
+/** Returns the distinct IPv4 and IPv6 addresses of a host, in the resolver's order. */
 export function addressesOf(host: string): Promise<LookupAddress[]> {
   return new Promise((resolve, reject) => {
     dns.lookup(host, { all: true }, (error, found) => {

@@ -19,7 +19,7 @@ async function serve(t: TestContext, listener: RequestListener): Promise<{ clien
   };
 }
 
-test("queued requests share a connection, and resolve with the response for any status code", async (t) => {
+test("queued requests share a connection, and a 409 response resolves instead of rejecting", async (t) => {
   const sockets = new Set<unknown>();
   const { client, put } = await serve(t, (request, response) => {
     sockets.add(request.socket);
@@ -33,7 +33,7 @@ test("queued requests share a connection, and resolve with the response for any 
   assert.equal(sockets.size, 1);
 });
 
-test("a truncated response counts as sent, and a failed handshake does not", async (t) => {
+test("a request with a truncated response is reported as sent, and one with a failed TLS handshake as not sent", async (t) => {
   const { client, put } = await serve(t, (_request, response) => response.write("part", () => response.destroy()));
   await assert.rejects(client.request(put), { name: "HttpFailure", sent: true });
   await assert.rejects(client.request({ ...put, url: String(put.url).replace("http", "https") }), { sent: false });

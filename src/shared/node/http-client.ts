@@ -1,6 +1,6 @@
 /**
- * HTTP/1.1 requests over a pool of keep-alive connections. Unlike `fetch`, it takes TLS settings, follows no redirects,
- * and reports whether a failed request can have reached the server.
+ * Sends HTTP/1.1 requests over a pool of keep-alive connections. Unlike `fetch`, this client takes TLS settings,
+ * follows no redirects, and reports whether a failed request may have reached the server.
  */
 import { Agent, type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
 import { type AgentOptions, Agent as SecureAgent } from "node:https";

@@ -24,7 +24,10 @@ export interface NetworkOptions {
   readonly reusePort?: boolean;
 }
 
-/** @param encryption null for plaintext only */
+/**
+ * Creates a `Network` that uses `encryption` for TLS.
+ * @param encryption null for plaintext only
+ */
 export function networkWith(encryption: Encryption | null, { usesTls, reusePort }: NetworkOptions = {}): Network {
   const encryptionFor = (address: Address): Encryption | null => (usesTls?.(address) === false ? null : encryption);
   /** Connection attempts so far, by `host:port`. */
@@ -138,8 +141,8 @@ class TcpConnection implements Connection {
   }
 
   /**
-   * Avoids the write callback where possible, because it costs a `nextTick`. It is needed only if the write does not
-   * complete synchronously, which with TLS is always the case.
+   * Writes one buffer. Avoids the write callback where possible, because it costs a `nextTick`. The callback is needed
+   * only if the write does not complete synchronously, and a TLS write never does.
    */
   #writeOne(bytes: Uint8Array): void {
     const socket = this.#socket;

@@ -4,7 +4,7 @@ import { decodeText, readFileBytes } from "./text-reader.ts";
 /** The size limit of a PEM file, which is several times the size of a system's CA bundle. */
 const LIMIT = { maxBytes: 4 * 1024 * 1024, remedy: "check that it is a certificate or key file" };
 
-/** The text of a PEM file, or null if it has no PEM block (DER, for example). */
+/** Returns the text of a PEM file, or null if it has no PEM block (a DER file, for example). */
 export function readPemFile(path: string): string | null {
   const bytes = readFileBytes(path, LIMIT);
   const marker = "-----BEGIN ";

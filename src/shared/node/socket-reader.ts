@@ -1,8 +1,9 @@
 /**
- * Reads a socket without the stream machinery, which allocates 64 KiB and a second buffer for every read.
+ * Reads a socket without Node's stream layer, which allocates 64 KiB and a second buffer for every read.
  *
- * This is Node's `onread` option. Node accepts it only when a socket is constructed, and servers do not pass it on, so it
- * is set here through the socket's internal fields. A runtime without those fields gets ordinary `data` events.
+ * It uses Node's `onread` option. Node accepts that option only when a socket is constructed, and servers do not pass
+ * it on, so it is set here through the socket's internal fields. TLS sockets, and runtimes without those fields, get
+ * ordinary `data` events.
  */
 import type { Socket } from "node:net";
 

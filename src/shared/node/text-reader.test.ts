@@ -26,7 +26,7 @@ async function linesOf(source: ByteSource): Promise<string[]> {
   return lines;
 }
 
-test("all encodings and line endings give the same text, wherever chunks end", async () => {
+test("UTF-8 and UTF-16 input with LF or CRLF gives the same text, for several chunk sizes", async () => {
   for (const text of [TEXT, `${TEXT}\n \t\n`, `${TEXT}\n`.replaceAll("\n", "\r\n")]) {
     for (const bytes of [Buffer.from(text), Buffer.from(`\ufeff${text}`), utf16(text), utf16(text).swap16()]) {
       assert.equal(decodeText(bytes, "input", { keepLineEndings: true }), text);

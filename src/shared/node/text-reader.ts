@@ -75,7 +75,10 @@ export async function readText(source: ByteSource, name: string, options: SizeLi
   return decodeText(await readBytes(source, name, options), name, options);
 }
 
-/** Decodes a whole text. The last line that is not blank keeps its line break. */
+/**
+ * Decodes a complete input. Unless `keepLineEndings` is set, converts CRLF to LF and removes trailing blank lines; the
+ * last non-blank line keeps its line break.
+ */
 export function decodeText(bytes: Uint8Array, name: string, layout: TextLayout = {}): string {
   const decoder = new Decoder(name);
   const text = decoder.decode(decoder.codeUnits(bytes, true), 1);
@@ -114,7 +117,7 @@ export async function* readLines(
   yield* splitter.push(new Uint8Array(0), true);
 }
 
-/** The error for input over its limit. `size` is omitted if reading stopped at the limit. */
+/** Creates the error for input that exceeds its limit. `size` is omitted if reading stopped at the limit. */
 export function inputTooLarge(name: string, limit: SizeLimit, size?: number): QuorateError {
   const actual = size === undefined ? "" : `${formatByteSize(size)}, `;
   const remedy = limit.remedy ?? "check that this is the intended input";
@@ -170,7 +173,10 @@ class LineSplitter {
   }
 }
 
-/** Decodes in two steps, so that lines can be found and counted before they are validated. */
+/**
+ * Decodes in two steps, first bytes to code units and then code units to text, so that lines can be found and counted
+ * before they are validated.
+ */
 class Decoder {
   readonly #name: string;
   #encoding: Encoding | undefined;

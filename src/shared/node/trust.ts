@@ -1,9 +1,9 @@
 /**
- * Determines which certificates a TLS endpoint trusts. As in Go, every certificate of a CA file is a trust anchor, self-signed or
- * not, and `anyExtendedKeyUsage` allows every usage.
+ * Determines which certificates a TLS endpoint trusts. As in Go, every certificate of a CA file is a trust anchor,
+ * self-signed or not, and `anyExtendedKeyUsage` allows every usage.
  *
- * Node has no public API for either on a server. If its internals change, these certificates are rejected; no other
- * certificate is accepted.
+ * Node has no public API for either rule on a server, so this module uses Node's internals. If they change,
+ * certificates that depend on these rules are rejected, and no additional certificate is accepted.
  */
 import { X509Certificate } from "node:crypto";
 import tls, { type DetailedPeerCertificate, type SecureContextOptions, type Server, type TLSSocket } from "node:tls";

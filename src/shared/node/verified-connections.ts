@@ -1,4 +1,6 @@
-/** Closes open TLS connections whose remote certificate has expired, was revoked, or has lost its CA. */
+/**
+ * Closes open TLS connections whose remote certificate has expired or was revoked, or whose CA is no longer trusted.
+ */
 import type { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { findPath } from "./certificate-path.ts";
@@ -18,7 +20,7 @@ interface Group {
   readonly presented: readonly X509Certificate[];
   readonly serials: readonly string[];
   readonly sockets: Set<TLSSocket>;
-  /** The CAs with which a path was last found, and when that path expires. */
+  /** The trusted CAs against which a certification path was last found, and the time at which that path expires. */
   verified: { readonly trust: Trust; readonly until: number } | null;
 }
 
