@@ -79,8 +79,8 @@ export const conversion: ByteStringConversion =
     : portableConversion;
 
 /**
- * The bytes from `start` (default 0) up to `end` (default: all) as a byte string.
- * @throws RangeError if the bounds do not lie within `bytes`.
+ * Converts the bytes from `start` (default 0) up to `end` (default: the end of `bytes`) to a byte string.
+ * @throws RangeError if the bounds do not lie within `bytes`
  */
 export function byteString(bytes: Uint8Array, start = 0, end: number = bytes.length): ByteString {
   if (!(start >= 0 && start <= end && end <= bytes.length)) {

@@ -5,7 +5,7 @@ import { cachedCrc32, markImmutable } from "./crc-cache.ts";
 
 const content = (length: number): Uint8Array => Uint8Array.from({ length }, (_, i) => Math.imul(i, i + 7) >>> 9);
 
-test("every range and seed gives zlib's checksum", () => {
+test("cached checksums match zlib's for various ranges and seeds", () => {
   for (const size of [30_000, 65_536, 65_537, 1_234_567]) {
     const whole = markImmutable(content(size));
     for (const from of [1, 0, 16_383, 16_384, 16_385]) {

@@ -22,7 +22,10 @@ const prefixes: WeakMap<ArrayBufferLike, number[]> = new WeakMap();
 /** `powers[i]` is x^(8 · 2^i), modulo the CRC polynomial. */
 const powers: number[] = [X_TO_THE_8];
 
-/** Declares that nothing in the underlying buffer will change again, so that `cachedCrc32` may cache its checksums. */
+/**
+ * Declares that nothing in the underlying buffer will change again, so that `cachedCrc32` may cache its checksums. Has
+ * no effect if `bytes` is shorter than `MIN_CACHED_BYTES`.
+ */
 export function markImmutable(bytes: Uint8Array): Uint8Array {
   if (bytes.length >= MIN_CACHED_BYTES) prefixes.set(bytes.buffer, []);
   return bytes;

@@ -90,7 +90,7 @@ test("defines all 63 etcd errors with their status, exact message and a unique c
   }
 });
 
-test("transient errors are marked as retryable", () => {
+test("NO_LEADER and TOO_MANY_REQUESTS are retryable, and COMPACTED is not", () => {
   assert.equal(etcdErrors.noLeader().retryable, true);
   assert.equal(etcdErrors.tooManyRequests().retryable, true);
   assert.equal(etcdErrors.compacted().retryable, false);

@@ -36,7 +36,10 @@ export function encoded<M>(write: (w: Writer, message: M) => void, message: M): 
   return writer.finish();
 }
 
-/** Decodes `bytes` from `start` to their end with `read`. @throws QuorateError */
+/**
+ * Decodes `bytes` with `read`, from offset `start` to the end.
+ * @throws QuorateError if the bytes are not a valid message
+ */
 export function decoded<M>(read: (r: Reader, end: number) => M, bytes: Uint8Array, origin: Origin, start = 0): M {
   const r = new Reader(bytes, origin);
   r.position = start;

@@ -55,7 +55,10 @@ export interface RangeRequest {
   readonly serializable: boolean;
   readonly keysOnly: boolean;
   readonly countOnly: boolean;
-  /** Inclusive revision filter, like the other `min` and `max` fields. 0 disables a filter. */
+  /**
+   * Inclusive lower bound on the mod revision of the returned keys. All four `min` and `max` bounds are inclusive, and
+   * 0 disables a bound.
+   */
   readonly minModRevision: number;
   readonly maxModRevision: number;
   readonly minCreateRevision: number;

@@ -66,7 +66,7 @@ export const txn: Method<TxnRequest, codec.Response<TxnResult>> = {
   encode: codec.encodeTxnRequest,
   decode: codec.decodeTxnResponse,
 };
-/** The response header contains the store's current revision. */
+/** Compacts the history. The response consists only of a header, which contains the store's current revision. */
 export const compact: Method<CompactionRequest, ResponseHeader> = {
   path: `${KV}/Compact`,
   repeatable: false,
@@ -82,7 +82,7 @@ export const watch: Method<WatchRequest, WatchResponse> = {
   decode: codec.decodeWatchResponse,
 };
 
-/** A method whose messages are encoded by generated code. */
+/** Defines a method whose messages are encoded and decoded by generated code. */
 export function generated<Q extends DescMessage, R extends DescMessage>(
   path: string,
   request: Q,

@@ -74,7 +74,10 @@ export class Reader {
     return this.#low >>> 0;
   }
 
-  /** Reads an int64 or uint64 as a number. @throws QuorateError if it is not a safe integer */
+  /**
+   * Reads an int64 or uint64 as a number.
+   * @throws QuorateError if it is not a safe integer
+   */
   number(end: number): number {
     const start = this.position;
     const value = this.#signed(end);
@@ -146,7 +149,10 @@ export class Reader {
     return string;
   }
 
-  /** Reads a string field. @throws QuorateError if it is not valid UTF-8 */
+  /**
+   * Reads a string field.
+   * @throws QuorateError if it is not valid UTF-8
+   */
   text(end: number): string {
     const stop = this.lengthDelimited(end);
     const bytes = this.#bytes.subarray(this.position, stop);
@@ -203,7 +209,8 @@ export class Reader {
       return first;
     }
     this.#varint64(end);
-    // A floating-point result would make V8 box this field in every object of the same shape.
+    // Avoid floating-point arithmetic for small values. Storing a floating-point result in a decoded message would make
+    // V8 box that field in every object of the same shape.
     return this.#high === 0 ? this.#low >>> 0 : this.#high * TWO_32 + (this.#low >>> 0);
   }
 

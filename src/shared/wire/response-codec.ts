@@ -1,5 +1,6 @@
 /**
- * Codecs for the KV service's responses. Each response has a header in field 1, followed by the result.
+ * Codecs for the KV service's responses. Each response has a header in field 1, followed by the result. The exception
+ * is RangeStreamResponse, which wraps a RangeResponse.
  *
  *     RangeResponse       { 2 kvs*, 3 more, 4 count }      RangeStreamResponse { 1 range_response }
  *     PutResponse         { 2 prev_kv }                    DeleteRangeResponse { 2 deleted, 3 prev_kvs* }

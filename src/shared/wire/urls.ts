@@ -1,4 +1,6 @@
-/** etcd's URL forms: `http://host:port`, `https://host:port`, and `unix:` or `unixs:` followed by a socket path. */
+/**
+ * Parses etcd's URL forms: `http://host:port`, `https://host:port`, and `unix:` or `unixs:` followed by a socket path.
+ */
 import type { Address } from "../../environment.ts";
 
 /** Whether the scheme is `https` or `unixs`. */
@@ -7,7 +9,7 @@ export function isTlsUrl(url: string): boolean {
 }
 
 /**
- * The path in a Unix socket URL, or null for another scheme. `unix:///run/a` is absolute. `unix:a` and
+ * Returns the path in a Unix socket URL, or null for another scheme. `unix:///run/a` is absolute. `unix:a` and
  * `unix://localhost:2379` name files in the working directory.
  */
 export function socketPathOf(url: string): string | null {
@@ -22,7 +24,7 @@ export function socketHostName(path: string): string {
   return path.slice(path.lastIndexOf("/") + 1).replace(/:\d+$/, "");
 }
 
-/** Returns the address of a URL, or the reason why it has none. */
+/** Parses a URL into an address. If the URL is invalid or unsupported, returns the reason as a string. */
 export function readAddress(url: string): Address | string {
   const tls = isTlsUrl(url);
   const path = socketPathOf(url);
@@ -34,14 +36,14 @@ export function readAddress(url: string): Address | string {
   return { host: hostname.replace(/^\[|\]$/g, ""), port: port === "" ? defaultPort : Number(port), tls };
 }
 
-/** `host:port` or the socket path, for messages. */
+/** Formats an address for messages, as `host:port` or the socket path. */
 export function addressText({ host, port, path }: Address): string {
   return path ?? `${host}:${port}`;
 }
 
 /**
- * Restricts a listener on 0.0.0.0 to IPv4 if another address in `all` has the same port. A dual-stack listener would
- * conflict with that address.
+ * Restricts a listener on 0.0.0.0 to IPv4 if `all` contains another host with the same non-zero port. A dual-stack
+ * listener would conflict with that address.
  */
 export function amongListeners(address: Address, all: readonly Address[]): Address {
   const isShared = address.port !== 0 && all.some(({ host, port }) => port === address.port && host !== address.host);

@@ -150,7 +150,7 @@ export function encodeWatchResponse(response: WatchResponse): Uint8Array {
   return writer.finish();
 }
 
-/** The bytes of a response that precede its events. */
+/** Encodes only the fields of a watch response that precede its events. */
 export function encodeWatchEnvelope(response: WatchResponse): Uint8Array {
   return encoded(writeEnvelope, response);
 }

@@ -88,7 +88,10 @@ export class Writer {
     this.#unsigned32(this.#end - this.#position - mark);
   }
 
-  /** Writes an int64, uint64, int32 or enum. @throws InvariantViolation if the value is not a safe integer */
+  /**
+   * Writes an int64, uint64, int32 or enum.
+   * @throws InvariantViolation if the value is not a safe integer
+   */
   varint(value: number): void {
     if (value >= 0 && value < TWO_32) {
       // The bit shifts would silently drop a fractional part.
@@ -157,7 +160,7 @@ export class Writer {
     }
   }
 
-  /** `low` and `high` are the halves of the number, each from 0 to 2^32 - 1. */
+  /** Writes a 64-bit varint from its halves `low` and `high`, each from 0 to 2^32 - 1. */
   #unsigned64(low: number, high: number): void {
     if (high === 0) {
       this.#unsigned32(low);
