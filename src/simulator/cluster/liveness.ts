@@ -143,7 +143,10 @@ export class Liveness {
     return known;
   }
 
-  /** Removes all faults from `members` and from the links between them, and starts any that are down. */
+  /**
+   * Removes all faults from `members` and from the links between them, and restarts any that are down or stopping. Also
+   * disables message faults on all links.
+   */
   #clearFaults(members: readonly WorldMember[]): void {
     const world = this.#world;
     const { network } = world;
@@ -229,8 +232,8 @@ export class Liveness {
   }
 
   /**
-   * Returns true if every current member that is able to start has applied all committed entries and matches the
-   * reference state.
+   * Returns true if every current member that is able to start is serving, is not marked untrusted, has applied all
+   * committed entries and matches the reference state. Returns false until the first entry is committed.
    */
   #hasConverged(): boolean {
     const { reference } = this.#world.observer;

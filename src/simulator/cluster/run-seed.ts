@@ -22,7 +22,7 @@ export interface SeedResult {
   readonly seed: number;
   readonly plan: Plan;
   readonly failure: { readonly property: string; readonly message: string } | null;
-  /** Two runs have the same hash if and only if they were identical. */
+  /** A hash of all events, used to check whether two runs were identical. */
   readonly traceHash: string;
   readonly trace: readonly string[];
   readonly virtualMs: number;

@@ -15,6 +15,7 @@ export interface ShrinkResult {
 }
 
 /**
+ * Returns the smallest set of faults found that still violates the same property as `failed`.
  * @param shouldStop called before each run; if it returns true, shrinking ends with the smallest failure found so far
  */
 export async function shrink(

@@ -1,6 +1,6 @@
 /**
- * Records the events of a run in order. Every event is hashed, and readable lines are kept on request. Two runs of a
- * seed are identical if and only if their hashes are equal.
+ * Records the events of a run in order. Every event is hashed, and readable lines are kept on request. Comparing hashes
+ * shows whether two runs of a seed were identical.
  */
 export class Trace {
   /** The most recent events as text. Empty unless lines are kept. */
@@ -11,7 +11,10 @@ export class Trace {
   #high = 0x01000193;
   #length = 0;
 
-  /** @param keep the number of most recent lines to keep, or 0 to compute only the hash */
+  /**
+   * @param keep the number of most recent lines to keep (up to twice as many are held between trims), or 0 to compute
+   * only the hash
+   */
   constructor(now: () => number, keep: number) {
     this.#now = now;
     this.#keep = keep;

@@ -1,4 +1,8 @@
-/** Checks reads at past revisions. They must succeed until the revision is compacted, and be rejected afterwards. */
+/**
+ * Checks reads at explicit revisions. A linearizable range read must not succeed after its revision was compacted. A
+ * read may be rejected as compacted only if a compaction past its revision may have taken effect. A linearizable read
+ * must not be rejected as a future revision if a client had already seen that revision.
+ */
 import { GrpcStatus } from "../../../errors.ts";
 import type { Call, ReferenceHistory, Violation } from "../history.ts";
 import { isRefused, isSerializable, isSuccessful, rangesOf } from "./client-calls.ts";

@@ -30,8 +30,8 @@ export class FreeRevisions {
   }
 
   /**
-   * Returns the highest revision returned to any client before `call` was invoked. If the call made a change, its
-   * revision is higher.
+   * Returns the highest revision returned to any client before `call` was invoked, ignoring keep-alives and
+   * serializable reads. If the call made a change, its revision is higher.
    */
   before(call: Call): number {
     let before = this.#before.get(call);

@@ -1,9 +1,9 @@
-/** Key ranges as etcd requests specify them. */
+/** Helpers for the key ranges in etcd requests. */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 
 /**
- * An empty `rangeEnd` selects only `key`, and "\0" selects all keys from `key` onwards. Any other value is an exclusive
- * upper bound.
+ * A range of keys. An empty `rangeEnd` selects only `key`, and "\0" selects all keys from `key` onwards. Any other
+ * value is an exclusive upper bound.
  */
 export interface KeyRange {
   readonly key: ByteString;

@@ -67,7 +67,7 @@ export class KvModel implements Model<KvState, KvCall> {
   /**
    * @param all all calls of the history
    * @param calls the calls to order, whether successful or with an unknown outcome
-   * @param revisions for a call with an unknown outcome that is listed here, the only revision to try
+   * @param revisions maps some calls with unknown outcomes to the only revision to try for each
    */
   constructor(
     all: readonly Call[],
@@ -154,8 +154,8 @@ export class KvModel implements Model<KvState, KvCall> {
     let conflict = blocked;
     let reason = `there is no free revision for it between ${after} and ${last + 1}`;
     /**
-     * The first revision of the current group of revisions that no request or response can distinguish. The rest of the
-     * group are spares.
+     * The first revision of the current group of revisions that no request or response can distinguish. The states for
+     * the other revisions of the group go into `spares`, which the search tries only as a fallback.
      */
     let groupStart = Number.POSITIVE_INFINITY;
     for (const revision of this.#candidates(call, after, last)) {
@@ -177,8 +177,8 @@ export class KvModel implements Model<KvState, KvCall> {
   }
 
   /**
-   * Returns the range of revisions that a call with an unknown outcome may use, and the parts of the state to blame
-   * where other such calls narrow it.
+   * Returns the range of revisions (`after`, `last`] that a call with an unknown outcome may use. If other calls with
+   * unknown outcomes narrow that range, `blocked` contains the parts of the state that they change or use up.
    */
   #window(state: KvState, call: KvCall): { after: number; last: number; blocked: Parts } {
     const { touches } = this.#profiles.of(call);

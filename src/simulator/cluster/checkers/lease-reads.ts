@@ -1,6 +1,7 @@
 /**
- * Checks reads of leased keys. Once a lease has been revoked, or a read has found its key missing, no later read may
- * return that key unless it was created again.
+ * Checks reads of leased keys. Once a lease has been revoked, or a linearizable read has found its key missing, no
+ * later linearizable read may return that key unless it was created again. No read of the current state may return the
+ * key if its header revision is at or after the revocation.
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { History, ReferenceHistory, Violation } from "../history.ts";

@@ -368,7 +368,7 @@ describe("linearizability: random histories", () => {
     assert.ok(counts.yes > 500 && counts.no > 150, JSON.stringify(counts));
   });
 
-  it("needs at most twice as many steps as there are calls", () => {
+  it("finds an order for a history of 3,000 calls within two steps per call", () => {
     const { calls } = randomHistory({ seed: 6, calls: 3_000 }).history;
     const scope = new KvScope(calls);
     const ordered = calls.filter(

@@ -359,7 +359,7 @@ class Search<State, Call> {
     return `${ahead.join()}|${optional.join()}|${this.#model.key(state)}`;
   }
 
-  /** Optional operations taken since the last required one. */
+  /** Returns the optional operations taken since the last required one. */
   #inserted(): Call[] {
     const last = this.#stack.findLastIndex(({ node }) => node !== null && node.returned !== null);
     return this.#stack.slice(last + 1).flatMap(({ node }) => (node === null ? [] : [node.call]));

@@ -46,8 +46,8 @@ function checkGrants({ calls }: History, reference: ReferenceHistory): Violation
 }
 
 /**
- * Returns the lock key if the call is a successful transaction that created a key with a lease, on condition that it
- * did not exist. Otherwise returns null.
+ * Returns the lock key if the call is a transaction that checked that a key did not exist, and then created it with a
+ * lease. Otherwise returns null.
  */
 function grantedLock({ request, outcome }: Call): ByteString | null {
   if (request.type !== "txn" || outcome?.type !== "succeeded") return null;

@@ -322,7 +322,7 @@ describe("watch guarantees: detects violations", () => {
     });
   }
 
-  it("a violation message is limited to 20 lines", () => {
+  it("a violation at the end of a long watch stream is reported in at most 20 lines", () => {
     const h = withChanges();
     const watch = createWatch(h, { startRevision: 0 });
     for (let n = 0; n < 40; n++) {

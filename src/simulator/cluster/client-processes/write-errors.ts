@@ -19,11 +19,14 @@ export class WriteErrors {
   /** The fraction of applied writes that return an error. */
   share = 0;
   /**
-   * True while the quota is exceeded. Writes already in flight are applied, later ones are not, and all fail with
-   * NOSPACE.
+   * True while the quota is exceeded. Every write that needs space (a put, a lease grant, or a transaction with a put)
+   * then fails with NOSPACE. Those already in flight are still applied, and later ones are not.
    */
   full = false;
-  /** Whether to drop the request or the response of a `txn` write. The client then gets a timeout. */
+  /**
+   * Decides whether to drop the request or the response of a transaction that contains a put. The client then gets a
+   * timeout.
+   */
   drops: ((request: TxnRequest, part: "request" | "response") => boolean) | null = null;
   readonly #random: SeededRandom;
 

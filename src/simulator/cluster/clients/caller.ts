@@ -1,6 +1,7 @@
 /**
- * The client side of a call: sends the request, waits until the timeout, and records the outcome. After an unknown
- * outcome or UNAVAILABLE, the client picks a member again, as an etcd client with several endpoints does.
+ * Makes the calls of one simulated client: sends the request, waits for the response or a timeout, and records the
+ * outcome. After an unknown outcome or UNAVAILABLE, the client picks a member again unless it is pinned, as an etcd
+ * client with several endpoints does.
  */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import type { Call, ClientRequest, Outcome } from "../history.ts";

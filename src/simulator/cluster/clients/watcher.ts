@@ -24,8 +24,8 @@ const SILENCE_MS = 4_000;
 /** The watch ID of a response to a progress request, which applies to the whole stream. */
 const ALL_WATCHES = -1;
 /**
- * A resumed watch may start up to this many revisions early (exclusive), like a client that saves its position only
- * occasionally.
+ * Exclusive upper bound on how many revisions early a resumed watch may start. Starting early simulates a client that
+ * saves its position only occasionally.
  */
 const MAX_REWIND_REVISIONS = 4;
 /** After a cancellation, the client listens for up to this long to catch stray responses. */

@@ -25,7 +25,8 @@ export function damageFile(
   cleanShutdown: boolean,
 ): string | null {
   const candidates = damageable(disk, cleanShutdown);
-  // Only the tail hint can reveal damage to the last batch, and a uniform choice would rarely hit that batch.
+  // Prefer the last batch, which a uniform choice would rarely hit. Damage there can be told from a torn write only by
+  // the tail hint, which records the last batch known to be durable.
   const tail = candidates.find(({ lastBatchAt }) => lastBatchAt !== null && random.chance(TAIL_PROBABILITY));
   const chosen = tail ?? candidates[random.below(Math.max(1, candidates.length))];
   if (chosen === undefined) return null;
@@ -63,7 +64,9 @@ export function misdirectWrite(disk: VirtualDisk, random: SeededRandom, bytes: n
   return `a write to ${chosen.path} at ${from} landed ${distance * SECTOR_BYTES} bytes away`;
 }
 
-/** Removes one whole file of the log (not the newest) or a snapshot. */
+/**
+ * Deletes one snapshot, or one log file other than the newest. Returns a description, or null if there is no such file.
+ */
 export function loseFile(disk: VirtualDisk, random: SeededRandom): string | null {
   const log = disk.files.filter((path) => path.endsWith(".log")).sort();
   const snapshots = disk.files.filter((path) => path.endsWith(".snap"));

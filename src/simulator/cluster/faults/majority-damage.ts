@@ -28,8 +28,9 @@ const SALVAGE_WITHIN_MS = 60_000;
 const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 /**
- * Damages a majority of the disks in a fraction of the runs. Does nothing if earlier damage is still unrepaired,
- * because the two could mask each other.
+ * In a fraction of the runs, damages a majority of the disks in a copy of the cluster, then checks repair and recovery.
+ * Does nothing if no entry is committed yet, or if earlier damage is still unrepaired, because the two kinds of damage
+ * could mask each other.
  */
 export async function damageMajority(world: World): Promise<void> {
   const random = new SeededRandom(world.plan.seed ^ 0x6d616a6f);

@@ -47,7 +47,7 @@ export class Nemesis {
     }
   }
 
-  /** Stops injecting new faults. Active faults continue. */
+  /** Stops injecting new faults, and stops the operator's membership changes. Active faults continue. */
   end(): void {
     this.#stopped = true;
     this.operator.stop();
@@ -440,7 +440,10 @@ export class Nemesis {
     });
   }
 
-  /** @param cleanShutdown whether the process shut down cleanly */
+  /**
+   * Kills the member if it is still running, then flips bits in one of its files or deletes one.
+   * @param cleanShutdown whether the process shut down cleanly, which allows damage to the last batch of the log
+   */
   #corruptDisk({ kind, amount }: Fault, member: WorldMember, cleanShutdown: boolean): void {
     member.die(false);
     const { disk } = member.machine;

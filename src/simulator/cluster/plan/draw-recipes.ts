@@ -61,7 +61,10 @@ export function withRecipes(plan: Plan): Plan {
   );
 }
 
-/** Replaces the plan's key-value clients with client processes that run the library. */
+/**
+ * Replaces the plan's key-value clients with client processes that run the library. Also sets a large quota and limits
+ * the members' clock drift.
+ */
 export function withClientProcesses(plan: Plan, recipes: RecipePlan): Plan {
   return {
     ...plan,

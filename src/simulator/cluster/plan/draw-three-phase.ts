@@ -1,4 +1,4 @@
-/** The plan of `quorate simulate --three-phase`: short runs whose faults target the commit protocol. */
+/** Generates the plan of `quorate simulate --three-phase`: short runs whose faults target the commit protocol. */
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { Fault } from "../faults/fault.ts";
 import { drawClientProcesses, withClientProcesses } from "./draw-recipes.ts";
@@ -51,7 +51,7 @@ export function withThreePhase(plan: Plan): Plan {
   );
 }
 
-/** A sequence of partitions, at least one. Each divides the clients and the participants into two sides. */
+/** Draws a sequence of at least one network partition. Each divides the clients and the participants into two sides. */
 function drawPartitions(random: SeededRandom, programs: number, vaults: number, durationMs: number): ClientFault[] {
   const faults: ClientFault[] = [];
   for (let at = random.between(0, durationMs / 4); at < durationMs; ) {

@@ -1,4 +1,7 @@
-/** Adds the faults of `client-processes/write-errors.ts` to a plan. They have their own random stream, so a seed keeps its other faults. */
+/**
+ * Adds the faults of `client-processes/write-errors.ts` to a plan. They have their own PRNG stream, so they do not
+ * change a seed's other faults.
+ */
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { pick } from "./pick.ts";
 import type { Plan } from "./plan.ts";

@@ -93,7 +93,10 @@ function withFaults(plan: Plan, keep: readonly number[]): Plan {
   };
 }
 
-/** Picks a phase 2 quorum in a quarter of the runs if the engine supports flexible quorums. Null means a majority. */
+/**
+ * Returns the size of the phase 2 quorum, or null for a majority. Always returns null if the engine does not support
+ * flexible quorums. Otherwise uses the size in the options, or picks a random size in a quarter of the runs.
+ */
 function drawPhase2Quorum(
   random: SeededRandom,
   { engine, members }: Pick<ClusterPlan, "engine" | "members">,

@@ -55,7 +55,7 @@ export type ClientFaultKind = keyof typeof clientFaultKinds;
 /** Faults of the simulated databases (`simulator/cluster/transactions/sim-database.ts`), which plans call vaults. */
 export type DatabaseFaultKind = "crashVault" | "killVault" | "pauseVault";
 
-/** The first bit of `ClientFault.members` that stands for a database. No simulated cluster has this many members. */
+/** The first bit of `ClientFault.members` that stands for a database. The lower bits stand for member slots. */
 export const FIRST_DATABASE_BIT = 12;
 /** The value of `ClientFault.members` that selects all members and no database. */
 export const ALL_MEMBERS_MASK: number = 2 ** FIRST_DATABASE_BIT - 1;

@@ -33,7 +33,7 @@ export interface WorkloadPlan {
   readonly readers: number;
   /** Clients that hold leases with keys, renew them for a while, then let them expire or revoke them. */
   readonly leaseholders: number;
-  /** A leaseholder performs two steps with each lease, plus a random number below this bound. */
+  /** The exclusive upper bound on the random number of extra steps per lease. A leaseholder always performs two. */
   readonly leaseSteps: number;
   /** Clients that compete for a lock and write to a guarded resource. */
   readonly lockers: number;

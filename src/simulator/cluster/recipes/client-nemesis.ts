@@ -10,7 +10,8 @@ import type { RecipeWorkload } from "./workload.ts";
 /** The clock rate that approximates a stopped clock. */
 const STOPPED_RATE = 1e-9;
 /**
- * A partition that is triggered by three-phase record updates starts after this time even if they have not occurred.
+ * A `splitAtRecord` partition waits for a number of three-phase record updates. It starts after this many ms even if
+ * they have not all occurred.
  */
 const MAX_TRIGGER_WAIT_MS = 500;
 
@@ -122,8 +123,8 @@ export class ClientNemesis {
   }
 
   /**
-   * Splits the network between two steps of three-phase commit. `client` is cut off from `fault.members`, and the other
-   * clients from all remaining hosts.
+   * Splits the network after `fault.amount` three-phase record updates, or after `MAX_TRIGGER_WAIT_MS` at the latest.
+   * `client` is cut off from the hosts in `fault.members`, and the other clients from all remaining hosts.
    */
   #splitAtRecord(fault: ClientFault, client: ClientProcess): void {
     const { clients, recordListeners } = this.#workload;

@@ -57,7 +57,7 @@ export const useAtomicValue: Operation = async (ctx) => {
 };
 
 /**
- * Applies one change and records its outcome.
+ * Applies one change and records its outcome. After `MAX_CHANGES` changes to the key, only records a refusal.
  *
  * @param apply returns the value that it wrote, or null if it changed nothing
  */

@@ -110,7 +110,7 @@ export class HoldingRecorder {
     for (const active of this.#activeHolds.get(incarnation) ?? []) this.#ended(incarnation, active);
   }
 
-  /** Checks whether a resumed client still holds the resource. */
+  /** Clears `believesUntil` if the resumed client still believes that it holds the resource. */
   #recheck(active: ActiveHold): void {
     if (active.hold.held) active.believesUntil = null;
   }

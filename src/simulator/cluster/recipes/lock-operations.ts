@@ -1,6 +1,6 @@
 /**
- * Workload operations for locks, semaphores and elections. Each acquires a resource or times out, uses it, and releases
- * it.
+ * Workload operations for locks, semaphores and elections. Each tries to acquire a resource and, if it succeeds, uses
+ * and releases it. A background job observes elections.
  */
 import type { Hold } from "../../../client/coordination/hold.ts";
 import { namePrefix } from "../../../client/kv/names.ts";
@@ -94,7 +94,7 @@ export const useRankedElection: Operation = async (ctx) => {
 };
 
 /**
- * Holds the resources for a while, writes under them, and releases them.
+ * Records the grants, performs up to three rounds of writes while holding the resources, and releases them.
  *
  * @param first runs once before the writes
  */
@@ -117,8 +117,8 @@ async function holdAndRelease(
 }
 
 /**
- * Writes to the fenced resource, the store, or both. Only exclusive holds write to the resource, because other holds'
- * fencing tokens are not ordered.
+ * Writes to the fenced resource if the hold is still held and its fencing tokens are ordered, as an exclusive lock's
+ * are. Independently, makes a guarded write to the store with probability 0.3.
  */
 async function write(ctx: ClientContext, hold: Hold, holding: Holding): Promise<void> {
   const { recorder, random, quorate } = ctx;

@@ -4,7 +4,7 @@ import { runSeed } from "../run-seed.ts";
 
 const DURATION_MS = 1_500;
 
-test("the same seed produces the same run of client processes, byte for byte", async () => {
+test("the same seed produces the same trace hash for the recipes workload, with every engine", async () => {
   for (const [seed, engine] of [
     [11, "raft"],
     [12, "paxos"],

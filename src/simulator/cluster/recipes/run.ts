@@ -47,7 +47,10 @@ export class RecipeRun {
     outage.end();
   }
 
-  /** Ends the client faults and checks liveness. Call this after the members have recovered. */
+  /**
+   * Ends the client faults and checks that every client makes progress. Then stops the clients and checks that they
+   * leave nothing behind. Call this after the members have recovered.
+   */
   async checkLiveness(): Promise<void> {
     const { workload } = this;
     this.nemesis.heal();

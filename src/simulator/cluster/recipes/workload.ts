@@ -100,7 +100,7 @@ export class RecipeWorkload implements SharedContext {
     });
     this.databases = Array.from({ length: plan.transactions?.vaults ?? 0 }, (_, at) => {
       const { timeline, network } = world;
-      // The host name is also the participant name, and matches the plan's `vaults` and the `...Vault` faults.
+      // The host name is also the participant name. "vault" is the plan's term for a simulated database.
       const host = `vault${at}`;
       const random = streamFrom(this.#random);
       return new SimDatabase(new VirtualMachine({ name: host, host, timeline, random, network }), logger);
@@ -113,7 +113,7 @@ export class RecipeWorkload implements SharedContext {
     if (this.plan.compacts) this.#compactLater();
   }
 
-  /** Starts a client process with all of its operation loops and background jobs. */
+  /** Starts a client process and, unless the workload is stopping, its operation loops and background jobs. */
   begin(client: ClientProcess): void {
     const incarnation = client.start();
     const ctx = new ClientContext(incarnation, streamFrom(this.#random), this);

@@ -20,7 +20,7 @@ import { SAGA_TYPE, type SagaStep, SERVED } from "./saga-history.ts";
 interface Order {
   /** The step that fails permanently, or null. */
   readonly refuses: SagaStep | null;
-  /** The step whose requests all arrive after the caller has given up, or null. */
+  /** The step whose calls all time out during the fault phase, or null. Their requests are lost or arrive late. */
   readonly delays: SagaStep | null;
 }
 

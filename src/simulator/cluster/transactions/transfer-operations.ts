@@ -39,7 +39,10 @@ export const useTransfers: Operation = async (ctx) => {
   for (const result of results) if (result.status === "rejected") throw result.reason;
 };
 
-/** Starts transactions that wait for each other before they prepare, so that their votes interleave. */
+/**
+ * Starts transactions that wait for each other before they prepare, so that their votes interleave. A transaction that
+ * uses pessimistic locking does not wait.
+ */
 function startTogether(ctx: ClientContext, group: readonly (readonly Move[])[]): Promise<void>[] {
   const members = group.map((moves) => ({ moves, ready: Promise.withResolvers<void>() }));
   const allReady = Promise.all(members.map(({ ready }) => ready.promise));
@@ -78,7 +81,7 @@ async function transfer(
         last = attempt;
         for (const move of moves) await applyMove(move, participants.of(tx, move.participant, locking), attempt);
         if (fails) throw new QuorateError("REFUSED", GrpcStatus.aborted, "injected user failure");
-        // With pessimistic locks, the others may be waiting for this transaction.
+        // A transaction with pessimistic locks must not wait here, because the others may be blocked on its locks.
         if (locking.locking !== "pessimistic") await beforePrepare?.();
       },
       { protocol, attempts, timeoutMs, signal: ctx.stopping },
@@ -109,8 +112,8 @@ async function applyMove(
 }
 
 /**
- * Draws two concurrent transactions, each of which writes an account that the other reads. Only read locks keep both
- * from committing. They often get a dedicated account, because a conflict with a third transaction would hide the
+ * Generates two concurrent transactions, each of which writes an account that the other reads. Only read locks prevent
+ * both from committing. They often get a dedicated account, because a conflict with a third transaction would hide the
  * anomaly.
  */
 function drawWriteSkew({ random, shared }: ClientContext): readonly (readonly Move[])[] {
@@ -122,7 +125,7 @@ function drawWriteSkew({ random, shared }: ClientContext): readonly (readonly Mo
   return [half(STORE, OTHER_STORE), half(OTHER_STORE, STORE)];
 }
 
-/** Returns random moves on distinct accounts. The amounts sum to zero. */
+/** Returns random moves, no two of which write the same account. The amounts sum to zero. */
 function drawMoves(ctx: ClientContext, names: readonly string[]): readonly Move[] {
   const { random } = ctx;
   const { accounts, mostPlaces, threePhase } = planOf(ctx);
@@ -135,7 +138,8 @@ function drawMoves(ctx: ClientContext, names: readonly string[]): readonly Move[
   for (let left = chosen.length + random.below(MAX_EXTRA_MOVES); left > 0; left--) {
     const participant = chosen[left % chosen.length] as string;
     const first = random.below(accounts);
-    // Conflicts would end most three-phase transactions before the phases that are under test.
+    // Scan less often in three-phase runs. Otherwise conflicts would abort most transactions before the phases under
+    // test.
     const read = random.chance(threePhase === undefined ? SCAN_PROBABILITY : SCAN_PROBABILITY / 10) ? accounts : 1;
     const delta = random.chance(0.3) ? null : 1 + random.below(MAX_AMOUNT);
     const all = Array.from({ length: read }, (_, at) => String((first + at) % accounts));

@@ -1,6 +1,6 @@
 /**
- * Finds the remains of unfinished transactions. None may be left after the faults have ended and the clients have
- * stopped.
+ * Finds the locks, decisions and branches of unfinished transactions, and unfinished sagas. None may be left after the
+ * faults have ended and the clients have stopped.
  */
 import { SLOTS, slotRecordOf } from "../../../client/transactions/coordinator/records.ts";
 import type { KeyValue, TxnRequest } from "../../../shared/wire/kv.ts";

@@ -47,7 +47,7 @@ export const useTasks: Operation = async (ctx) => {
   if (random.chance(0.6)) await awaitResult(ctx, handle);
 };
 
-/** Submits a task, and retries while the outcome is unknown. */
+/** Submits a task, and retries while the outcome is unknown, until the workload stops. */
 async function submit(ctx: ClientContext, id: string): Promise<TaskHandle<Result>> {
   const { random, shared, incarnation } = ctx;
   const delayMs = random.chance(0.2) ? random.between(1, MAX_DELAY_MS) : 0;
@@ -132,8 +132,8 @@ export function startWorker<Out, State>(ctx: ClientContext, definition: TaskDefi
 }
 
 /**
- * The task handler. Continues step by step from the last checkpoint. Some attempts continue without waiting for a
- * checkpoint to be stored.
+ * Runs one attempt at a task. Resumes from the last checkpoint and saves a new one after each step. Some attempts start
+ * the next step without waiting for the checkpoint to be stored.
  */
 async function attempt(ctx: ClientContext, context: TaskContext<TaskState>): Promise<Result> {
   const { shared, incarnation, random } = ctx;

@@ -1,7 +1,7 @@
 /** The interfaces between a simulated client and a member's endpoint. */
 import type { QuorateError } from "../../../errors.ts";
 
-/** Receives a call's responses at the member. The implementation is responsible for any network delay. */
+/** Receives a call's responses on the member's side. The implementation adds any simulated network delay. */
 export interface Listener {
   message(bytes: Uint8Array): void;
   /** Delivers the response of a unary call, which also ends the call. */

@@ -43,7 +43,10 @@ export class ClientLink {
     return this.#options.member;
   }
 
-  /** Starts a call. `listener.end` is called at most once, and never if the link was cut during the call. */
+  /**
+   * Starts a call. `listener.end` is called at most once, and never after a cut link has dropped one of the call's
+   * messages.
+   */
   call(path: string, request: Uint8Array, listener: ClientListener): LinkCall {
     const call = new LinkCall(this.#options, listener);
     call.begin(path, request);

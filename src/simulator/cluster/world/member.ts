@@ -47,7 +47,7 @@ export class WorldMember {
   /** The options for the next start. */
   options: MemberOptions;
   state: MemberState = "down";
-  /** The running member, or null until `assemble` has completed. */
+  /** The running member, or null while the process is down or `assemble` has not completed. */
   running: RunningMember | null = null;
   /** The member ID, or 0 until the first successful start. */
   id: MemberId = 0n;
@@ -104,7 +104,7 @@ export class WorldMember {
     return this.#process?.paused === true;
   }
 
-  /** Null until `assemble` has completed. */
+  /** The member's replica, or null while the process is down or `assemble` has not completed. */
   get replica(): GroupReplica | null {
     return this.running?.replica ?? null;
   }

@@ -2,7 +2,7 @@ import type { Clock } from "../../../environment.ts";
 import { WatchPacer } from "../../../server/member/services/watch-pacer.ts";
 import type { Coverage } from "../coverage.ts";
 
-/** The production pacer, extended to increment a coverage counter for each response that it delays. */
+/** The production `WatchPacer`, extended to increment a coverage counter for each watch response that it delays. */
 export class ObservedPacer extends WatchPacer {
   readonly #coverage: Coverage;
 

@@ -1,7 +1,7 @@
 /**
  * Checks that a holder is notified of losing a resource before another client can acquire it. The holder's key must
- * exist for as long as the holder believes that it holds the resource, whether or not there are waiters. An acquisition
- * must also never return a hold that is already lost.
+ * exist for as long as the holder believes that it holds the resource, whether or not there are waiters, unless the
+ * holder's clock was stopped. An acquisition must also never return a hold that is already lost.
  */
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import type { Holding, RecipeChecker } from "../../recipes/history.ts";
@@ -17,7 +17,11 @@ export const abortBeforeHandover: RecipeChecker = {
   check: ({ holdings }, reference) => findLateAbort(NAME, holdings, reference),
 };
 
-/** Reports the first holding whose key was deleted before its holder was notified. */
+/**
+ * Reports the first holding that was already lost when it was granted, whose key was not created at the revision of its
+ * fencing token, or whose key was deleted before its holder was notified. The last check skips holders whose clock was
+ * stopped.
+ */
 export function findLateAbort(
   property: string,
   holdings: readonly Holding[],

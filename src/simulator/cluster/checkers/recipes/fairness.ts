@@ -1,7 +1,7 @@
 /**
  * Checks that resources are granted in FIFO order. When a client acquires a resource, no conflicting key with a lower
  * create revision may remain in the wait queue. This applies to all earlier waiters and not only the direct
- * predecessor, which may have left without ever acquiring the resource (etcd 16221). For a semaphore, the permits of
+ * predecessor, which may have left without ever acquiring the resource (etcd #16221). For a semaphore, the permits of
  * the earlier keys plus the client's own must not exceed the limit.
  */
 import type { RecipeChecker } from "../../recipes/history.ts";

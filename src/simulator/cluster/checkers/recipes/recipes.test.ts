@@ -72,7 +72,7 @@ suite("recipe checkers", () => {
     assert.match(check(abortBeforeHandover, late), /before the acquisition returned/);
   });
 
-  test("detects overtaking from both the wait queue and the fencing tokens", () => {
+  test("the fairness and fencing token checkers both detect a client that overtakes an earlier waiter", () => {
     const builder = new RecipeHistoryBuilder();
     const before = builder.put(A);
     builder.granted("p1.1", B, builder.put(B));

@@ -1,6 +1,6 @@
 /**
- * A minimal keyspace for generating valid histories, with a map of the current keys and a copy for each past revision.
- * It is implemented independently of `kv-execution.ts`, so that each can be tested against the other.
+ * Implements a minimal keyspace for generating valid histories, with a map of the current keys and a copy for each past
+ * revision. It is independent of `kv-execution.ts`, so that each can be tested against the other.
  */
 import type {
   Compare,
@@ -46,7 +46,7 @@ export class PlainStore {
     for (; this.revision < revision; this.revision++) this.#past.push(new Map(this.#current));
   }
 
-  /** Deletes all keys attached to `lease`. */
+  /** Deletes all keys attached to `lease`, and returns the delete events. */
   revoke(lease: bigint): readonly WatchEvent[] {
     const keys = [...this.#current.values()].filter((kv) => kv.lease === lease).map(({ key }) => key);
     for (const key of keys.sort()) this.#delete(key);

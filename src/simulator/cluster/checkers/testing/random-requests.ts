@@ -1,4 +1,4 @@
-/** Generates random requests of all kinds on a small set of keys, so that calls conflict. */
+/** Generates random puts, deletes, ranges and transactions on a small set of keys, so that calls conflict. */
 import type { SeededRandom } from "../../../../server/consensus/random.ts";
 import type { Compare, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { KvRequest } from "../client-calls.ts";

@@ -87,7 +87,7 @@ test("detects a wrongly reported outcome, and an unknown outcome with several pa
   assert.equal(violatedProperty([reading], { vault0: [], vault1: [] }), name);
 });
 
-test("detects a lost update from the total balance", () => {
+test("detects committed transfers that change the total balance", () => {
   const one = twoDatabaseTransfer("committed");
   const two = transfer(
     "t2",

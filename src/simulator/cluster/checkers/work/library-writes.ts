@@ -1,6 +1,6 @@
 /**
- * Extracts from the reference history the writes that clients made in the library's transactions, and the library's
- * claim keys.
+ * Extracts from the reference history the puts that clients committed as part of queue and task operations, and the
+ * keys with which consumers claimed messages.
  */
 
 import { messageIdOf } from "../../../../client/work/queue/layout.ts";
