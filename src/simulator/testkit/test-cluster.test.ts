@@ -125,7 +125,7 @@ suite("a test cluster", () => {
     assert.equal((await q.kv.get("a"))?.value, "2");
   });
 
-  test("a write on the minority side of a partition fails with NO_LEADER, and succeeds after healing", async () => {
+  test("a write on the minority side of a partition fails with NO_LEADER, and writes succeed after the partition heals", async () => {
     await using cluster = await testCluster({ clock: "manual" });
     const q = await cluster.connect();
     await cluster.play(q.kv.put("a", "1"));
@@ -140,7 +140,7 @@ suite("a test cluster", () => {
     assert.equal((await cluster.play(q.kv.get("a")))?.value, "3");
   });
 
-  test("the same seed produces the same run, with every engine", async () => {
+  test("the same seed produces the same leader, fencing token and elapsed virtual time, with every engine", async () => {
     const run = async (engine: string): Promise<string> => {
       await using cluster = await testCluster({ clock: "manual", engine, seed: 7 });
       const q = await cluster.connect();

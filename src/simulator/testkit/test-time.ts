@@ -3,7 +3,7 @@
  *
  * - `free`: time follows real time, and `advance` and `play` fast-forward it. Almost no time passes while the test is
  *   blocked, for example at a breakpoint.
- * - `manual`: time advances only during `advance` and `play`.
+ * - `manual`: time advances only while the test waits for the cluster, as in `advance`, `play` or `expire`.
  *
  * The real timer functions are captured when this module loads, so a test's fake timers do not affect it.
  */
