@@ -66,7 +66,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     this.#accept = options.accept ?? null;
   }
 
-  /** Connects the two ends, and notifies the accepting end over the `forward` link. */
+  /** Joins the two ends with a pipe in each direction, and sends the packet that opens the accepting end. */
   static join(dialling: VirtualConnection, accepting: VirtualConnection, forward: Link, reverse: Link): void {
     const system = dialling.#system;
     dialling.#out = accepting.#in = new Pipe(system, dialling, accepting, forward, reverse);

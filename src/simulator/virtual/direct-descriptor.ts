@@ -54,7 +54,13 @@ export class VirtualDirectDescriptor implements DirectDescriptor {
     return disk.run(this.#process, inode.path, transfer, flush);
   }
 
-  /** @throws DiskError EINVAL if the write is not aligned, ENOSPC if not even one block fits. */
+  /**
+   * Returns the number of bytes that the write transfers. This is less than `length` on a nearly full disk or after an
+   * injected short write.
+   *
+   * @throws DiskError EBADF if the file is not open for writing, EINVAL if the write is not aligned, ENOSPC if not even
+   * one block fits
+   */
   #acceptedBytes(length: number, position: number): number {
     const { alignmentBytes, shortWriteChance } = this.#io;
     const { random } = this.#disk;

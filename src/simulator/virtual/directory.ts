@@ -49,8 +49,8 @@ export class Directory {
   }
 
   /**
-   * Simulates a power failure. Each unsynced change is kept or lost at random, and the same then happens in every
-   * child.
+   * Simulates a power failure. Keeps or loses each unsynced change at random, then does the same in every surviving
+   * file and subdirectory.
    */
   crash(random: SeededRandom): void {
     for (const change of this.#pending) if (random.chance(0.5)) applyChange(change, this.#durable);

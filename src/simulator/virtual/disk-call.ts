@@ -3,7 +3,7 @@ import type { SeededRandom } from "../../server/consensus/random.ts";
 import type { VirtualProcess } from "./process.ts";
 import type { Action, Timeline } from "./timeline.ts";
 
-/** The minimum and maximum delay, in virtual milliseconds. Equal values give a fixed delay; with 0, no time passes. */
+/** The minimum and maximum delay, in virtual milliseconds. Equal values give a fixed delay, which may be 0. */
 export type DelayRange = readonly [min: number, max: number];
 
 export type DiskOperation =
@@ -41,7 +41,9 @@ export interface PendingCall {
 export interface DiskDriver {
   readonly timeline: Timeline;
   readonly random: SeededRandom;
-  /** Counts the step. Returns true if it must hang until `proceed` is called. */
+  /**
+   * Counts the call's current step in `VirtualDisk.operations`. Returns true if it must hang until `proceed` is called.
+   */
   submit(call: PendingCall): boolean;
   /** Returns the injected error that fails the step, or null if there is none. */
   faultOf(call: PendingCall): Error | null;
@@ -60,8 +62,8 @@ export interface Step<T> {
   /** If set, the step runs synchronously, without yielding to the event loop. */
   readonly inline?: true;
   /**
-   * Set on a first step if both steps form one system call, which continues while the process is paused. A blocking
-   * call also delays all other events of the process.
+   * Set on the first of two steps that together form one system call, which continues while the process is paused. A
+   * `pooled` call models the thread pool. A `blocking` call also delays all other events of the process.
    */
   readonly systemCall?: "pooled" | "blocking";
 }

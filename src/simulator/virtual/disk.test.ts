@@ -54,7 +54,7 @@ test("the read, write and create modes of open behave as on a real disk, and inv
   assert.equal(text(into.subarray(0, 2)), "bc");
 });
 
-test("pieces are written consecutively, files grow and shrink, and holes read as zeros", async () => {
+test("the buffers of a vectored write are stored consecutively, files grow and shrink, and holes read as zeros", async () => {
   const piece = fc.record({ offset: fc.nat(20_000), sizes: fc.array(fc.nat(9_000), { maxLength: 4 }) });
   const cut = fc.record({ truncate: fc.nat(30_000) });
   await fc.assert(
@@ -191,7 +191,7 @@ test("while a write is in flight, a reader sees all, none or some pages of it", 
   assert.deepEqual(seen, new Set([0, 10_000, 4096, 8192]));
 });
 
-test("a write to a full disk fails with ENOSPC, may be partial, and succeeds once there is space", async () => {
+test("a write to a full disk fails with ENOSPC without exceeding the capacity, and succeeds once there is space", async () => {
   const { disk, until, virtualDisk } = setUp();
   const file = await until(disk.open("file", "create"));
   await until(file.writeAndSync([new Uint8Array(1000)], 0));

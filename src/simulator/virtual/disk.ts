@@ -150,7 +150,7 @@ export class VirtualDisk {
     if (inode.linked) this.#used += growth;
   }
 
-  /** Starts an operation. */
+  /** Starts a system call of one or two steps. Resolves to the result of its last step. */
   run<T>(process: VirtualProcess, path: string, first: Step<T>): Promise<T>;
   run<T>(process: VirtualProcess, path: string, first: Step<unknown>, last: Step<T>): Promise<T>;
   run<T>(process: VirtualProcess, path: string, first: Step<T>, last: Step<T> | null = null): Promise<T> {

@@ -7,7 +7,7 @@ export type DirectWriteEvent = "direct write" | "blocking direct write" | "short
 
 /** The direct IO settings of a simulated disk. */
 export interface DirectIo {
-  /** The size of the writer's buffer, in whole blocks. */
+  /** The size of the direct writer's buffer in bytes. It must be a multiple of the block size. */
   readonly bufferBytes: number;
   /** The device's block size. With more than 4 KiB, most writes fail with EINVAL. */
   readonly alignmentBytes: number;

@@ -118,7 +118,10 @@ export class VirtualFile implements DiskFile {
     return { operation: "sync", delay: this.#disk.latency.syncMs, work: () => this.#requireOpen().sync() };
   }
 
-  /** Writes bytes `from` to `to` of the pieces. */
+  /**
+   * Writes the byte range [`from`, `to`) of the concatenated buffers at `offset + from`. If the disk is full, may write
+   * a part of it, and throws ENOSPC.
+   */
   #put(pieces: readonly Uint8Array[], from: number, to: number, offset: number): void {
     const disk = this.#disk;
     const inode = this.#requireWritable();

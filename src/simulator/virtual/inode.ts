@@ -45,7 +45,7 @@ export class Inode {
     return end - offset;
   }
 
-  /** Writes the range [`from`, `to`) of the concatenated pieces. Byte i goes to file position `offset + i`. */
+  /** Writes the byte range [`from`, `to`) of the concatenated buffers. Byte i goes to file position `offset + i`. */
   write(pieces: readonly Uint8Array[], from: number, to: number, offset: number): void {
     if (to <= from) return;
     if (offset + to > this.#size) this.#resize(offset + to);

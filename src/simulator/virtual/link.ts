@@ -121,7 +121,7 @@ export class Link {
     });
   }
 
-  /** Sends a packet of negligible size, and fires `action` `extraDelayMs` after it arrives. */
+  /** Sends a packet of negligible size. `action` fires when the packet has arrived and `extraDelayMs` have passed. */
   send(action: Action, extraDelayMs = 0): void {
     const arrival = this.arrivalOf(0) + extraDelayMs;
     this.#timeline.schedule(arrival, new ControlPacket(this, arrival, action));

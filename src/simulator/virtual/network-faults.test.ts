@@ -281,7 +281,7 @@ test("a reset, caused by a write or injected between two hosts, is reported to b
   assert.deepEqual(next.seen.toSorted(), ["far ECONNRESET", "near ECONNRESET"]);
 });
 
-test("the peer of a killed process receives the data that the kernel had accepted, and then a reset", async () => {
+test("the peer of a killed process receives at most a kernel buffer of data and then a reset; the process can restart and listen", async () => {
   const { sim, near, machines, b, seen } = await recordedPair();
   const accepted: Connection[] = [];
   near.write([bytes("sent")]);

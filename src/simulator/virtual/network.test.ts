@@ -53,7 +53,7 @@ test("bytes arrive in order and unchanged, however they are split, merged, delay
   );
 });
 
-test("without faults, data arrives after the link's delay, and the pieces of one write arrive together", async () => {
+test("without faults, data arrives after the link's delay, and the buffers of a vectored write arrive as one chunk", async () => {
   const { sim, near, far } = await connectPair(new MachineFixture());
   sim.network.link("a", "b").minDelayMs = 3;
   sim.network.link("a", "b").maxDelayMs = 3;
@@ -223,7 +223,7 @@ test("closing a listener closes its accepted connections and frees its port", as
   await b.network.listen(listener.address, () => undefined);
 });
 
-test("data on different connections can be reordered, and each connection has a distinct remote address", async () => {
+test("data on different connections can be reordered, and accepted connections have differing remote addresses", async () => {
   const orders = new Set<string>();
   const names = new Set<string>();
   for (let seed = 0; seed < 20; seed++) {
@@ -245,7 +245,7 @@ test("data on different connections can be reordered, and each connection has a 
   assert.ok(names.size >= 3);
 });
 
-test("each link has its own random stream", async () => {
+test("traffic on another link does not change a link's random delays", async () => {
   const arrival = async (others: boolean): Promise<number> => {
     const sim = new MachineFixture(7);
     const pair = await connectPair(sim);

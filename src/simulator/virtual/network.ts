@@ -86,7 +86,7 @@ export class VirtualNetwork implements PipeSystem {
     this.link(from, to).unblock();
   }
 
-  /** Restores the default settings of the links between two hosts, in both directions. */
+  /** Removes all blocks from the links between two hosts and restores their default settings, in both directions. */
   heal(hostA: string, hostB: string): void {
     this.link(hostA, hostB).heal();
     this.link(hostB, hostA).heal();

@@ -31,7 +31,7 @@ export interface PipeSystem {
   readonly retransmitMs: number;
   /** The pipes that are waiting for a link to reopen or a host to come up. */
   readonly stalledPipes: Set<Pipe>;
-  /** Returns a copy of the pieces, concatenated. */
+  /** Concatenates the given buffers into a copy. */
   join(pieces: readonly Uint8Array[]): Uint8Array;
 }
 
@@ -40,7 +40,7 @@ export interface PipeEnd {
   readonly host: { readonly up: boolean };
   readonly process: VirtualProcess;
   readonly closed: boolean;
-  /** This method and the next two are called on the receiving end. */
+  /** Called on the receiving end when the first packet arrives. `handleData` and `handleEnd` are called there too. */
   handleOpen(): void;
   handleData(chunk: Uint8Array): void;
   handleEnd(): void;
@@ -117,8 +117,8 @@ export class Pipe implements Action {
   }
 
   /**
-   * Discards the queue and sends the close after the data in flight. A reset that cannot be sent now is lost, along
-   * with all held packets.
+   * Discards the queue and sends the close after the data in flight. If the link is blocked, the receiving host is down
+   * or packets await retransmission, a reset is lost, along with those packets.
    */
   close(type: "end" | "reset"): void {
     this.#queue = [];
@@ -173,8 +173,8 @@ export class Pipe implements Action {
   }
 
   /**
-   * Handles a packet at its arrival time, in sending order. If the packet was lost, it and all later packets wait for
-   * retransmission.
+   * Handles a packet at its arrival time, in sending order. If it cannot be delivered, it and all later packets wait
+   * for retransmission, or are discarded if the sender has dropped the connection.
    */
   arrive(packet: Packet): void {
     if (this.#tail === packet) this.#tail = null;
@@ -257,7 +257,7 @@ export class Pipe implements Action {
     }
   }
 
-  /** Removes and returns the first `bytes` bytes of the queue, splitting a piece if necessary. */
+  /** Removes and returns the first `bytes` bytes of the queue, splitting a queued buffer if necessary. */
   #dequeue(bytes: number): Uint8Array[] {
     const taken: Uint8Array[] = [];
     let count = 0;

@@ -57,7 +57,9 @@ export class VirtualProcess implements Action {
     this.#blockingCalls++;
   }
 
-  /** The system call has returned. `continuation` runs before the events that were queued. */
+  /**
+   * Unblocks the thread when a blocking system call returns. `continuation` runs before the events that were queued.
+   */
   unblock(continuation: () => void): void {
     if (this.#state === "dead") return;
     this.#blockingCalls--;

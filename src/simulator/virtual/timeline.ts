@@ -1,6 +1,7 @@
 /**
- * The single event queue of a simulation, ordered by true virtual time, which machine clocks may drift from. It reads
- * no real clock and starts no timer. The caller supplies the function that lets promises settle between events.
+ * The single event queue of a simulation. Events are ordered by global virtual time, from which machine clocks may
+ * drift. The queue reads no real clock and starts no timer. The caller supplies the function that lets promises settle
+ * between events.
  */
 import type { Scheduled } from "../../environment.ts";
 import { assert } from "../../errors.ts";
@@ -123,8 +124,9 @@ export class Timeline {
   }
 
   /**
-   * Moves each future event to the time that `timeOf` returns, or leaves it if that is null. Used when a clock's rate
-   * changes or the clock jumps. Events that move into the past run immediately, in the order of their new times.
+   * Moves each future event to the time that `timeOf` returns, or leaves it if that is null. Used when a clock changes
+   * rate or jumps, and when a link's bandwidth limit is lifted. Events that move into the past run immediately, in the
+   * order of their new times.
    */
   reschedule(timeOf: (action: Action) => number | null): void {
     const heap = this.#heap;
