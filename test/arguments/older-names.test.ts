@@ -1,4 +1,4 @@
-/** Renamed options, methods, fields and types work under both names. */
+/** Tests that renamed options, methods, fields and types work under both their new and their older names. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
@@ -74,7 +74,7 @@ for (const options of spellings("maxMs", "mostMs", 10)) {
   });
 }
 
-test("different values under both names are rejected", async () => {
+test("an option that has different values under its new and older names is rejected", async () => {
   const { q } = setUp();
   await assertInvalid(
     () => q.queue("a", { partitions: 2, lanes: 4 }),
@@ -123,7 +123,7 @@ test("status() and standing() return the same holders", async () => {
   }
 });
 
-test("results have the new fields, and still equal literals that have only the older ones", async () => {
+test("queue results have messageId and grouped, and still deep-equal literals that have only the older fields", async () => {
   const { world, q } = setUp();
   const queue = q.queue("a");
   const sent = await world.runUntil(queue.send("one", { id: "1" }));

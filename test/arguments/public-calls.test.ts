@@ -285,7 +285,7 @@ test("any other unknown option causes one warning, even if it is used repeatedly
   assert.deepEqual(warnings, ['lock.run: unknown option "traceId" is ignored; the options are signal, timeoutMs']);
 });
 
-test("undefined, null, Infinity, listed schedules and handler contexts are accepted without a warning", async (t) => {
+test("undefined, null, Infinity, a schedule returned by list(), and a lock or handler context as options cause no warning", async (t) => {
   const warnings = captureWarnings(t);
   const write = async (_input: unknown, context: api.CallOptions): Promise<void> =>
     void (await q.kv.put("k", "v", context));
@@ -303,7 +303,7 @@ test("undefined, null, Infinity, listed schedules and handler contexts are accep
   assert.deepEqual(warnings, []);
 });
 
-test("a lock passed as the options argument cancels the wait when it is released", async () => {
+test("passing a held lock as the options of acquire() rejects the wait with RELEASED when that lock is released", async () => {
   const outer = await world.runUntil(q.lock("outer").acquire());
   const waiting = assert.rejects(q.lock("held").acquire(outer), { code: "RELEASED" });
   await world.runUntil(Promise.all([outer.release(), waiting]));

@@ -1,4 +1,4 @@
-/** Well-typed calls that the first release handled correctly pass validation. */
+/** Tests that argument validation accepts the calls that the first release handled correctly. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -32,7 +32,7 @@ test("one options object can configure a queue and its process()", async (t) => 
   assert.match(warnings.join("\n"), /"attempts" is ignored here: set attempts/);
 });
 
-test("a class instance with no fields set is stored, unless it may have private state", async () => {
+test("the JSON codec encodes a class instance with no fields set as {}, but rejects one that may have private state", async () => {
   class Filter {
     declare tag?: string;
   }
@@ -58,7 +58,7 @@ test("an entry can be passed as a condition on its revision", async () => {
   assert.equal((await world.runUntil(q.kv.if(entry).commit())).succeeded, false);
 });
 
-test("a number in a string is converted, with one warning", async (t) => {
+test("a numeric string option is converted to a number, with one warning", async (t) => {
   const warnings = captureWarnings(t);
   const queue = q.queue("delayed");
   for (const delayMs of ["5000", "6000"]) await world.runUntil(queue.send("v", untyped({ delayMs })));
@@ -93,7 +93,7 @@ test("extra fields of a schedule are stored", async (t) => {
   assert.equal(warnings.length, 2);
 });
 
-test("input that JSON changes but does not empty is accepted, with one warning", async (t) => {
+test("the JSON codec warns once about lossy input such as a Buffer, but rejects a Set, whose contents would be lost", async (t) => {
   const warnings = captureWarnings(t);
   assert.equal(json().encode({ b: Buffer.of(1) }), '{"b":{"type":"Buffer","data":[1]}}');
   assert.equal(json().encode([1, undefined, { onDone() {} }]), "[1,null,{}]");

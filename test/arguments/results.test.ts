@@ -102,7 +102,7 @@ test("a task with an oversized result completes and commits its effects; an over
   for (const warning of warnings) assert.match(warning, /has 1800018 bytes as JSON, limit is \d+, so/);
 });
 
-test("a step that throws something unprintable is compensated like any other", async () => {
+test("a saga whose step throws an unprintable or oversized value ends with SAGA_COMPENSATED", async () => {
   const world = new MemoryWorld();
   const thrown: readonly unknown[] = [
     Object.create(null),
@@ -118,7 +118,7 @@ test("a step that throws something unprintable is compensated like any other", a
     });
 });
 
-test("a number that JavaScript rounds fails the request to an HTTP participant, but not its response", (t) => {
+test("decodeBody rejects a number that JavaScript would round in a request, and rounds it with a warning in a response", (t) => {
   const warnings = captureWarnings(t);
   const body = new TextEncoder().encode('{"id":9007199254740993}');
   assert.throws(() => decodeBody(body, "request"), { code: "INVALID_ARGUMENT" });

@@ -1,4 +1,7 @@
-/** `timeoutMs: 0` makes one attempt, and a write that is aborted in flight has an unknown outcome. */
+/**
+ * Tests that a call with `timeoutMs: 0` makes one attempt, and that a write that is aborted in flight has an unknown
+ * outcome.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -35,7 +38,7 @@ for (const acquire of EXCLUSIVE) {
   });
 }
 
-test("barriers, latches, rate limiters, full queues and service callers check once without waiting", async () => {
+test("with timeoutMs 0, barriers, latches, rate limiters, full queues and service callers check once without waiting", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   await world.runUntil(q.barrier("a").wait(ZERO));
@@ -57,7 +60,7 @@ test("barriers, latches, rate limiters, full queues and service callers check on
   assert.equal((await world.runUntil(q.services.caller("a").pick(ZERO))).instance.id, "i");
 });
 
-test("results and messages are returned if they are already available", async () => {
+test("with timeoutMs 0, result() and receive() return what is already available, and otherwise time out at once", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const task = await world.runUntil(q.tasks.type("a").submit(null));

@@ -43,7 +43,7 @@ function assertLibraryIsFrom(directory: string): void {
   }
 }
 
-/** Starts a cluster. Members of Quorate run the `quorate serve` of the package in `directory`. */
+/** Starts a cluster, and asserts that Quorate members run `quorate serve` from the package in `directory`. */
 async function startClusterFrom(directory: string): Promise<ClusterUnderTest> {
   const bin = join(directory, "bin", "quorate");
   const cluster = await ClusterUnderTest.start({ bin });

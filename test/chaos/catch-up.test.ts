@@ -56,7 +56,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
     return `${count} concurrent writes: median, p99, max ${milliseconds.join(", ")} ms`;
   }
 
-  test("a killed member recovers all keys", async (t) => {
+  test("a killed follower recovers all keys while writes continue", async (t) => {
     const leader = await cluster.leader();
     const [follower] = cluster.others(leader) as [MemberProcess];
     const report = await underWrites(leader.endpoint, async () => {
@@ -107,7 +107,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
     await assertEqualHashes(cluster, revision);
   });
 
-  test("no data is lost when all members are killed at once", async () => {
+  test("all members keep their keys and revision after being killed at once", async () => {
     const before = await waitForCatchUp(cluster);
     await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
     for (const member of cluster.members) member.start();

@@ -21,7 +21,9 @@ export interface WritersOptions {
   readonly prefix: string;
   readonly endpoints: readonly string[];
   readonly clients: number;
-  /** The delay between two writes of one client, which keeps the ledger of 20 rounds at a manageable size. */
+  /**
+   * The delay between two writes of one client. It keeps the ledger at a manageable size over a 20-round chaos test.
+   */
   readonly paceMs: number;
   /** How long a client waits for a response. */
   readonly timeoutMs: number;

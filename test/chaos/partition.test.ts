@@ -57,7 +57,8 @@ describe("partitions", { timeout: 600_000 }, () => {
 
   /**
    * Runs `scenario` and asserts that the leader keeps its leadership and term. On a busy machine, a stall can cause an
-   * unrelated election, so the scenario gets three attempts. A real disruption would occur in all of them.
+   * unrelated election, so the scenario is run up to three times while the leadership changes. A real disruption would
+   * occur in every attempt.
    */
   async function assertLeaderUnchanged(scenario: (leader: MemberProcess) => Promise<void>): Promise<void> {
     for (let attempt = 1; ; attempt++) {

@@ -27,7 +27,10 @@ const MINUTES = Number(process.env["QUORATE_RECIPES_MINUTES"] ?? 1);
  * clients to expire.
  */
 const PROGRESS_WITHIN_MS = 120_000;
-/** The numbers of grants and adds per minute that the run must exceed, even on a busy machine. */
+/**
+ * The numbers of grants per domain, and of adds per counter kind, that the run must exceed for each minute, even on a
+ * busy machine.
+ */
 const MIN_GRANTS = 2;
 const MIN_ADDS = 10;
 /** The time limit for lease expiry to free everything held by killed, paused or partitioned clients. */
@@ -80,7 +83,10 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, 
     for await (const leader of q.election("office").observe({ signal: observing.signal })) leaders.push(leader);
   }
 
-  /** Returns true once the minimum counts are reached. On a slow machine, the test runs longer instead of failing. */
+  /**
+   * Returns true once the minimum grant and add counts are exceeded and at least one add has an unknown outcome. On a
+   * slow machine, the test runs longer instead of failing.
+   */
   function hasEnoughLoad(): boolean {
     const { holdings, adds } = competition.resource;
     const ledgers = Object.values(adds);
@@ -91,7 +97,10 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, 
     );
   }
 
-  /** Runs two concurrent sequences of faults, one against members and one against clients. */
+  /**
+   * Runs two concurrent sequences of faults, one against members and one against clients, until `end` has passed and
+   * `hasEnoughLoad()` is true.
+   */
   async function injectFaultsUntil(end: number): Promise<void> {
     const failed = new AbortController();
     const cycleFaults = async <F extends { readonly name: string }>(

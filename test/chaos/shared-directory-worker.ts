@@ -23,12 +23,13 @@ void (async () => {
     if (state.is === "connected" && state.endpoint.startsWith("embedded:")) await report({ is: "host" });
   }
 })();
-// Stands in for the expiry of the killed process's session, so that no process needs a short TTL.
+// Revokes the killed process's lease instead of waiting for it to expire, so that no process needs a short TTL.
 if (DEAD_LEASE !== undefined) await q.store.revokeLease(BigInt(DEAD_LEASE));
 
 for (let round = 0; !stop.signal.aborted; round++) {
   await q.lock("total", { session }).run(async () => {
-    // Only the lock protects this read-modify-write. The receipt makes it safe to repeat.
+    // Only the lock protects this read-modify-write. The receipt key makes the write safe to retry after an unknown
+    // outcome.
     const total = Number((await q.kv.get("total"))?.value ?? 0) + 1;
     // Widens the race, and leaves CPU time for the process that is starting.
     await delay(Math.random() * 20);

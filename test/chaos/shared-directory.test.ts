@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { start } from "../../src/index.ts";
 import type { Report } from "./shared-directory-worker.ts";
 
-test("four processes increment a total under a lock without losing or repeating an update while the host is killed 20 times", {
+test("four processes that share a data directory increment a total under a lock without losing or repeating an update, while the process that hosts the member is killed 20 times", {
   timeout: 600_000,
 }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-shared-"));

@@ -70,7 +70,8 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
       attemptLog.record(message);
       if (message.type === "checkpoint") checkpointed.resolve();
     });
-    // Random kills can all miss. The first process stalls, so that killing it interrupts a task at any machine speed.
+    // Random kills might never interrupt a running task. The first process therefore blocks after its first checkpoint,
+    // so that killing it interrupts a task at any machine speed.
     fleet.add({ stall: true });
     await fleet.ready();
     assert.deepEqual(fleet.unexpectedExits, []);
@@ -114,8 +115,8 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
   }
 
   /**
-   * Submits a task, retrying after a retryable error or an unknown outcome. This is safe because there is at most one
-   * task per ID.
+   * Submits a task, retrying after a retryable error, an unknown outcome or a lost session. This is safe because there
+   * is at most one task per ID.
    */
   async function submitWithRetry<In>(
     type: TaskType<In, number>,

@@ -1,4 +1,4 @@
-/** RangeStream, gzip and the HTTP routes, compared with etcd 3.7. */
+/** Compares RangeStream, gzip and the HTTP routes with those of etcd 3.7. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
@@ -117,7 +117,7 @@ describe("HTTP, gzip and RangeStream", { skip: missingTarget("etcd-current") }, 
       ["/v3/maintenance/defragment", {}],
       ["/v3/none", {}],
     ];
-    // Quorate keeps etcd 3.5's `error`, a copy of `message`.
+    // Quorate keeps etcd 3.5's `error` field, a copy of `message`, so that field is not compared.
     const hidden = ["cluster_id", "member_id", "raft_term", "error"];
     const [etcd, quorate] = await both(async (endpoint) => {
       const results = [];

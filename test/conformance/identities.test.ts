@@ -1,4 +1,7 @@
-/** Users identified by JWTs and client certificates, on Quorate and etcd 3.7. `differs` marks the intended differences. */
+/**
+ * Tests users identified by JWTs and client certificates, on Quorate and etcd 3.7. `differs` marks the intended
+ * differences.
+ */
 import assert from "node:assert/strict";
 import { createPrivateKey } from "node:crypto";
 import { writeFileSync } from "node:fs";
@@ -167,7 +170,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
       assert.match(refusal, differs(/no password user/, /invalid user ID or password/));
     });
 
-    test("the gateway never uses the client certificate to identify the user", async () => {
+    test("the gateway refuses a request whose only credential is a client certificate; only Quorate accepts it with a token", async () => {
       const put = (headers: Record<string, string>): Promise<string> =>
         new Promise((resolve, reject) => {
           post(`${url}/v3/kv/put`, { method: "POST", agent: false, headers, ca: ca.cert, ...pairs.ann })

@@ -42,7 +42,10 @@ const [auth, cluster, kv, lease, maintenance, election] = [
 
 type Row = readonly [method: DescMethod, route: string | null, request: JsonObject, allowed: readonly string[]];
 
-/** Lease 1 has a key in `a/`. An allowed call may still fail, so that it changes nothing for the next caller. */
+/**
+ * The permission table. Lease 1 has a key in `a/`. Some requests pass the permission check and then fail for another
+ * reason, so that they change nothing for the next caller.
+ */
 const rows: readonly Row[] = [
   [kv.range, "kv/range", prefix, READ],
   [kv.range, "kv/range", { key, serializable: true, countOnly: true }, READ],
@@ -166,7 +169,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
       await server.stop();
     });
 
-    test("a malformed change grants no access", async () => {
+    test("an inverted key range, an unknown permission type or an invalid password hash grants no access", async () => {
       const asRoot = (method: DescMethod, request: JsonObject): Promise<string> =>
         overGrpc(client, method, request, tokens.get("root") ?? "");
       const inverted = { key, rangeEnd: btoa("a") };

@@ -285,7 +285,10 @@ function sendRandomRequest(
   return { description: "time to live", request, responses: timeToLive(servers, request) };
 }
 
-/** Ignores the order of a lease's keys, which etcd does not define, and the remaining TTL, which depends on timing. */
+/**
+ * Sends LeaseTimeToLive to both servers and normalizes the responses. Sorts the lease's keys, whose order etcd does not
+ * define, and drops the remaining TTL, which depends on timing.
+ */
 async function timeToLive(
   servers: ServerPair,
   request: MessageInitShape<typeof LeaseTimeToLiveRequestSchema>,

@@ -90,7 +90,10 @@ for (const name of ["etcd", "quorate"]) {
     return server;
   };
 
-  /** Sends a read-only request in the server's peer protocol. */
+  /**
+   * Returns true if the peer listener accepts this TLS identity. Sends a read-only request in the server's peer
+   * protocol.
+   */
   const acceptsPeer = (url: string, options: Issued | { rejectUnauthorized?: boolean }): Promise<boolean> => {
     if (!isQuorate) return responds(`${url}/version`, { ca, ...options });
     const address = { host: "127.0.0.1", port: Number(new URL(url).port) };
@@ -252,7 +255,7 @@ for (const name of ["etcd", "quorate"]) {
       });
     }
 
-    test("the cipher suite list restricts only TLS 1.2, on a port that also serves plaintext", async (t) => {
+    test("--cipher-suites restricts TLS 1.2 but not TLS 1.3, and one port can serve both TLS and plaintext", async (t) => {
       const [url, peer] = [await freeTlsUrl(), await freeTlsUrl()];
       const plain = url.replace("https", "http");
       const server = await serve(t, `${url},${plain}`, peer, {
@@ -285,7 +288,7 @@ for (const name of ["etcd", "quorate"]) {
       await assertWarns(server, /ignoring --peer-client-cert-auth/);
     });
 
-    test("separate gRPC, HTTP and metrics ports each serve only their own protocol, and --tls-max-version=TLS1.2 rejects TLS 1.3", async (t) => {
+    test("with separate ports, only the client port serves gRPC and only the HTTP and metrics ports serve /metrics; --tls-max-version=TLS1.2 rejects TLS 1.3", async (t) => {
       const [grpc, web, metrics] = [await freeTlsUrl(), await freeTlsUrl(), await freeTlsUrl()];
       const urls = { "listen-client-http-urls": web, "listen-metrics-urls": metrics };
       await serve(t, grpc, await freeUrl(), { ...CLIENT_TLS, ...urls, "tls-max-version": "TLS1.2" });
@@ -299,7 +302,7 @@ for (const name of ["etcd", "quorate"]) {
       assert.equal(await responds(`${web}/metrics`, { ca, minVersion: "TLSv1.3" }), false);
     });
 
-    test("a server with only plaintext URLs warns that it ignores the TLS flags, and sends keepalive pings", async (t) => {
+    test("a server with only plaintext URLs ignores the TLS flags (Quorate logs a warning), and sends keepalive pings", async (t) => {
       const url = await freeUrl();
       const flags = { "cert-file": "absent", "client-cert-auth": "true", "grpc-keepalive-interval": "1s" };
       const server = await serve(t, url, await freeUrl(), { ...PEER_MTLS, ...flags });

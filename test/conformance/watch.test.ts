@@ -97,7 +97,7 @@ describe("watches, compared with etcd", { skip: missing(ETCD), timeout: 600_000 
       );
     }
     await act();
-    // Replayed events arrive after a delay.
+    // Replayed events arrive after a delay, so this comparison is retried below.
     const compareNow = (): NormalizedResponse[] => {
       const [etcd = [], quorate = []] = received.map(perWatcher);
       assert.deepEqual(quorate, etcd);
@@ -142,7 +142,7 @@ describe("watches, compared with etcd", { skip: missing(ETCD), timeout: 600_000 
     );
   });
 
-  test("duplicate watch IDs and empty ranges are refused", async () => {
+  test("responses match for duplicate watch IDs and empty ranges", async () => {
     const creates = [
       { key: bytes("a"), watchId: 7n },
       { key: bytes("a"), watchId: 7n },
@@ -186,8 +186,8 @@ describe("watches, compared with etcd", { skip: missing(ETCD), timeout: 600_000 
       const to = revision - BigInt(random.below(4));
       if (random.below(3) === 0 && to > compacted) await compact((compacted = to));
       /**
-       * Picks a start revision between just below the compaction and the near future. Avoids the compacted revision
-       * itself, because etcd 3.4 loses the deletions made at it.
+       * Picks a start revision between just below the compaction and the near future. Returns 0 (the current revision)
+       * instead of the compacted revision itself, because etcd 3.4 loses the deletions made at that revision.
        */
       const start = (): bigint => {
         const candidate = compacted - 1n + BigInt(random.below(Number(revision - compacted) + 4));

@@ -1,4 +1,7 @@
-/** An abort is final: neither an operator nor a write with an unknown outcome can commit part of the transaction. */
+/**
+ * Tests that an abort is final: neither an operator nor a write with an unknown outcome can commit part of the
+ * transaction.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { storeErrors } from "../../src/client/connection/errors.ts";
@@ -45,7 +48,7 @@ test("a transaction that recovery aborted stays aborted after its audit records 
   await assertCommitRefused(world, /recorded as aborted/);
 });
 
-test("a manual commit is refused if a participant had not voted, also after the slot was taken over", async () => {
+test("a manual commit is refused if a participant had not voted, even after another process took over the coordinator's slot", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   void one.q.transaction(async (tx) => {
@@ -81,7 +84,10 @@ function valuesPut(ops: readonly RequestOp[]): string[] {
   });
 }
 
-/** Fails the commit decision with `first` and later puts with `later`. Returns a function that repairs the store. */
+/**
+ * Fails the write of the commit decision with `first`, and later puts with `later`. The decision is still applied after
+ * `appliedAfterMs`, unless that is null. Returns a function that repairs the store.
+ */
 function failDecision({ store }: ClientProcess, first: Error, later: Error, appliedAfterMs: number | null): () => void {
   const [txn, put] = [store.txn.bind(store), store.put.bind(store)];
   let isBroken = false;
@@ -105,7 +111,7 @@ for (const [description, first, later, appliedAfterMs, expected] of [
   ["applied late, while writes are refused", lost, denied, 40_000, "OUTCOME_UNKNOWN"],
   ["lost, then writes are refused", lost, denied, null, "OUTCOME_UNKNOWN"],
 ] as const) {
-  test(`a commit decision that is ${description}: ${expected}`, async () => {
+  test(`if the write of the commit decision is ${description}, the caller sees: ${expected}`, async () => {
     const world = new TransactionWorld();
     const one = world.startProcess();
     const repair = failDecision(one, first, later, appliedAfterMs);
@@ -123,7 +129,7 @@ for (const [description, first, later, appliedAfterMs, expected] of [
   });
 }
 
-test("a commit decision that was refused slowly is not stored by the next write to its slot", async () => {
+test("a commit decision that the store refuses after 3 s is not written again, and the transaction stays aborted", async () => {
   const world = new TransactionWorld();
   const one = world.startProcess();
   const { store } = one;

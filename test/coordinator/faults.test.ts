@@ -168,7 +168,7 @@ test("a read-only participant skips the second phase", async () => {
   assert.ok(world.stock.values.has("1"));
 });
 
-test("a callback that throws, times out or is cancelled changes nothing, and the error has the cause", async () => {
+test("a callback that throws, times out or is cancelled changes nothing, and the error's cause gives the reason", async () => {
   const world = new TransactionWorld();
   const one = world.startProcess();
   const work = async (end: () => Promise<void>): Promise<void> => {
@@ -245,7 +245,7 @@ test("recovery continues after the lease of its outcome records is revoked early
   }
 });
 
-test("recovery does not treat a transaction that commits during its scan as aborted", async () => {
+test("recovery does not treat a transaction that commits during the recovery scan as aborted", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   two.q.transactions.use(two.orders, two.stock);
@@ -266,7 +266,7 @@ test("recovery does not treat a transaction that commits during its scan as abor
   assert.deepEqual([...new Set(auditRecords.map(({ outcome }) => outcome))], ["committed"]);
 });
 
-test("the slots of a dead process are recovered concurrently, and not read again afterwards", async () => {
+test("the 200 slots of a dead process are recovered concurrently, and later sweeps need fewer than 50 reads a minute", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   await world.runUntil(placeOrder(one, 0));
@@ -307,7 +307,7 @@ test("recovery ignores the branches of another cluster that shares the database"
   assert.deepEqual(other.stock.inDoubt, [name]);
 });
 
-test("close aborts undecided transactions and waits for decided ones", async () => {
+test("closing the client at any moment leaves the transaction atomic, and the caller learns the actual outcome", async () => {
   for (let afterMs = 0; afterMs < 20; afterMs++) {
     const world = new TransactionWorld();
     const [one, two]: ClientProcess[] = [world.startProcess(), world.startProcess()];

@@ -6,7 +6,7 @@ import { type ClientProcess, placeOrder, TransactionWorld } from "./world.ts";
 
 /**
  * Leaves a transaction in doubt: its coordinator dies after every participant has voted yes, and no other process knows
- * the participants.
+ * the participants. If `isDecided`, the commit decision is already stored and only `stock` has not committed.
  */
 async function leaveInDoubt(
   isDecided: boolean,
@@ -180,7 +180,7 @@ test("a live coordinator stops retrying a manually resolved transaction, and can
   assert.ok(world.assertAtomic(2));
 });
 
-test("after an operator resolves one participant, the others commit and the transaction is no longer listed", async () => {
+test("after an operator resolves one participant, the other is no longer in doubt and the transaction is no longer listed", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const commit = one.orders.commit.bind(one.orders);
@@ -237,7 +237,7 @@ test("an operator cannot abort a transaction with a sole participant, which may 
   assert.equal((await world.runUntil(two.q.transactions.show(name))).state, "committed");
 });
 
-test("a transaction that was aborted after its process died is no longer listed", async () => {
+test("a transaction is no longer listed after its process has died and recovery has resolved it", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   void startHangingTransaction(one, false);
@@ -250,7 +250,7 @@ test("a transaction that was aborted after its process died is no longer listed"
   assert.deepEqual(await world.runUntil(two.q.transactions.list()), []);
 });
 
-test("an operator can resolve a transaction when the audit log exceeds the store's response size limit", async () => {
+test("an operator can resolve a transaction with a 300 KB audit log, and no store response reaches 100 KB", async () => {
   const { world, name, operator } = await leaveInDoubt(false);
   const { store } = operator;
   const lines = JSON.stringify([{ name: "quorate-other", outcome: "committed", note: "x".repeat(1_000) }]);

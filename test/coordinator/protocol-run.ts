@@ -86,8 +86,8 @@ export class ProtocolRun {
   }
 
   /**
-   * Makes the process's pending writes durable and sends its messages. If the process is due to crash in this phase,
-   * the messages are dropped.
+   * Makes the process's pending writes durable and sends its messages. If the failure is due in this phase, either
+   * crashes the process and drops the messages, or starts the partition.
    */
   #settle(id: string, first: Process, outgoing: readonly Envelope[]): void {
     const host = this.#hosts.get(id);

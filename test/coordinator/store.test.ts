@@ -186,7 +186,7 @@ test("read-only transactions see a consistent total across two stores during con
   }
 });
 
-test("a read-only transaction on one store sees a consistent snapshot, with sequential or concurrent reads and ranges of any size", async () => {
+test("a read-only transaction on one store sees a consistent snapshot, with sequential or concurrent reads and ranges of 1 or 150 keys", async () => {
   for (const keys of [1, 150]) {
     for (const isConcurrent of [false, true]) {
       const world = new TransactionWorld();
@@ -252,7 +252,7 @@ test("a read-only transaction on one store cannot see a later transaction while 
   world.assertClean();
 });
 
-test("a callback that keeps running after its transaction has failed acquires no more locks", async () => {
+test("a callback that is still waiting for a lock when its transaction fails leaves no lock behind", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const pause = (ms: number) => new Promise<void>((resolve) => void one.store.clock.after(ms, resolve));
@@ -329,7 +329,7 @@ test("other transactions cannot write to a range that a prepared transaction has
   world.assertClean();
 });
 
-test("a deadlock between pessimistic transactions ends in a conflict without losing updates", async () => {
+test("a deadlock between pessimistic transactions ends without losing updates or leaving locks behind", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const add = ({ q }: typeof one, keys: readonly string[], lockTimeoutMs: number) =>

@@ -1,4 +1,7 @@
-/** Three participants in virtual time, with coordinators and recovery processes whose calls can be intercepted. */
+/**
+ * Simulates three participants in virtual time, with coordinators and recovery processes whose calls can be
+ * intercepted.
+ */
 import assert from "node:assert/strict";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { type MemoryClient, MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";

@@ -26,7 +26,7 @@ test("three-phase transaction names fit XA's limits and are ignored by two-phase
   assert.equal(parseTransactionName(name), null);
 });
 
-test("a commit is counted and audited, and close leaves no records", async () => {
+test("a commit is counted and audited, and closing the client leaves no three-phase records at the participants", async () => {
   const { world, one } = setUp();
   const name = await world.runUntil(one.write());
   assert.equal(world.states(), COMMITTED);
@@ -150,7 +150,7 @@ for (const fault of ["dies", "pauses"]) {
   });
 }
 
-test("a minority of participants cannot decide, and adopts the majority's abort even if it has pre-committed", async () => {
+test("a minority of participants cannot decide, and adopts the majority's abort even if the minority has pre-committed", async () => {
   const { world, one } = setUp();
   await world.orphan(["a"]);
   const { errors } = await world.runUntil(one.recovery(one.a).recover());
@@ -176,7 +176,7 @@ test("a hung participant does not delay the recovery of many transactions", asyn
   assert.equal((await world.runUntil(pass)).committed, 40);
 });
 
-test("a participant with the wrong address does not abort a commit", async () => {
+test("recovery with a participant that points at the wrong database does not abort a pre-committed transaction", async () => {
   const { world, one } = setUp();
   await world.orphan(["a", "c"]);
   const wrong = new MemoryParticipant(new MemoryDatabase("c"), one.store.clock);

@@ -1,4 +1,4 @@
-/** Drives the Chromium on PATH. */
+/** Launches and drives the Chromium that is on PATH. */
 import { execFileSync } from "node:child_process";
 import { type Browser, chromium, type Page } from "playwright-core";
 import type { Program } from "../support/programs.ts";

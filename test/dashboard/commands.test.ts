@@ -32,7 +32,7 @@ async function assertServes(
 
 const busyPort = async (t: TestContext): Promise<string> => new URL(await listen(t, () => undefined)).port;
 
-test("quorate dev moves the dashboard to a free port", async (t) => {
+test("quorate dev serves the dashboard on a free port if the requested port is in use", async (t) => {
   await assertServes(t, [
     "dev",
     "--members=1",

@@ -1,4 +1,4 @@
-/** Starts a dashboard, and by default a member for it. */
+/** Starts a dashboard, and an embedded member unless endpoints are given. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { serveDashboard } from "../../src/dashboard/server.ts";
 import { connect, type Quorate, start } from "../../src/index.ts";
 import { freeUrl } from "../support/ports.ts";
 
-/** Calls a route. A failure has the response's `status` and `code`. */
+/** Calls a dashboard API route. Rejects with an error that has the response's `status` and `code`. */
 export type Call = <Name extends RouteName>(name: Name, input: Input<Name>) => Promise<Output<Name>>;
 
 export interface DashboardUnderTest extends AsyncDisposable {

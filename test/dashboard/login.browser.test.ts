@@ -1,4 +1,4 @@
-/** The dashboard of a cluster with authentication, on Quorate and on etcd. */
+/** Tests the dashboard of a cluster with authentication enabled, on Quorate and on etcd. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { createDashboard } from "../../src/dashboard/index.ts";
@@ -47,7 +47,7 @@ for (const target of ["quorate", "etcd"] as const) {
       await cluster?.stop();
     });
 
-    test("enabling authentication locks a running dashboard", async () => {
+    test("after authentication is enabled, a running dashboard requires a login and rejects wrong credentials", async () => {
       const call = caller(dashboard.url);
       await assert.rejects(call("getKey", SECRET), { status: 401 });
       for (const name of ["ann", "nobody"]) {

@@ -13,7 +13,10 @@ export async function listen(t: TestContext, listener: RequestListener): Promise
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** Loads the dashboard as a browser would, with and without the trailing slash. */
+/**
+ * Asserts that the dashboard is served at `address`: its page (with and without the trailing slash), its script and its
+ * API.
+ */
 export async function assertMounted(address: string): Promise<void> {
   const base = address.replace(/\/?$/, "/");
   for (const url of [base, base.slice(0, -1)]) {
@@ -24,6 +27,6 @@ export async function assertMounted(address: string): Promise<void> {
   assert.match(await (await fetch(`${base}app.js?v=1`)).text(), /createRoot/);
   assert.equal((await fetch(`${base}package.json`)).status, 404);
   assert.equal((await caller(base)("session", {})).loginRequired, false);
-  // The error shows that the body arrived.
+  // The validation error quotes the value, which shows that the request body reached the handler.
   assert.match(await (await post(`${base}api/login`, { name: 42 })).text(), /name is 42/);
 }

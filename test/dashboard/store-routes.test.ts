@@ -25,7 +25,7 @@ test("escaping preserves all bytes", () => {
   assert.throws(() => unescapeBytes("a\\q"), /invalid escape \\q/);
 });
 
-test("pages list each key and folder once", async () => {
+test("key listing returns each key and folder exactly once across pages", async () => {
   const flat = Array.from({ length: 60 }, (_, n) => `tree/k${n + 10}`);
   const nested = Array.from({ length: 150 }, (_, n) => `tree/a/${n}`);
   await Promise.all(
@@ -55,7 +55,7 @@ test("stale edits, stale deletions and duplicate creations change nothing", asyn
   assert.equal((await d.q.kv.get("cas"))?.value, "new");
 });
 
-test("history is paged, and ends at the compaction", async () => {
+test("a key's history is paginated, and ends at the compacted revision", async () => {
   for (let n = 1; n <= 12; n++) await d.q.kv.put("history", String(n));
   const history = (revision: number) => d.call("keyHistory", { key: "history", revision });
   const first = await history(0);
@@ -95,7 +95,7 @@ test("every kind of lock shows its holder, fencing token and waiters", async () 
   }
 });
 
-test("services count instances that are not up, and list them first", async () => {
+test("a service's summary counts its total and up instances, and an instance in maintenance is listed first", async () => {
   await using _a = await d.q.services.register({ service: "api", id: "a", address: "127.0.0.1", port: 1 });
   await using b = await d.q.services.register({ service: "api", id: "b", address: "127.0.0.1", port: 2 });
   await b.maintenance("upgrade");

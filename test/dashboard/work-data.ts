@@ -1,4 +1,4 @@
-/** Creates failed work for the dashboard to show. */
+/** Creates failed tasks and dead letters for the dashboard to show. */
 import assert from "node:assert/strict";
 import type { Quorate } from "../../src/index.ts";
 

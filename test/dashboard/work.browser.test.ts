@@ -6,7 +6,10 @@ import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
 import { type DashboardUnderTest, startDashboard } from "./fixture.ts";
 import { failTasks, rejectMessages } from "./work-data.ts";
 
-/** A toast disappears after a few seconds, so a stalled test could miss it. */
+/**
+ * A page script that records the text of every toast. A toast disappears after a few seconds, so a stalled test could
+ * otherwise miss it.
+ */
 const RECORD_TOASTS = `new MutationObserver(() => {
   document.body.dataset.toasts += document.querySelector(".toast")?.textContent;
 }).observe(document.body, { subtree: true, childList: true, characterData: true })`;

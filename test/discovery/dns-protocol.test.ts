@@ -53,7 +53,7 @@ test("SRV works for a dotted service name, and skips malformed addresses", () =>
   );
 });
 
-test("EDNS versions, opcodes and zone transfers get their response codes", () => {
+test("unsupported EDNS versions, duplicate OPT records, unsupported opcodes and zone transfers get the correct response codes", () => {
   const { answers, additionals: [opt] = [] } = sendQuery("quorate", "SOA", {
     additionals: [{ ...OPT, ednsVersion: 1 }],
   });
@@ -80,7 +80,7 @@ test("the question is echoed byte for byte, whatever its labels hold", () => {
   }
 });
 
-test("any damaged query gets a well-formed response", () => {
+test("a query with random byte changes after its first three bytes gets a well-formed response", () => {
   const valid = query("api.eu.service.quorate", "ANY", { additionals: [OPT] });
   const changes = fc.array(fc.tuple(fc.integer({ min: 3, max: valid.length - 1 }), fc.nat(255)), { maxLength: 4 });
   fc.assert(

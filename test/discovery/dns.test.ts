@@ -113,7 +113,7 @@ describe("DNS", { timeout: 60_000 }, () => {
     assert.equal((await sendQuery(dns, "notquorate", "A")).rcode, "REFUSED");
   });
 
-  test("truncates a response that is too long for UDP, sends more with EDNS, and sends all of it over TCP", async () => {
+  test("truncates a response that is too long for UDP, sends more records with EDNS, and sends all records over TCP", async () => {
     const { services, dns, resolver } = await setUp();
     const addresses = Array.from({ length: 60 }, (_, i) => `10.0.1.${i}`);
     for (const address of addresses) await services.register(instanceAt(address, address));

@@ -99,7 +99,7 @@ describe("grpc-js resolver for service names", { timeout: 600_000 }, () => {
     for (const call of long) call.catch(() => undefined);
   });
 
-  test("fails immediately when no instance is up, unless waitForReady is set", async () => {
+  test("a call fails with UNAVAILABLE when no instance is up, and a call with waitForReady succeeds once one is", async () => {
     const services = realServices();
     registerQuorateResolver(grpc, services, { scheme: "empty" });
     const send = clientOf("empty:///shop");

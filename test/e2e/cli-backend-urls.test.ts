@@ -1,4 +1,4 @@
-/** Command lines with a backend URL that are rejected before connecting. */
+/** Tests command lines with a backend URL that are rejected before connecting. */
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";

@@ -35,7 +35,7 @@ async function runCli(
   return code === 0 ? stdout : `${code} ${stderr}`;
 }
 
-test("restores every key byte for byte, and requires --merge if the cluster is not empty", async () => {
+test("restores every key, preserves a binary value, and requires --merge if the cluster is not empty", async () => {
   const value = Uint8Array.from({ length: 600_000 }, (_, index) => index);
   for (const key of ["a", "b", "c"]) await runCli(old, ["put", key], value);
   const lease = /^lease ([0-9a-f]+)/.exec(await runCli(old, ["lease", "grant", "600"]))?.[1] ?? "";
@@ -77,7 +77,7 @@ test("after every member is killed, a backup of the leader's data directory has 
   }
 });
 
-test("refuses to restore while a member has not started, since it could join with an older cluster's data", async () => {
+test("refuses to restore while a member has not started, since that member could join with an older cluster's data", async () => {
   const cluster = await ClusterUnderTest.start({ size: 1 });
   try {
     const { peerUrl, start } = await cluster.planMember();

@@ -1,4 +1,4 @@
-/** The command's input and output through real pipes, files and pseudo-terminals. */
+/** Tests the CLI's input and output through real pipes, files and pseudo-terminals. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -62,7 +62,7 @@ async function shell(script: string, { pty = false, keys = "" } = {}): Promise<s
 }
 
 describe("task input", () => {
-  test("comes from a pipe, a file or -", async () => {
+  test("is read from a pipe, a redirected file, or standard input when the argument is -", async () => {
     assert.equal(await shell(`echo '{"a":1}' | quorate task submit echo --wait`), '{"a":1}\n');
     assert.equal(await shell("echo 7 > in; quorate task submit echo --wait < in"), "7\n");
     assert.equal(await succeeds("task submit echo - --wait", utf16("[1]\r\n\r\n")), "[1]\n");
@@ -87,19 +87,23 @@ describe("task input", () => {
     assert.deepEqual(output.match(/^\d$/gm), ["1", "2"]);
   });
 
-  test("is taken through a wrapper script, unless a script or the shell reads the pipe", linuxOnly, async () => {
-    const submit = '"$NODE" "$BIN" task submit echo --wait 2>/dev/null';
-    writeFileSync(join(cwd, "wrapper"), `${submit}\ntrue\n`);
-    writeFileSync(join(cwd, "loop"), `cd /\nwhile IFS= read -r id; do ${submit}; done\n`);
-    writeFileSync(join(cwd, "piped"), `${submit}\necho rest\n`);
-    assert.equal(await shell("echo 7 | sh wrapper"), "7\n");
-    assert.equal(await shell("echo refs/heads/main 0a1b | sh wrapper"), "null\n");
-    assert.equal(await shell("seq 2 | bash loop"), "null\nnull\n");
-    assert.equal(await shell("cat piped | bash"), "null\nrest\n");
-  });
+  test(
+    "is read through a wrapper script, unless the piped data is not JSON or the shell itself is reading the pipe",
+    linuxOnly,
+    async () => {
+      const submit = '"$NODE" "$BIN" task submit echo --wait 2>/dev/null';
+      writeFileSync(join(cwd, "wrapper"), `${submit}\ntrue\n`);
+      writeFileSync(join(cwd, "loop"), `cd /\nwhile IFS= read -r id; do ${submit}; done\n`);
+      writeFileSync(join(cwd, "piped"), `${submit}\necho rest\n`);
+      assert.equal(await shell("echo 7 | sh wrapper"), "7\n");
+      assert.equal(await shell("echo refs/heads/main 0a1b | sh wrapper"), "null\n");
+      assert.equal(await shell("seq 2 | bash loop"), "null\nnull\n");
+      assert.equal(await shell("cat piped | bash"), "null\nrest\n");
+    },
+  );
 });
 
-test("text input is decoded, or rejected with the number of the invalid line", async () => {
+test("text input in UTF-16 or with CRLF is decoded, CR line endings are rejected, and invalid UTF-8 is reported with its line number", async () => {
   await succeeds("queue send mail --lines", utf16("a\r\nb\r\n\r\n"));
   assert.match(await shell("printf 'a\\rb\\r' | quorate queue send mail --lines"), /CR line endings/);
   assert.equal((await q.queue("mail").length()).ready, 2);
@@ -137,7 +141,7 @@ test("an argument that is not UTF-8 is rejected", linuxOnly, async () => {
   assert.equal(await q.kv.get("latin"), null);
 });
 
-test("ignored options cause a warning, and repeatable options do not", async () => {
+test("an ignored option or a repeated header name causes a warning, but distinct --header options do not", async () => {
   assert.match(
     await shell("quorate task submit echo 1 --id a --id b --timeout 1s"),
     /--id is repeated.*\n.*--timeout has no effect without --wait\nb\n/,
@@ -146,7 +150,7 @@ test("ignored options cause a warning, and repeatable options do not", async () 
   assert.doesNotMatch(await shell("quorate queue send q v --header a=1 --header b=2"), /warning/);
 });
 
-test("names, results and errors are escaped even in a pipe", async () => {
+test("control characters in names, results and errors are escaped even in a pipe", async () => {
   await succeeds("user add e\x1b[2J\nroot --no-password");
   assert.equal(await succeeds("user list"), "e\\u001b[2J\\nroot\n");
   assert.equal(await succeeds("task submit echo --wait", '"\x9b2J"'), '"\\u009b2J"\n');
@@ -157,12 +161,12 @@ test("names, results and errors are escaped even in a pipe", async () => {
   assert.match(await shell("quorate task submit fail null --wait"), /\\u001b\[2J/);
 });
 
-test("values are escaped on a terminal, also under NO_COLOR", needsPty, async () => {
+test("control characters in values are escaped on a terminal, even with NO_COLOR", needsPty, async () => {
   await succeeds("put k", Buffer.concat([Buffer.from("Köln\x1b[2J\rx"), Buffer.of(0x9b)]));
   assert.equal(await shell("export NO_COLOR=1; quorate get k", { pty: true }), "k\r\nKöln\\u001b[2J\\rx\\x9b\r\n");
 });
 
-test("passwords from files and from the prompt work, and the prompt does not echo", needsPty, async () => {
+test("passwords from standard input and from the prompt work, and the prompt does not echo", needsPty, async () => {
   const typed = await shell("quorate user add root", { pty: true, keys: "wrong\x15secrö\x7fet\r" });
   assert.equal(typed, "Password of root: \r\nUser root created\r\n");
   const interrupted = await shell("quorate user passwd root; echo $?; stty -a", { pty: true, keys: "x\x03" });

@@ -1,4 +1,4 @@
-/** Exit codes and files of commands whose output fails, or that are interrupted. */
+/** Tests the exit codes and output files of commands that cannot write their output or are interrupted. */
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -29,7 +29,7 @@ test("a failure keeps its exit code when standard error is a closed pipe", async
   assert.deepEqual(await once(child, "exit"), [2, null]);
 });
 
-test("certs writes all files despite a closed pipe, and keeps a pair that it cannot renew", async () => {
+test("certs writes all files even if standard output is closed, and a failed --renew leaves them unchanged", async () => {
   const child = spawn(process.execPath, [script, "certs"], { cwd: root });
   child.stdout.destroy();
   await once(child, "exit");

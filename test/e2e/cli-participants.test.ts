@@ -1,4 +1,7 @@
-/** Unusable `txn --participants` files. test/transactions/three-phase/kill.test.ts uses real participants. */
+/**
+ * Tests that unusable `txn --participants` files are rejected. test/transactions/three-phase/kill.test.ts uses real
+ * participants.
+ */
 import assert from "node:assert/strict";
 import { mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-/** `role grant-permission` and `role revoke-permission` with an empty key. */
+/** Tests `role grant-permission` and `role revoke-permission` with an empty key. */
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { type TestContext, test } from "node:test";

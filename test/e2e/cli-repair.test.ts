@@ -1,4 +1,4 @@
-/** `quorate repair` on the directories of real processes. */
+/** Runs `quorate repair` on data directories that real members wrote. */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-/** Runs `quorate serve` as a process, and tests its startup, shutdown and configuration errors. */
+/** Runs `quorate serve` as a process, and tests its startup, shutdown, settings and configuration errors. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
@@ -89,7 +89,7 @@ test("adding a second member that never starts warns about quorum loss, and back
   await fresh.ended();
 });
 
-test("settings come from the environment and the file, and log lines are JSON", async () => {
+test("settings come from flags, the environment and a config file, a flag overrides the file, and log lines are JSON", async () => {
   const [client, peer] = await freePorts(2);
   const file = join(folder, "quorate.yaml");
   writeFileSync(file, `# a member\nname: filed\nlisten-peer-urls: http://127.0.0.1:${peer}\nmax-txn-ops: 1\n`);
@@ -141,7 +141,7 @@ test("raises the heap limit, unless the user chose a limit", async () => {
   );
 });
 
-describe("an invalid configuration prints one line and exits with code 2", () => {
+describe("an invalid configuration is reported with an error message", () => {
   async function expectUsageError(
     args: readonly string[],
     env: Readonly<Record<string, string>> = {},

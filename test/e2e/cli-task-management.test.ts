@@ -1,4 +1,4 @@
-/** Bulk submission, task details, retry, removal and pausing through the CLI. */
+/** Tests bulk submission, task details, retry, removal and pausing through the CLI. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -67,7 +67,7 @@ test("failed tasks are logged, inspected, retried and removed", { timeout: 600_0
   assert.equal((await type.length()).waiting, 3);
 });
 
-test("bad input changes nothing", async () => {
+test("invalid input is reported, and no task is submitted", async () => {
   assert.match((await cli("task submit bad --lines", "1\n\n{\n")).stderr, /line 3 of standard input must be JSON/);
   assert.match((await cli("task submit bad --lines --id-field n", '{"n":1}\n{}')).stderr, /line 2 .* field "n"/);
   assert.match((await cli("task remove bad")).stderr, /either a task ID or --all/);

@@ -75,7 +75,7 @@ async function stopWorker(running: RunningCommand): Promise<CommandOutcome> {
 }
 
 describe("queue", { timeout: 600_000 }, () => {
-  test("messages are sent, received once, and counted", async () => {
+  test("messages are sent, deduplicated, counted and received", async () => {
     const messageId = (await expectSuccess("queue", "send", "mail", "hello", "--id", "m1")).trim();
     assert.equal(await expectSuccess("queue", "send", "mail", "hello", "--id", "m1"), `${messageId}\tduplicate\n`);
     const lines = await quorate(["queue", "send", "mail", "--lines"], { env, input: "two\nthree\n" });

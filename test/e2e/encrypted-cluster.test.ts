@@ -1,4 +1,4 @@
-/** A three-member cluster with mTLS for both peer and client connections. */
+/** Tests a three-member cluster with mTLS for both peer and client connections. */
 import assert from "node:assert/strict";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { request } from "node:https";

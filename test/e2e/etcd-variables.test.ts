@@ -1,4 +1,4 @@
-/** `ETCD_*` variables, with real processes. */
+/** Tests configuration through `ETCD_*` environment variables, with real processes. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -45,7 +45,7 @@ test("members configured only by ETCD_* variables form one cluster", async (t) =
   assert.deepEqual(held, [true, false, false]);
 });
 
-test("a member with data keeps it, and warns that it is not in the cluster of the variables", async () => {
+test("a member with existing data keeps it, and warns that it ignores ETCD_INITIAL_CLUSTER", async () => {
   const [client = "", peer, other] = await freeUrls(3);
   const args = ["serve", "--name=old", `--listen-client-urls=${client}`, `--listen-peer-urls=${peer}`];
   const at = ["--endpoints", client, "--command-timeout=60s"];

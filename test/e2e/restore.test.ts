@@ -214,7 +214,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
   });
 }
 
-test("a merge into the source cluster keeps held locks and history, and takes a value at the size limit", async (t) => {
+test("restore --merge into the source cluster keeps held locks, does not skip revisions, and accepts a value at the size limit", async (t) => {
   const cluster = await clusterFor(t);
   await using q = await connect(cluster.endpoints, { sessionTtlMs: HOUR_MS });
   await using _lock = await q.lock("job").acquire();
@@ -246,7 +246,7 @@ test("users, passwords and roles are restored, and only root can export them or 
 
   for (const target of ETCD_TARGETS) {
     await t.test(
-      `${target} gets them without passwords, and a warning`,
+      `${target} gets the users without passwords, and the restore prints a warning`,
       { skip: missingTarget(target) },
       async (sub) => {
         const etcd = await clusterFor(sub, target);

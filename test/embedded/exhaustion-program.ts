@@ -1,4 +1,7 @@
-/** A program that exhausts the heap or the disk of its member: `SCENARIO DIRECTORY`. Prints its findings as JSON. */
+/**
+ * A test program that exhausts the heap or the disk of its embedded member, and prints the results as JSON. Arguments:
+ * `SCENARIO DIRECTORY`.
+ */
 import { appendFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { putOp } from "../../src/client/kv/requests.ts";
@@ -30,7 +33,10 @@ async function drain(source: AsyncIterable<unknown>): Promise<void> {
   for await (const _ of source);
 }
 
-/** Fills the quota, overwrites keys with several times the heap's size in data, and restarts the member. */
+/**
+ * Fills the quota, deletes some keys, overwrites others until the total written exceeds the heap size, and restarts the
+ * member.
+ */
 async function fits(): Promise<unknown> {
   const q = await open();
   const filled = await outcome(fillKeyspace(q));
@@ -116,7 +122,7 @@ async function fullDisk(): Promise<unknown> {
   await warned;
   const close = await outcome(q.close());
   await writing;
-  // Each start needs some space, but may find it in the log's last file.
+  // Each start needs some disk space, but may find it in the last log file, so repeat until a start fails.
   let restart = "resolved";
   while (restart === "resolved") {
     fillDisk();

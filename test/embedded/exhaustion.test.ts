@@ -1,11 +1,14 @@
-/** `start()` with a small heap or a full disk. */
+/** Tests `start()` with a small heap or a full disk. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { tmpdir } from "node:os";
 import { test } from "node:test";
 import { assertCallsSettle, run, SMALL_HEAP } from "./exhaustion-process.ts";
 
-/** Mounts a small disk on the last argument, in a namespace that ends with the command. */
+/**
+ * A command prefix that mounts a 16 MiB tmpfs on the directory given as the command's last argument. The mount is in a
+ * private namespace, so it disappears when the command exits.
+ */
 const ON_SMALL_DISK = [
   "unshare",
   "--map-root-user",

@@ -1,6 +1,6 @@
 /**
- * The errors that an application gets when its embedded member cannot start or fails later. The application itself
- * keeps running.
+ * Tests the errors that an application gets when its embedded member cannot start or fails later. The application
+ * itself keeps running.
  */
 import assert from "node:assert/strict";
 import { closeSync, mkdirSync, mkdtempSync, openSync, readdirSync, readlinkSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,7 @@
-/** `start({ shared: true })` and `--data-dir`. Killed hosts are in test/chaos/shared-directory.test.ts. */
+/**
+ * Tests `start({ shared: true })` and `--data-dir`. For tests that kill the host process, see
+ * test/chaos/shared-directory.test.ts.
+ */
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -20,7 +23,7 @@ function isHost({ store: { state } }: Quorate): boolean {
   return state.is === "connected" && state.endpoint.startsWith("embedded:");
 }
 
-/** Resolves with the exit code, followed by the output. */
+/** Runs the CLI, and resolves with one string: the exit code, a space, then stdout and stderr. */
 function cli(...args: string[]): Promise<string> {
   const main = join(import.meta.dirname, "../../src/cli/main.ts");
   return new Promise((resolve) => {
@@ -131,7 +134,7 @@ describe("a shared data directory", { timeout: 600_000 }, () => {
     });
   }
 
-  test("shared and unshared starts refuse each other", async () => {
+  test("start() fails if shared differs from the running member's setting, or if the engine differs", async () => {
     const dataDir = join(folder, "mixed");
     await using alone = await start({ dataDir });
     await assert.rejects(share(dataDir), { code: "DATA_DIR", message: /started without shared: true.*process \d+/ });

@@ -1,4 +1,4 @@
-/** Watches, leases and reads behind `etcd grpc-proxy`. */
+/** Tests watches, locks, tasks, leases and reads through `etcd grpc-proxy`. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { after, before, describe, test } from "node:test";
@@ -89,7 +89,7 @@ for (const target of ETCD_TARGETS) {
       assert.equal(await (await double.submit(21)).result(), 42);
     });
 
-    test("renewals do not wait for the proxy's schedule, and a revoked lease has TTL 0", async () => {
+    test("repeated renewals of a long lease return promptly, and a revoked lease has TTL 0", async () => {
       const { id } = await q.store.grantLease(3_600);
       for (let round = 0; round < 3; round++) assert.equal((await q.store.keepLeaseAlive(id)).ttlSeconds, 3_600);
       await direct.store.revokeLease(id);

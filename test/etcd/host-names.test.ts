@@ -1,4 +1,6 @@
-/** A host name whose first address accepts connections and never responds, as a frozen process does. */
+/**
+ * Tests connections to a host name whose first address accepts connections but never responds, like a frozen process.
+ */
 import assert from "node:assert/strict";
 import dns from "node:dns";
 import { readFile } from "node:fs/promises";
@@ -48,7 +50,7 @@ test("clients reach the working address, and verify the certificate against the 
   await assert.rejects(async () => (await wrong?.resolve?.())?.[1]?.dial(60_000), /other\.test.*altnames/);
 });
 
-test("a peer tries a different address first on each connection attempt", async (t) => {
+test("repeated peer connections to a host name reach both of its addresses", async (t) => {
   const [port = 0] = await freePorts(1);
   for (const host of ["127.0.0.1", "127.0.0.2"]) await listenSilently(t, host, port);
   mockRecords(t);

@@ -1,4 +1,4 @@
-/** Checks that the error that each primitive reports when the store is full matches the store's contents afterwards. */
+/** Fills the store, and checks that the errors reported by writes agree with the store's contents afterwards. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { connect, QuorateError } from "../../src/index.ts";

@@ -1,4 +1,4 @@
-/** A running client whose etcd is restored from a snapshot, and endpoint lists that mix clusters. */
+/** Tests a running client whose etcd is restored from a snapshot, and endpoint lists that mix clusters. */
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
 import { describe, type TestContext, test } from "node:test";
@@ -32,7 +32,10 @@ async function enableAuth(member: MemberProcess): Promise<void> {
   await etcdctl(member, "auth", "enable");
 }
 
-/** Saves a snapshot, and returns a function that restores it with a cluster token. */
+/**
+ * Saves a snapshot. Returns a function that kills the member, restores the snapshot with the given cluster token, and
+ * restarts the member.
+ */
 async function snapshot(member: MemberProcess, ...flags: string[]): Promise<(token: string) => Promise<void>> {
   const { name, dataDir, initialCluster, advertisePeerUrl } = member.settings;
   await etcdctl(member, ...flags, "snapshot", "save", `${dataDir}.db`);

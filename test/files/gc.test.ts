@@ -24,7 +24,7 @@ test(
 );
 
 test(
-  "a paused upload is spared while its session lasts, and cannot commit afterwards",
+  "gc keeps a paused upload while its session is alive; after the session expires, gc deletes it and it cannot commit",
   simulated(async ({ files, store }, world) => {
     const { q, storage, process } = world.join();
     const paused = q.files("set", { storage, session: await q.session({ ttlMs: 10_000 }) });
@@ -60,7 +60,7 @@ test(
 );
 
 test(
-  "gc works through several batches, removes stale repairs and keeps foreign names",
+  "gc works through several batches, deletes temporary files left by repairs, and keeps objects with unrecognized names",
   simulated(async ({ files }, { objects }) => {
     const paths = Array.from({ length: 230 }, (_, n) => `f${n}`);
     await Promise.all(paths.map((path) => files.put(path, "x")));
@@ -86,7 +86,7 @@ test("gc on an empty or different cluster deletes nothing", async () => {
 });
 
 test(
-  "a file that a merged backup brought back is kept",
+  "gc keeps a deleted file that a merged backup restored",
   simulated(async ({ q, files }) => {
     await files.put("a", "saved");
     const saved = await q.kv.get("files/set//f/a");

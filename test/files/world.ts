@@ -1,4 +1,4 @@
-/** Clients of one file set on the simulated clock, with storages in memory. */
+/** Simulates clients of one file set, with a simulated clock and in-memory storage backends. */
 
 import { Buffer } from "node:buffer";
 import { Quorate } from "../../src/client/api/quorate.ts";
@@ -26,7 +26,10 @@ export async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   return all;
 }
 
-/** Each step takes time on the client's clock, so a client can be paused or killed between any two. */
+/**
+ * Returns an in-memory storage. Each step waits on the client's clock, so the client can be paused or killed between
+ * any two steps.
+ */
 function memoryStorage(name: string, objects: Objects, { store }: MemoryClient): FileStorage {
   const step = (): Promise<void> => sleep(store.clock, store.random.uint32() % 20);
   return {
@@ -77,7 +80,7 @@ export class FilesWorld extends MemoryWorld {
   }
 }
 
-/** A test body that runs with one client while simulated time passes. */
+/** Wraps a test body so that it runs in a new `FilesWorld` with one client, while simulated time advances. */
 export function simulated(body: (client: FilesClient, world: FilesWorld) => Promise<void>): () => Promise<void> {
   return () => {
     const world = new FilesWorld();

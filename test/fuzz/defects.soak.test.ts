@@ -1,4 +1,4 @@
-/** Plants defects that no seed triggers, and checks that the fuzzer finds and classifies each. */
+/** Inserts defects that no seed input triggers, and checks that the fuzzer finds and classifies each. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

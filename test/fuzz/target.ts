@@ -65,7 +65,8 @@ export function chunks(bytes: Uint8Array, size = 0): Uint8Array[] {
 }
 
 /**
- * Flips a bit after the checksums were repaired, so that checksum failures are tested too. Position 0 changes nothing.
+ * Flips one bit in the byte at offset `2 * (position - 1)`, if there is one. Call it after repairing the checksums, so
+ * that checksum failures are tested too. Position 0 changes nothing.
  */
 export function damage(bytes: Uint8Array, position = 0): void {
   const at = 2 * (position - 1);

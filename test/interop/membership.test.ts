@@ -34,7 +34,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     if ("passed" in t && !t.passed) console.error(`${t.name}: member logs:\n${cluster?.logs()}`);
   });
 
-  test("member list names all three, started, with their URLs", async () => {
+  test("member list shows all three members as started, with their URLs", async () => {
     const members = await eventually(
       "all members have published their names",
       async () => {
@@ -98,7 +98,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     );
   });
 
-  test("a learner serves status requests, but rejects linearizable reads and writes", async () => {
+  test("a learner serves status requests, but rejects writes and linearizable reads", async () => {
     await assert.rejects(fourth.client.get("before"), /etcdserver: rpc not supported for learner/);
     await assert.rejects(fourth.client.put("via learner", "x"), /etcdserver: rpc not supported for learner/);
     assert.equal((await fourth.client.status()).isLearner, true);

@@ -27,7 +27,10 @@ export const fastPathProfiles: Readonly<Record<FastPathProfileName, FaultProfile
     }),
   },
 
-  /** Batches of several blocks, many short writes, and no snapshot that would cover a damaged batch. */
+  /**
+   * Uses batches that span several blocks and frequent short writes. Takes no snapshots, which could hide a damaged
+   * batch.
+   */
   "direct writes": {
     faults: ["crash", "crashAll", "kill", "fullDisk"],
     members: [1, 2],
@@ -60,7 +63,7 @@ export const fastPathProfiles: Readonly<Record<FastPathProfileName, FaultProfile
     }),
   },
 
-  /** Many watchers, whose events are always delayed for a long time. */
+  /** Runs many watchers, with a long pacing delay for their events. */
   "paced watches": {
     faults: [],
     members: [1, 1],
@@ -72,7 +75,9 @@ export const fastPathProfiles: Readonly<Record<FastPathProfileName, FaultProfile
     }),
   },
 
-  /** Steady flows of single messages to waiting consumers, which often lose a message when its visibility timeout ends. */
+  /**
+   * Producers steadily send single messages to waiting consumers, whose claims often expire at the visibility timeout.
+   */
   handoffs: {
     faults: [],
     members: [1, 1],

@@ -332,7 +332,8 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   },
 
   /**
-   * Client processes use locks, counters and other recipes. Member faults are rare, because the clients are under test.
+   * Client processes use locks, counters and other recipes. Half of the seeds have no member faults, because the
+   * clients are under test.
    */
   recipes: {
     faults: ["kill", "isolate", "transfer", "clientCut"],
@@ -342,7 +343,8 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   },
 
   /**
-   * Client processes repeatedly hold leadership for a short time, and their calls time out before the responses arrive.
+   * Client processes repeatedly hold leadership for a short time and update a counter. Slow or reset connections make
+   * their calls time out or fail before the responses arrive.
    */
   "lost responses": {
     faults: [],
@@ -471,7 +473,10 @@ function migratedLeaders(members: number): FaultProfile {
   };
 }
 
-/** Client processes run the given queue, task or schedule workload. Member faults are rare. */
+/**
+ * Returns a profile in which client processes run the given queue, task or schedule workload. Half of the seeds have no
+ * member faults.
+ */
 function workProfile(name: WorkName): FaultProfile {
   return {
     faults: ["kill", "isolate", "transfer", "clientCut"],

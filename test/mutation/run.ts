@@ -7,7 +7,7 @@
  *     npm run test:mutation -- --seeds 300 --jobs 1            fewer seeds, one process at a time
  *     npm run test:mutation -- --control --seeds 200           the unmodified code, on which no seed may fail
  *
- * Exits with code 1 if a mutant escapes or a control run fails, and with code 2 if a mutant could not be measured.
+ * Exits with code 1 if a mutant escapes or a control run fails, and 2 on a usage error or if a mutant was not measured.
  */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";

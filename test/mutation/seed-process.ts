@@ -128,8 +128,8 @@ export class SeedProcess {
 }
 
 /**
- * A process that uses less CPU time than this during one timeout interval is considered idle. A busy process gets more
- * even on a loaded machine.
+ * A process that uses less CPU time than this during one timeout interval is considered idle. A busy process exceeds
+ * this value even on a loaded machine.
  */
 const IDLE_MS = 20;
 

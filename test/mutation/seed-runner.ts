@@ -52,7 +52,10 @@ async function loadLevel(level: Level): Promise<Run> {
   };
 }
 
-/** Converts an exception to a failure. Unwraps the error that names the seed, to report the violated property. */
+/**
+ * Converts an exception to a failure. The runner wraps errors to add the seed, so this uses the error's `cause`, if
+ * any, to find the violated property.
+ */
 function toFailure(thrown: unknown): Failure {
   const error = thrown instanceof Error && thrown.cause instanceof Error ? thrown.cause : thrown;
   if (error instanceof SafetyViolation) return { property: error.property, message: error.message };

@@ -1,4 +1,4 @@
-/** JWTs, a login flood and the audit log on a real member. */
+/** Tests JWT authentication, a login flood, watches across authentication changes, and the audit log. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { constants, openSync, readFileSync, writeFileSync } from "node:fs";
@@ -18,7 +18,9 @@ import { eventually } from "../support/eventually.ts";
 
 const PATIENT = { timeoutMs: 120_000 };
 
-test("a client logs in and writes during a login flood, and all of it is audited", { timeout: 600_000 }, async (t) => {
+test("a client logs in and writes during a login flood, and the audit log records its requests and the rejected logins without secrets", {
+  timeout: 600_000,
+}, async (t) => {
   const directory = temporaryDirectory(t);
   const [auditLog, key] = [join(directory, "audit.log"), join(directory, "jwt.key")];
   writeFileSync(key, "shared secret");

@@ -1,4 +1,4 @@
-/** Bootstrapping from DNS SRV records and from a discovery service. */
+/** Tests bootstrapping a cluster from DNS SRV records and from a discovery service. */
 import assert from "node:assert/strict";
 import { createSocket } from "node:dgram";
 import dns from "node:dns/promises";

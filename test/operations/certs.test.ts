@@ -1,4 +1,4 @@
-/** `quorate certs`, with OpenSSL as the verifier. */
+/** Tests `quorate certs`, and verifies the generated certificates with OpenSSL. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";

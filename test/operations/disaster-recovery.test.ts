@@ -1,4 +1,6 @@
-/** The disaster recovery procedures of docs/operating.md, with the real commands and authentication enabled. */
+/**
+ * Runs the disaster recovery procedures of docs/operating.md with the real commands and with authentication enabled.
+ */
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
 import { test } from "node:test";

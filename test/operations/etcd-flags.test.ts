@@ -1,4 +1,7 @@
-/** Quorate's flags, and which configurations start, compared with the etcd 3.7 binary. */
+/**
+ * Checks that Quorate accepts the same flags and configurations as the etcd 3.7 binary, apart from the listed
+ * differences.
+ */
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -43,7 +46,9 @@ async function baseSettings(): Promise<[string, string][]> {
 
 const baseFlags = async (): Promise<string[]> => (await baseSettings()).map(([name, value]) => `--${name}=${value}`);
 
-/** Runs a server until it is ready or exits. */
+/**
+ * Runs a server until it exits, or until it is ready, and then kills it. Returns whether it became ready, and its log.
+ */
 async function start(
   program: "etcd" | "quorate",
   args: readonly string[],
@@ -160,7 +165,7 @@ const BOTH_REFUSE = [
   "--auth-token=other",
   "--proxy=on",
 ];
-/** Intended differences: flags of older etcd versions, and values that are never used. */
+/** Flags that Quorate accepts on purpose: those of older etcd versions, and values that it never uses. */
 const ONLY_ETCD_REFUSES = [
   "--enable-v2",
   "--experimental-initial-corrupt-check",

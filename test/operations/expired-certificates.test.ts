@@ -1,6 +1,6 @@
 /**
- * Tests that connections are closed and refused if their certificate has expired, was revoked or has a CA that is no
- * longer trusted.
+ * Tests that connections are closed if their certificate has expired, was revoked or has a CA that is no longer
+ * trusted, and that TLS sessions with client certificates are not resumed.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -30,7 +30,7 @@ function replace(path: string, text: string): void {
   renameSync(`${path}.new`, path);
 }
 
-/** An echo server that trusts `pki.ca` and `other`. */
+/** Starts a TLS echo server that trusts the CAs `pki.ca` and `other`. */
 async function serve(t: TestContext, other: Issued, identity: Issued = own) {
   const [caFile, crlFile, warnings] = [pki.path(), pki.crl([], "PEM"), [] as string[]];
   replace(caFile, pki.ca.cert + other.cert);
@@ -104,7 +104,7 @@ suite("certificates that are no longer valid", { timeout: 600_000 }, () => {
     assert.match(local.warnings.join("\n"), /closed the connection of a peer.*no longer trusted/);
   });
 
-  test("a damaged CRL closes no connection, and an intermediate CA stays an anchor after a reload", async (t) => {
+  test("a damaged CRL closes no connection, and an intermediate CA remains a trust anchor after a reload", async (t) => {
     const [other, next] = [pki.issue("other", { isCa: true }), pki.issue("next", { isCa: true })];
     const { port, caFile, crlFile } = await serve(t, other);
     const [kept, ended] = [dial(t, port, pki.issue("kept", { issuer: other })), dial(t, port, own)];
@@ -133,7 +133,7 @@ suite("certificates that are no longer valid", { timeout: 600_000 }, () => {
     }
   });
 
-  test("a connection stays open under a version 1 root, whatever else the client sends", async (t) => {
+  test("a connection under an X.509 version 1 root stays open, even if the client also sends an issuer certificate with an unknown key algorithm", async (t) => {
     const [certFile, keyFile, request] = [pki.path(), pki.path(), pki.path()];
     writeFileSync(keyFile, own.key);
     execFileSync("openssl", ["req", "-new", "-key", keyFile, "-subj", "/CN=old", "-out", request]);

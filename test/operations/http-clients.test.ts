@@ -1,4 +1,4 @@
-/** curl and nghttp against the client, HTTP-only and metrics ports, with and without TLS. */
+/** Runs curl and nghttp against the client, HTTP-only and metrics ports, with and without TLS. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

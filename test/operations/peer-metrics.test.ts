@@ -7,7 +7,7 @@ import { eventually } from "../support/eventually.ts";
 const RELEASE = "e0cf9c7";
 const WAIT = { withinMs: 30_000, everyMs: 300 };
 
-/** Waits until `count` series of the metric are above zero. */
+/** Waits until at least `count` series whose names start with `name` are nonzero, across all `servers`. */
 function positive(servers: readonly Server[], name: string, count = 1): Promise<void> {
   const check = async (): Promise<void> => {
     const lines = (await Promise.all(servers.map((server) => server.metrics()))).join("").split("\n");
@@ -43,7 +43,7 @@ test("peer metrics track a peer that runs a released version, including its fail
   await positive([a, b], "etcd_network_disconnected_peers_total{", 2);
   const value = async (server: Server, series: string): Promise<number> =>
     Number.parseFloat((await server.metrics()).split(`\n${series} `)[1] ?? "");
-  // etcdMembersDown needs a rate, so failures must keep growing, on followers too.
+  // The etcdMembersDown alert uses the failure rate, so the counter must keep growing, on followers too.
   for (const server of [a, b]) {
     const failures = `etcd_network_peer_sent_failures_total{To="${id}"}`;
     const before = await value(server, failures);

@@ -1,4 +1,4 @@
-/** Real members on simulated disks, clocks and links, driven one step at a time. */
+/** Runs real members on simulated disks, clocks and links, and lets tests drive them one step at a time. */
 import assert from "node:assert/strict";
 import { putRequest } from "../../src/client/kv/requests.ts";
 import { engines } from "../../src/server/consensus/engines.ts";

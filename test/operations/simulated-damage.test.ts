@@ -1,4 +1,4 @@
-/** Recovery and offline repair of damaged data directories, with real members on simulated disks. */
+/** Tests recovery and offline repair of damaged data directories, with real members on simulated disks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { engines } from "../../src/server/consensus/engines.ts";
@@ -34,7 +34,9 @@ async function stop(sim, members) {
 const filesOf = ({ machine: { disk } }: Member) =>
   new Map(disk.files.map((path) => [path, Buffer.from(disk.contentOf(path))]));
 
-/** The first file with this suffix that contains the text, and the text's offset. */
+/**
+ * Returns the path of the member's first file that has this suffix and contains the text, and the text's offset in it.
+ */
 function locate(member, text, suffix = ".log") {
   const [path, bytes] = [...filesOf(member)].find(([name, content]) => name.endsWith(suffix) && content.includes(text));
   return { path, at: bytes.indexOf(text) };
@@ -53,7 +55,10 @@ async function restartAll(sim, members) {
   for (const { machine } of members) machine.crash({ reset: true });
 }
 
-/** Repairs from copies of the members' directories into `/repaired` on the first member's machine. */
+/**
+ * Repairs from copies of the members' directories into `/repaired` on the first member's machine, and restarts that
+ * member from the result.
+ */
 async function repair(sim, members, { skipMissing = false, wrap = (disk) => disk } = {}) {
   const [{ machine }] = members;
   const directories = members.map((_, n) => `/input${n}/data`);
@@ -265,7 +270,7 @@ test("a repaired member refuses its old peers, and new members can join it", asy
   });
 });
 
-test("one flipped bit anywhere in a single member's log loses at most the entry that holds it", async () => {
+test("a flipped bit at every fifth byte of a single member's log, one at a time, loses at most one entry", async () => {
   const sim = new MachineFixture(1);
   const a = new Member(sim, "a", { initialCluster: [{ name: "a", peerUrls: urlsOf("a") }] });
   await a.restart();
@@ -311,7 +316,7 @@ async function assertRefused(sim, member) {
 
 for (const [version, convert] of Object.entries({ "this version": () => undefined, "version 0.1.0": asReleased })) {
   for (const voters of [1, 2]) {
-    test(`${version}: a cluster that shrank to ${voters} refuses damaged data, although its flags list three`, async () => {
+    test(`${version}: a cluster that shrank to ${voters} member(s) refuses damaged data, although its flags list three members`, async () => {
       const { sim, a, b, c } = await cluster({});
       for (const { replica } of [c, b].slice(0, 3 - voters)) {
         await sim.timeline.run(8_000);
@@ -324,7 +329,7 @@ for (const [version, convert] of Object.entries({ "this version": () => undefine
     });
   }
 
-  test(`${version}: a forced cluster refuses a damaged snapshot, although its flags list three members`, async () => {
+  test(`${version}: a cluster created with --force-new-cluster refuses a damaged snapshot, although its flags list three members`, async () => {
     const { sim, a } = await createStoppedCluster();
     await a.restart(FORCE);
     await stop(sim, [a]);
@@ -333,7 +338,7 @@ for (const [version, convert] of Object.entries({ "this version": () => undefine
     await assertRefused(sim, a);
   });
 
-  test(`${version}: a cluster that grew to three repairs its first member, although its flags list one`, async () => {
+  test(`${version}: a cluster that grew to three members repairs its first member, although that member's flags list only itself`, async () => {
     const sim = new MachineFixture(1);
     const three = ["a", "b", "c"].map((name) => ({ name, peerUrls: urlsOf(name) }));
     const a = new Member(sim, "a", { initialCluster: three.slice(0, 1) });

@@ -1,4 +1,7 @@
-/** --force-new-cluster and snapshot downloads, with real members on simulated disks, clocks and links. */
+/**
+ * Tests --force-new-cluster, the learner limit and snapshot downloads, with real members on simulated disks, clocks and
+ * links.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { StreamCall } from "../../src/server/member/grpc-listener.ts";
@@ -8,7 +11,7 @@ import { clusterCommand } from "../../src/server/state-machine/command.ts";
 import { snapshot } from "../../src/shared/wire/methods.ts";
 import { cluster, FORCE, KEYS, type Member } from "./simulated-cluster.ts";
 
-test("a forced cluster keeps its users and replaces the token secret", async () => {
+test("--force-new-cluster keeps the users and replaces the token secret", async () => {
   const { a, b, c } = await cluster({});
   for (const change of [
     { operation: AuthOperation.userAdd, user: "root", secret: "hash" },
@@ -34,7 +37,7 @@ for (const options of [
   const engine = Object.values(options).join("/");
 
   if (options.phase2Quorum === undefined)
-    test(`${engine}: power loss at any disk operation of a forced start loses nothing`, async () => {
+    test(`${engine}: power loss at any disk operation of a start with --force-new-cluster loses nothing`, async () => {
       const outcomes = new Set<number>();
       for (let step = 1, isStarted = false; !isStarted; step++) {
         const { sim, a, b, c } = await cluster({ ...options, snapshotCount: step % 2 === 0 ? 5 : 1_000 }, step);
@@ -65,7 +68,7 @@ for (const options of [
       assert.deepEqual(outcomes, new Set([3, 1]));
     });
 
-  test(`${engine}: old members cannot affect a forced cluster, and new ones can join it`, async () => {
+  test(`${engine}: old members cannot affect a cluster created with --force-new-cluster, and new ones can join it`, async () => {
     const { sim, a, b, c } = await cluster({ ...options, strictReconfigCheck: false });
     a.machine.kill();
     await sim.timeline.run(4_000);
@@ -103,7 +106,7 @@ for (const options of [
     );
   });
 
-  test(`${engine}: a snapshot without quorum has all writes, also after a restart`, async () => {
+  test(`${engine}: a snapshot downloaded without a quorum has all writes, also after a restart`, async () => {
     const { sim, a, b, c } = await cluster(options);
     for (const { machine } of [b, c]) machine.crash();
     for (const restart of [false, true]) {

@@ -1,4 +1,4 @@
-/** Snapshots saved and restored with the real commands. */
+/** Saves and restores snapshots with the real commands. */
 import assert from "node:assert/strict";
 import { readFileSync, rmSync, statSync } from "node:fs";
 import { test } from "node:test";
@@ -22,7 +22,7 @@ function put(cluster: ClusterUnderTest, key: string, value: string): Promise<unk
   return eventually(`${key} is written`, () => cluster.member(0).client.put(key, value), { withinMs: 60_000 });
 }
 
-test("three members restored with their original flags form a cluster, and a running client notices", {
+test("three members restored with their original flags form a cluster, and a running client loses its lock and gets a higher fencing token", {
   timeout: 300_000,
 }, async (t) => {
   const cluster = await ClusterUnderTest.start({ target: "quorate", engine: "zab" });

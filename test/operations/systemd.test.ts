@@ -1,4 +1,4 @@
-/** Readiness notification, checked as systemd checks it: by the sender's credentials. */
+/** Tests the readiness notification. Like systemd, the tests identify its sender by the socket credentials. */
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -28,7 +28,7 @@ while True:
     data, control, _, _ = s.recvmsg(4096, socket.CMSG_SPACE(12))
     print(data.decode(), "from", struct.unpack("iII", control[0][2])[0])`;
 
-/** Returns a function that waits for the next datagram. */
+/** Listens on a Unix datagram socket. Returns a function that waits for the next datagram and its sender's PID. */
 async function listen(t: TestContext, address: string): Promise<() => Promise<string>> {
   const child = spawn("python3", ["-uc", LISTENER, address], { stdio: ["ignore", "pipe", "inherit"] });
   t.after(() => child.kill());
@@ -38,7 +38,7 @@ async function listen(t: TestContext, address: string): Promise<() => Promise<st
   return next;
 }
 
-/** A directory for PATH that contains only `program`. */
+/** Creates a directory that contains only `program`, for use as PATH. */
 function directoryWithOnly(program: string): string {
   const locate = program === "python3" ? "python3 -c 'import sys; print(sys.executable)'" : `command -v ${program}`;
   const directory = temporaryDirectory();
@@ -94,7 +94,7 @@ test("a missing socket causes a warning, and the member still serves", { skip },
   assert.equal((await fetch(`${member.url}/livez`)).status, 200);
 });
 
-test("a member reports readiness only with a quorum, to every log output", async (t) => {
+test('a member logs "ready to serve client requests" only once it has a quorum, and to every configured log output', async (t) => {
   const [peerA, peerB] = [await freeUrl(), await freeUrl()];
   const cluster = `--initial-cluster=a=${peerA},b=${peerB}`;
   const file = join(temporaryDirectory(), "log");

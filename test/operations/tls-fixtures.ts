@@ -85,7 +85,7 @@ export class Pki {
   }
 }
 
-/** Whether a GET on a new HTTP/1.1 connection returns 200. */
+/** Resolves with true if a GET on a new HTTP/1.1 connection returns 200. */
 export function responds(url: string, options: https.RequestOptions = {}): Promise<boolean> {
   return new Promise((resolve) => {
     (url.startsWith("https:") ? https : http)

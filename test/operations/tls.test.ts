@@ -1,4 +1,4 @@
-/** TLS between real members, generated certificates, and socket files. */
+/** Tests TLS between real members, generated certificates, CRLs, Unix sockets and listener options. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";

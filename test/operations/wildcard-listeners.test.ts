@@ -1,4 +1,7 @@
-/** Listeners on 0.0.0.0. The file runs itself in a network namespace that has only loopback, so nothing is exposed. */
+/**
+ * Tests listeners on 0.0.0.0. The file reruns itself in a network namespace that has only loopback, so no port is
+ * exposed.
+ */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { Resolver } from "node:dns/promises";

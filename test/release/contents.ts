@@ -1,4 +1,4 @@
-/** The contents of a fixture, as read back by the release that wrote it. */
+/** Describes and reads the contents of a fixture. The release that wrote the fixture records them in contents.json. */
 import { createHash } from "node:crypto";
 import type { KeyValue, Quorate } from "../../src/index.ts";
 import { coordination } from "./scenarios/coordination.ts";

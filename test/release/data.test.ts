@@ -1,6 +1,6 @@
 /**
- * The current code opens the data directories, backup and snapshot file of each release, and resumes the work stored in
- * them.
+ * Checks that the current code opens the data directories, backup and snapshot file of each release, and resumes the
+ * work stored in them.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";

@@ -84,7 +84,7 @@ function exportsOf(entry: string): Exported[] {
   });
 }
 
-/** Follows imports and re-exports from `file`. */
+/** Returns the .d.ts file that declares `name`, by following imports and re-exports from `file`. */
 function declaringFile(file: string, name: string): string {
   const source = readFileSync(file, "utf8");
   if (declarationOf(name).test(source)) return file;

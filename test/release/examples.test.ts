@@ -1,4 +1,7 @@
-/** A release's example programs run unchanged on the current library, CLI and server, and print what its guides show. */
+/**
+ * Checks that a release's example programs run unchanged on the current library, CLI and server, and print the output
+ * that its guides show.
+ */
 import assert from "node:assert/strict";
 import { globSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

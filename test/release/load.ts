@@ -1,4 +1,7 @@
-/** Continuous writes, counter updates, locks and queue traffic from several clients, and a check that none was lost. */
+/**
+ * Generates continuous writes, counter updates, locks and queue traffic from several clients, and checks that no
+ * acknowledged operation was lost.
+ */
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { putOp } from "../../src/client/kv/requests.ts";

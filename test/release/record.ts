@@ -55,7 +55,7 @@ async function recordMember(engine: string): Promise<void> {
   const first = await api.connect(server.url, CLIENT);
   const compactedAt = await compact(first);
   const runs = await writeScenarios(first, "snapshot");
-  // The next snapshot may have begun too early, so wait for two.
+  // The next snapshot may have started before the last scenario was written, so wait for two snapshots.
   for (let round = 0; round < 2; round++) {
     const before = snapshots();
     while (snapshots().every((file) => before.includes(file))) await first.kv.put("filler", "");
@@ -83,7 +83,10 @@ async function recordEmbedded(): Promise<void> {
   pack("embedded", directory, contents);
 }
 
-/** Saves a cluster that has users and every scenario with the subcommand `save`. */
+/**
+ * Populates a cluster with users and every scenario, saves it to `file` with the subcommand `save`, and packs the
+ * result as the fixture `name`.
+ */
 async function recordSaved(name: string, save: readonly string[], file: string): Promise<void> {
   const directory = temporaryDirectory();
   await using server = await Server.create();

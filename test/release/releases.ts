@@ -1,4 +1,7 @@
-/** The releases that the current code must stay compatible with: one directory of fixtures/ each, named after its commit. */
+/**
+ * Lists and checks out the releases that the current code must stay compatible with. Each has a directory in fixtures/,
+ * named after its commit.
+ */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -26,7 +29,9 @@ export function readJson<T>(...path: readonly string[]): T {
   return JSON.parse(readFileSync(join(...path), "utf8")) as T;
 }
 
-/** The reason to skip tests that need the release's source, or false if git has it. */
+/**
+ * Returns the reason to skip tests that need the release's source, or false if the git history contains the release.
+ */
 export function missingHistory(release: string): string | false {
   return missing({
     name: `commit ${release}`,
@@ -36,7 +41,10 @@ export function missingHistory(release: string): string | false {
   });
 }
 
-/** Extracts `paths` (default: everything) of a release from git. It runs on the current node_modules. */
+/**
+ * Extracts `paths` (default: everything) of a release from git into a temporary directory, links the current
+ * node_modules into it, and returns the directory.
+ */
 export function checkOut(release: string, paths: readonly string[] = []): string {
   const archive = join(temporaryDirectory(), "source.tar");
   execFileSync("git", ["-C", CURRENT, "archive", "--output", archive, release, ...paths]);

@@ -41,7 +41,10 @@ export async function commandsOf(checkout: string): Promise<string[]> {
   return usages(await cli.createProgram(io.processTerminal()), "cli");
 }
 
-/** One line for each accepted argument count, flag spelling, choice and environment variable. */
+/**
+ * Returns one line for each accepted argument count, flag spelling, choice and environment variable of the command and
+ * its subcommands.
+ */
 function usages(command: Command, parent: string): string[] {
   const positionals = command.registeredArguments;
   const forms: string[] = [];

@@ -11,7 +11,7 @@ import { prefixRange, rangeRequest } from "../../src/client/kv/requests.ts";
 import { storeBarrier } from "../../src/client/transactions/tcc/store-barrier.ts";
 import { checkEveryOrder, type Service } from "./barriers/orders.ts";
 
-test("in every order of try, confirm and cancel, each call takes effect at most once, and a try never follows its cancel", async () => {
+test("in every order of try, confirm and cancel, each call takes effect at most once, and a try after its cancel has no effect", async () => {
   const world = new MemoryWorld();
   const { q, store } = (() => {
     const client = world.client();

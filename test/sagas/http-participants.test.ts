@@ -191,7 +191,7 @@ test("an unchanged branch votes readOnly, commitAlone() commits in one phase, an
   await assert.rejects(undone.prepare(CALL), hasCode("BRANCH_OVER"));
 });
 
-test("each operation takes effect once if its request is lost, duplicated or gets a 502, or its response is lost", async () => {
+test("a branch begins, prepares and commits exactly once if requests are lost, duplicated or get a 502, or responses are lost", async () => {
   for (const fault of ["lost", "duplicated", "response lost", "unavailable"] as const) {
     const bank = await Bank.open();
     const participant = bank.participant();

@@ -92,7 +92,7 @@ test("steps run in order, and each receives the outputs of the earlier steps", a
     history.map(({ what, step = "" }) => `${what} ${step}`.trim()),
     ["started", "begun a", "done a", "begun b", "begun c", "done b", "done c", "begun d", "done d", "ended"],
   );
-  // Only the records that are retained for `keepMs` remain.
+  // A finished saga has no keys under `l/`, the prefix for unfinished sagas. Its record remains for `keepMs`.
   const { kvs } = await world.runUntil(
     q.store.range({ ...RANGE, key: "saga/order/eu//l/", rangeEnd: "saga/order/eu//l0" }),
   );
@@ -154,7 +154,7 @@ test("a refused step is not retried, and is compensated only if an earlier attem
   }
 });
 
-test("when a parallel step fails, the other steps of its stage are aborted and compensated", async () => {
+test("when a parallel step is refused, the running step of its stage is aborted, and both other steps are compensated", async () => {
   const world = new MemoryWorld();
   const { q, sleep } = createClient(world);
   const calls: string[] = [];

@@ -1,7 +1,7 @@
 /**
- * Seeded runs of many sagas in several processes that crash, pause, lose responses or are closed. In the end, each saga
- * must be either completed or fully compensated, and no step may take effect twice. Set `QUORATE_SEEDS=start:count` to
- * run more seeds.
+ * Runs many sagas, from fixed seeds, in several processes that crash, pause, lose responses or are closed. In the end,
+ * each saga must be either completed or fully compensated, and no step may take effect twice. Set
+ * `QUORATE_SEEDS=start:count` to run more seeds.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";

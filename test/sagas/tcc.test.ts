@@ -54,7 +54,7 @@ test("either all services confirm or all cancel", async () => {
   assert.equal(await world.runUntil(bad.cancel()), false);
 });
 
-test("if a process dies at any point, no seats stay reserved, and all services sell exactly once or none does", async () => {
+test("if a process dies mid-transaction (sampled at every third message), either all services sell exactly once or all seats are free again", async () => {
   let outcomes = new Set<string>();
   let maxPoints = 0;
   for (let at = 0; at <= maxPoints; at += at === 0 ? 1 : 3) {

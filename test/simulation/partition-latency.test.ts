@@ -1,4 +1,4 @@
-/** Latency bounds for the scenarios of test/chaos/partition.test.ts, on the simulated clock. */
+/** Checks latency bounds for the scenarios of test/chaos/partition.test.ts, on the simulated clock. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { engineNames } from "../../src/server/consensus/engine-names.ts";
@@ -8,7 +8,7 @@ const HEARTBEAT_MS = 100;
 
 for (const engine of engineNames) {
   for (const cutFrom of ["all members", "the leader"]) {
-    test(`${engine}: a follower cut off from ${cutFrom} delays no write`, async () => {
+    test(`${engine}: while a follower is cut off from ${cutFrom}, every write takes less than a heartbeat interval`, async () => {
       await using cluster = await testCluster({ members: 3, engine, clock: "manual" });
       const { leader } = cluster;
       const [cutOff, follower] = cluster.members.filter((member) => member !== leader);

@@ -1,4 +1,4 @@
-/** Locks, elections and counters on simulated clusters of every engine, with fixed seeds. */
+/** Tests locks, elections and counters on simulated clusters of every engine, with fixed seeds. */
 import { test } from "node:test";
 import { engines } from "../../src/server/consensus/engines.ts";
 import { simulate } from "./simulate.ts";

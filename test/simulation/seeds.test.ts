@@ -1,4 +1,4 @@
-/** The key-value workload on simulated clusters, with fixed seeds. */
+/** Runs the key-value workload on simulated clusters, with fixed seeds. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";

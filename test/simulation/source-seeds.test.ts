@@ -1,4 +1,7 @@
-/** Every simulator workload, on seeds derived from a hash of src/. Each change to the sources explores new histories. */
+/**
+ * Runs the key-value, recipes, transactions and work workloads on seeds derived from a hash of src/, so that each
+ * change to the sources explores new histories.
+ */
 import { test } from "node:test";
 import { engineNames } from "../../src/server/consensus/engine-names.ts";
 import { seedOfSources } from "../support/seed-of-sources.ts";

@@ -1,4 +1,4 @@
-/** Production three-phase commit under simulated partitions, with fixed seeds. */
+/** Tests the production three-phase commit code under simulated partitions, with fixed seeds. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runSeed } from "../../src/simulator/cluster/run-seed.ts";

@@ -1,4 +1,4 @@
-/** Queues, tasks and schedules on simulated clusters of every engine, with fixed seeds. */
+/** Tests queues, tasks and schedules on simulated clusters of every engine, with fixed seeds. */
 import { test } from "node:test";
 import { engines } from "../../src/server/consensus/engines.ts";
 import { HANDOFF_COUNTER } from "../../src/simulator/cluster/work/handoffs.ts";

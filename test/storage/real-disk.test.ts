@@ -28,7 +28,7 @@ function directoryFor(context: TestContext): string {
 
 interface Opened {
   readonly storage: Storage;
-  /** Resolves when this write of group 0 is durable. */
+  /** Resolves when the write with this sequence number in group 0 is durable. */
   readonly written: (number: number) => Promise<void>;
 }
 

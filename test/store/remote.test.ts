@@ -43,7 +43,10 @@ function inUse(cluster: ClusterUnderTest, store: Store): MemberProcess {
   return member;
 }
 
-/** Blocks this event loop until `member` has completed a later write and read, sent by another process. */
+/**
+ * Blocks this event loop until `member` has served a write and a read from a child process. This gives the member time
+ * to respond to the requests that were sent earlier.
+ */
 function blockUntilCaughtUp({ settings }: MemberProcess): void {
   const program = `
     for (const call of ["put", "range"]) {

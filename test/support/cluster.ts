@@ -1,5 +1,6 @@
 /**
- * A test cluster of member processes on random loopback ports. Its data is in a temporary folder that `stop()` deletes.
+ * Runs a test cluster of member processes on random loopback ports. Its data is in a temporary folder that `stop()`
+ * deletes.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -20,7 +21,7 @@ export interface ClusterOptions {
   readonly flags?: readonly string[];
   /** Additional environment variables for the member processes. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Default: from the environment. */
+  /** The server implementation to run, such as Quorate or etcd. Default: `targetFromEnvironment()`. */
   readonly target?: TargetName;
   /** Quorate's consensus engine. Default: from the environment. */
   readonly engine?: string;
@@ -137,7 +138,7 @@ export class ClusterUnderTest {
     return this.members.filter((member) => !without.includes(member));
   }
 
-  /** Allocates a name and a peer URL for a new member. */
+  /** Allocates a name and a peer URL for a new member, and returns them with a function that starts the member. */
   async planMember(): Promise<AddedMember & { readonly start: () => MemberProcess }> {
     const plan = await this.#plan();
     return {

@@ -4,7 +4,7 @@ import { isPrecise, medianInterval } from "../../bench/median.ts";
 
 const ranks = (count: number) => Array.from({ length: count }, (_, at) => count - at);
 
-test("a median's interval has the ranks of the two-sided sign test at 10%", () => {
+test("the confidence interval of a median is bounded by the ranks of the two-sided sign test at the 10% level", () => {
   assert.deepEqual(
     [1, 5, 7, 8, 11, 20].map((count) => medianInterval(ranks(count)).join()),
     ["1,1", "1,5", "1,7", "2,7", "3,9", "6,15"],

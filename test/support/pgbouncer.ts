@@ -61,7 +61,7 @@ export class Pgbouncer<Name extends string> {
     return `postgres://${this.#user}@127.0.0.1:${port}/${name}`;
   }
 
-  /** A client pool that survives lost connections. */
+  /** Returns a client pool that ignores errors on idle connections, so that it survives their loss. */
   pool(name: Name, options: pg.PoolConfig = {}): pg.Pool {
     return new pg.Pool({ connectionString: this.url(name), ...options }).on("error", () => undefined);
   }

@@ -36,7 +36,7 @@ export async function freeUrl(): Promise<string> {
   return `http://127.0.0.1:${await freePort()}`;
 }
 
-/** Returns the guard, or null if the port is reserved or in use. */
+/** Reserves `port` and returns the listener on its guard port, or null if the port is already reserved or in use. */
 async function reserve(port: number): Promise<Server | null> {
   // Bind the guard port first, because probing a port that another process has reserved could make its server fail to
   // bind.

@@ -35,8 +35,8 @@ export const PYTHON_ETCD3: Program = {
 };
 
 /**
- * Returns false if `program` is installed, and otherwise a reason for node:test's `skip` option. With `CI=true`, throws
- * if a required program is missing.
+ * Installs `program` if it has an installer. Returns false if it is then available, and otherwise a reason for
+ * node:test's `skip` option. With `CI=true`, throws if a required program is missing.
  */
 export function missing(program: Program): string | false {
   try {

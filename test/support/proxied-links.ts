@@ -125,7 +125,10 @@ class Connection {
     });
   }
 
-  /** Pauses or resumes each direction according to the current cuts. */
+  /**
+   * Pauses or resumes each direction according to the current cuts. Also connects to the member, or propagates a close
+   * to the other side, once the cuts allow it.
+   */
   applyCuts(): void {
     const isForwardOpen = this.#isOpen(this.#forward);
     const isReverseOpen = this.#isOpen(this.#reverse);

@@ -1,6 +1,6 @@
 /**
- * A third-party server that runs as a child process in a temporary folder, on loopback, as `user` if given. All its
- * processes can be killed with SIGKILL, and it can be restarted on its data.
+ * Runs a third-party server as a child process in a temporary folder. If the tests run as root, the server runs as the
+ * configured `user`. All its processes can be killed with SIGKILL, and it can be restarted on its data.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";

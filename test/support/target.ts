@@ -47,7 +47,10 @@ export function targetFromEnvironment(): TargetName {
   return name;
 }
 
-/** The reason to skip a target's tests, or false if its server is installed. Default: the target from the environment. */
+/**
+ * Returns the reason to skip a target's tests, or false if its server is installed. `target` defaults to
+ * QUORATE_TEST_TARGET.
+ */
 export function missingTarget(target: string | undefined = process.env["QUORATE_TEST_TARGET"]): string | false {
   if (target === "etcd") return missing(ETCD);
   return target === "etcd-current" && missing(CURRENT_ETCD);
@@ -58,7 +61,7 @@ export function engineFromEnvironment(): string | null {
   return process.env["QUORATE_TEST_ENGINE"] ?? null;
 }
 
-/** The command that runs one member in the foreground. */
+/** Returns the command that runs one member in the foreground. */
 export function serveCommand(target: TargetName, member: MemberSettings): Command {
   const args = [
     "--name",

@@ -1,4 +1,7 @@
-/** Telemetry tests for an empty queue or topic named "traced", on any backend. */
+/**
+ * Tests the tracing of sent and processed messages on any backend. Each test needs an empty queue or topic named
+ * "traced".
+ */
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import { SpanStatusCode, trace } from "@opentelemetry/api";

@@ -19,7 +19,7 @@ import {
 export interface Sdk {
   readonly processor: SimpleSpanProcessor;
   spans(name: string): ReadableSpan[];
-  /** Asserts that exactly one span has the name. */
+  /** Returns the finished span with this name, and asserts that there is exactly one. */
   span(name: string): ReadableSpan;
   points<T>(metric: string): Promise<DataPoint<T>[]>;
 }

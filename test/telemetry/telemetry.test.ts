@@ -29,17 +29,20 @@ async function stored({ store }: TestClient): Promise<string> {
   return kvs.map(({ value }) => value).join("\n");
 }
 
-scenario("nothing is stored without an SDK, and such work does not join the worker's trace", async (t, one) => {
-  const type = one.q.tasks.define("t", () => 1);
-  const task = await inRequest(() => type.submit(null));
-  await one.q.queue("q").send("1");
-  await one.q.topic("t").publish("1");
-  assert.doesNotMatch(await stored(one), /trace|"h"/);
-  const sdk = registerSdk(t);
-  inRequest(() => type.start());
-  await task.result();
-  assert.equal(sdk.span("process t").parentSpanContext, undefined);
-});
+scenario(
+  "work submitted without an SDK stores no trace context, and the task does not join the worker's trace",
+  async (t, one) => {
+    const type = one.q.tasks.define("t", () => 1);
+    const task = await inRequest(() => type.submit(null));
+    await one.q.queue("q").send("1");
+    await one.q.topic("t").publish("1");
+    assert.doesNotMatch(await stored(one), /trace|"h"/);
+    const sdk = registerSdk(t);
+    inRequest(() => type.start());
+    await task.result();
+    assert.equal(sdk.span("process t").parentSpanContext, undefined);
+  },
+);
 
 scenario("a task keeps its trace and baggage through dependencies, retries and a manual retry", async (t, one, two) => {
   const sdk = registerSdk(t);
@@ -166,23 +169,26 @@ test("other backends record lock waits, under a bounded number of names", async 
   assert.equal(points[0]?.attributes["quorate.backend"], q.capabilities.backend);
 });
 
-scenario("depth is reported once per queue, for at most 100, while a client is open", async (t, one, two) => {
-  const sdk = registerSdk(t);
-  const depths = async (): Promise<string[]> =>
-    (await sdk.points<number>(DEPTH))
-      .filter(({ value }) => value > 0)
-      .map(({ attributes, value }) => `${Object.values(attributes).join(" ")} ${value}`)
-      .sort();
-  await one.q.queue("q").sendAll(["1", "2"]);
-  await two.q.queue("q").send("3", { delayMs: 60_000 });
-  await one.q.tasks.type("t").submit(null);
-  const ofQueue = ["quorate q queue delayed 1", "quorate q queue ready 2"];
-  assert.deepEqual(await depths(), [...ofQueue, "quorate t task waiting 1"]);
-  await one.q.close();
-  assert.deepEqual(await depths(), ofQueue);
-  for (let at = 0; at < 150; at++) two.q.queue(`q${at}`);
-  const names = (await sdk.points(DEPTH)).map(({ attributes }) => attributes["messaging.destination.name"]);
-  assert.equal(new Set(names).size, 100);
-  t.mock.method(two.store, "txn", () => Promise.reject(new Error("unreachable")));
-  assert.deepEqual(await depths(), []);
-});
+scenario(
+  "queue depth is reported once per queue, for at most 100 queues, and only by clients that are open and reach the store",
+  async (t, one, two) => {
+    const sdk = registerSdk(t);
+    const depths = async (): Promise<string[]> =>
+      (await sdk.points<number>(DEPTH))
+        .filter(({ value }) => value > 0)
+        .map(({ attributes, value }) => `${Object.values(attributes).join(" ")} ${value}`)
+        .sort();
+    await one.q.queue("q").sendAll(["1", "2"]);
+    await two.q.queue("q").send("3", { delayMs: 60_000 });
+    await one.q.tasks.type("t").submit(null);
+    const ofQueue = ["quorate q queue delayed 1", "quorate q queue ready 2"];
+    assert.deepEqual(await depths(), [...ofQueue, "quorate t task waiting 1"]);
+    await one.q.close();
+    assert.deepEqual(await depths(), ofQueue);
+    for (let at = 0; at < 150; at++) two.q.queue(`q${at}`);
+    const names = (await sdk.points(DEPTH)).map(({ attributes }) => attributes["messaging.destination.name"]);
+    assert.equal(new Set(names).size, 100);
+    t.mock.method(two.store, "txn", () => Promise.reject(new Error("unreachable")));
+    assert.deepEqual(await depths(), []);
+  },
+);

@@ -19,7 +19,10 @@ const instanceProgram = fileURLToPath(new URL("instance.ts", import.meta.url));
 
 /** A proxy that is configured by a file. */
 export interface ProxyUnderTest {
-  /** The name of a file in examples/template. It reads its folder from `RUN` and its address from `LISTEN`. */
+  /**
+   * The name of a template in examples/template. The template reads the proxy's folder from the environment variable
+   * `RUN`, and its listen address from `LISTEN`.
+   */
   readonly template: string;
   /** Returns the shell command that validates a configuration. `{}` stands for the new file. */
   check(folder: string): string;

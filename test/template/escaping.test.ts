@@ -1,4 +1,7 @@
-/** Instances, values and template files that must not break or change the generated configuration. */
+/**
+ * Tests that unusual instances, values and template files neither break the generated configuration nor inject
+ * directives into it.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import dns from "node:dns/promises";
@@ -123,7 +126,7 @@ for (const { program, template, check, flags, injection, value, respondWith } of
   });
 }
 
-test("a lookup that never returns does not block other instances", async (t) => {
+test("a DNS lookup that never returns does not prevent the other instances from being rendered", async (t) => {
   t.mock.method(dns, "lookup", () => new Promise(() => undefined));
   const services = realServices();
   for (const address of ["slow.invalid", "127.0.0.1"]) await services.register({ service: "web", address, port: 81 });
@@ -139,7 +142,7 @@ test("templates and includes are decoded according to their byte order mark", as
   }
 });
 
-test("input that cannot be rendered faithfully is an error", async () => {
+test("invalid UTF-8, a value that nginx cannot escape and an unknown service filter are reported as errors", async () => {
   const services = realServices();
   await services.store.put(putRequest("binary", "\xff"));
   await assert.rejects(render(saved("latin1.eta", "\né", "latin1"), services), /line 2: not valid UTF-8/);

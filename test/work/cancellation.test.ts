@@ -1,4 +1,7 @@
-/** Tests that a cancelled task ends immediately in any state, and that cancellation does not spread to other tasks. */
+/**
+ * Tests that cancelling a task that is delayed or between attempts ends it immediately, and that cancellation does not
+ * spread to other tasks.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";

@@ -1,4 +1,4 @@
-/** Direct handoff from a sender to a waiting consumer, on the simulated clock. */
+/** Tests the direct handoff of messages from a sender to a waiting consumer, on the simulated clock. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { storeErrors } from "../../src/client/connection/errors.ts";
@@ -52,7 +52,7 @@ class Flow extends MemoryWorld {
 }
 
 for (const workers of [1, 3]) {
-  test(`a steady flow to ${workers} workers needs one commit per start, and leaves no keys`, async () => {
+  test(`a steady flow to ${workers} workers stores and claims each message in one revision, and leaves no message or claim keys`, async () => {
     const flow = new Flow();
     for (let n = 0; n < workers; n++) flow.worker();
     assert.equal(await flow.warmUp(), 20);
@@ -130,7 +130,7 @@ for (const [afterMs, expected] of [
   [0, ["b 1", "a 2"]],
   [300, ["a 1", "b 1"]],
 ] as const) {
-  test(`messages sent ${afterMs} ms after a consumer crashed arrive as ${expected.join(", ")}`, async () => {
+  test(`messages sent ${afterMs} ms after a consumer crashed arrive with these values and attempt numbers: ${expected.join(", ")}`, async () => {
     const flow = new Flow();
     const { process } = flow.worker();
     await flow.warmUp();

@@ -1,4 +1,6 @@
-/** Pausing, listing, shared handle state, batch order and the default timeout, on the simulated clock. */
+/**
+ * Tests pausing, listing, state shared between handles, batch order and the default timeout, on the simulated clock.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
@@ -9,7 +11,7 @@ import { addClient } from "./program.ts";
 const numbers = (length: number): string[] => Array.from({ length }, (_, n) => `${n}`);
 const withLarge = (length: number): string[] => numbers(length).map((n, at) => (at % 90 === 1 ? n.padEnd(70_000) : n));
 
-test("an outage causes one warning, and only for calls without a timeout", async (t) => {
+test("outages cause one warning per process, and none if defaultTimeoutMs is set", async (t) => {
   const { mock } = t.mock.method(process, "emitWarning", () => undefined);
   for (const [options, warnings] of [
     [{ defaultTimeoutMs: Number.POSITIVE_INFINITY }, 0],
@@ -60,7 +62,7 @@ test("defaultTimeoutMs does not limit waits for a message or a lock, and does no
 });
 
 for (const options of [{}, { key: "k" }]) {
-  test(`pause stops running and new consumers without using attempts: ${JSON.stringify(options)}`, async () => {
+  test(`pause() stops deliveries to both existing and new consumers, without using attempts: ${JSON.stringify(options)}`, async () => {
     const world = new MemoryWorld();
     const queue = addClient(world).q.queue("mail");
     const seen: string[] = [];
@@ -114,7 +116,7 @@ test("maxLength is enforced when each request creates a new queue handle, howeve
   assert.equal((await world.runUntil(q.tasks.type("a").length())).waiting, 10);
 });
 
-test("handles share transactions and leases, but not codecs or options", async (t) => {
+test("handles with the same name batch their writes together and share leases, but keep their own codecs and options", async (t) => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const grants = t.mock.method(q.store, "grantLease");

@@ -19,7 +19,7 @@ for (const [workers, keysPerMessage] of [
   [4, 4],
   [40, 10],
 ] as const) {
-  test(`${workers} workers drain a backlog in large batches, and lose few claims`, async () => {
+  test(`${workers} workers drain a backlog without duplicates, within bounds on requests, operations and keys read`, async () => {
     const world = new MemoryWorld();
     await world.runUntil(
       addClient(world)

@@ -31,7 +31,7 @@ function recorder(
   return { sent, target: target as unknown as RelayTarget };
 }
 
-test("bytes, headers, keys and priorities arrive unchanged, whatever the codecs", async () => {
+test("bodies, headers, keys and priorities are relayed unchanged whatever the codecs, and a deduplication ID becomes a header", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const from = q.queue("from", { codec: bytes });
@@ -182,7 +182,7 @@ for (const kind of ["queue", "topic"] as const) {
   });
 }
 
-test("delayed messages move at once with their remaining delay, and leave no chunks", async () => {
+test("delayed messages are relayed immediately with their remaining delay, and the source ends up empty", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const from = q.queue("from");
@@ -211,7 +211,7 @@ test("a delayed message waits in the source if the target does not support or re
   }
 });
 
-test("each target of a topic gets every message, and a later run resumes", async () => {
+test("relays from one topic to two targets each copy every message, and a later run copies only the new messages", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   for (const total of [10, 20]) {

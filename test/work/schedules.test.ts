@@ -97,7 +97,7 @@ test("a scheduler whose clock is a year ahead fires no run twice, and the schedu
   await world.runUntil(worker.drain());
 });
 
-test("putting a schedule again with the same timing, as on every startup, keeps its missed run", async () => {
+test("putting a schedule again with the same timing, as on every startup, does not discard a run that is overdue", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   const hourly = { everyMs: 3_600_000, task: "tick" } as const;
@@ -179,7 +179,7 @@ test("a schedule name may have 480 characters, so that its task IDs fit, and put
 
 test("nextTime honours time zones, and rejects invalid cron expressions and intervals", () => {
   const noon = Date.UTC(2026, 2, 28, 12);
-  // Daylight saving time starts in Berlin during this night, so 09:30 on the next day is 07:30 UTC.
+  // Daylight saving time starts in Berlin in the night after `noon`, so 09:30 on the next day is 07:30 UTC.
   const next = nextTime({ cron: "30 9 * * *", timeZone: "Europe/Berlin" }, noon);
   assert.equal(next, Date.UTC(2026, 2, 29, 7, 30));
   assert.equal(nextTime({ everyMs: 1_000 }, 1_500), 2_000);

@@ -32,7 +32,7 @@ test("fan-out and join: a task receives the results of its dependencies of anoth
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
-test("a dependency's failure propagates immediately and transitively, except to tasks with a settled join", async () => {
+test('a dependency\'s failure propagates immediately and transitively, except to tasks submitted with join: "settled"', async () => {
   const world = new MemoryWorld();
   const { q, sleep } = addClient(world);
   const step = q.tasks.define(

@@ -75,7 +75,7 @@ test("a task keeps its concurrency slot when its worker is killed, and frees it 
   await world.runUntil(worker.drain());
 });
 
-test("the per-key rate limit is enforced by the store's time, not by the clients' clocks", async () => {
+test("the per-key rate limit holds across workers whose wall clocks differ by an hour", async () => {
   const world = new MemoryWorld();
   const clients = [addClient(world), addClient(world)];
   const startTimes: number[] = [];

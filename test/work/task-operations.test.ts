@@ -22,7 +22,7 @@ function fail(): never {
 }
 
 scenario(
-  "details have the original input, timestamps and each attempt's error; the worker emits each outcome",
+  "status details include the original input, timestamps and each attempt's error; the worker emits an event for each outcome",
   async ({ q, sleep }) => {
     const type = q.tasks.define(
       "t",
@@ -124,25 +124,28 @@ scenario("retryFailed restarts a dependency graph, whatever the order of IDs", a
   assert.deepEqual(failed, new Set("abcs"));
 });
 
-scenario("bulk calls obey prefix, limit and maxLength, and handle failures without a history", async ({ q }) => {
-  const type = q.tasks.define("t", fail);
-  const worker = type.start({ capacity: 16 });
-  const tasks = await type.submitAll(Array.from({ length: 150 }, (_, n) => ({ input: n, id: `é/${n % 2}/${n}` })));
-  await Promise.allSettled(tasks.map((task) => task.result()));
-  assert.equal(await type.retryFailed({ prefix: "é/0/" }), 75);
-  await Promise.allSettled(tasks.map((task) => task.result()));
-  await worker.drain();
-  await q.kv.put("task/t//t/old", '{"state":"failed","reason":"no","attempts":1}');
-  assert.deepEqual((await type.handle("old").status(DETAILS)).errors, []);
-  await assert.rejects(type.handle("old").retry(), /not retained/);
-  await assert.rejects(type.removeFailed({ ids: ["old"] } as object), { code: "INVALID_ARGUMENT" });
-  assert.equal(await type.retryFailed({ limit: 5 }), 5);
-  await assert.rejects(q.tasks.type("t", { maxLength: 5 }).retryFailed(), { code: "QUEUE_FULL" });
-  assert.equal(await type.removeFailed({ prefix: "é/1/", limit: 70 }), 70);
-  assert.equal(await type.removeFailed(), 76);
-  assert.deepEqual(await type.counts(), { blocked: 0, waiting: 5, running: 0, done: 0, failed: 0, cancelled: 0 });
-  await assert.rejects(type.handle("old").retry(), { code: "TASK_UNKNOWN" });
-});
+scenario(
+  "retryFailed() and removeFailed() obey prefix, limit and maxLength, and handle a failed task that has no stored history",
+  async ({ q }) => {
+    const type = q.tasks.define("t", fail);
+    const worker = type.start({ capacity: 16 });
+    const tasks = await type.submitAll(Array.from({ length: 150 }, (_, n) => ({ input: n, id: `é/${n % 2}/${n}` })));
+    await Promise.allSettled(tasks.map((task) => task.result()));
+    assert.equal(await type.retryFailed({ prefix: "é/0/" }), 75);
+    await Promise.allSettled(tasks.map((task) => task.result()));
+    await worker.drain();
+    await q.kv.put("task/t//t/old", '{"state":"failed","reason":"no","attempts":1}');
+    assert.deepEqual((await type.handle("old").status(DETAILS)).errors, []);
+    await assert.rejects(type.handle("old").retry(), /not retained/);
+    await assert.rejects(type.removeFailed({ ids: ["old"] } as object), { code: "INVALID_ARGUMENT" });
+    assert.equal(await type.retryFailed({ limit: 5 }), 5);
+    await assert.rejects(q.tasks.type("t", { maxLength: 5 }).retryFailed(), { code: "QUEUE_FULL" });
+    assert.equal(await type.removeFailed({ prefix: "é/1/", limit: 70 }), 70);
+    assert.equal(await type.removeFailed(), 76);
+    assert.deepEqual(await type.counts(), { blocked: 0, waiting: 5, running: 0, done: 0, failed: 0, cancelled: 0 });
+    await assert.rejects(type.handle("old").retry(), { code: "TASK_UNKNOWN" });
+  },
+);
 
 scenario("a schema types and validates the input at submission and in the worker", async ({ q }) => {
   const schema = z.object({ text: z.string().transform(async (text) => text.length) });
@@ -169,47 +172,52 @@ scenario("list never shows a task that finished during the iteration as waiting"
   assert.equal((await Array.fromAsync(listing)).at(-1)?.state, "done");
 });
 
-scenario("counts and pages agree with list, and find rare states behind many finished tasks", async ({ q, sleep }) => {
-  const release = Promise.withResolvers<void>();
-  const type = q.tasks.define("t", (mode: string): unknown => (mode === "fail" ? fail() : mode && release.promise), {
-    perKey: { concurrency: 1 },
-  });
-  const first = type.start({ capacity: 32 });
-  const finished = await type.submitAll(Array.from({ length: 1_100 }, (_, n) => ({ input: n < 1_097 ? "" : "fail" })));
-  await Promise.allSettled(finished.map((task) => task.result()));
-  await first.drain();
-  const worker = type.start();
-  const running = await type.submit("x".repeat(70_000), { id: 'z"é', key: "k", priority: 2 });
-  await sleep(1_000);
-  await type.submitAll(
-    [{ after: [running] }, { key: "k" }, { delayMs: 1e9 }, {}, {}].map((options, n) => ({
-      input: "",
-      id: `z${n}`,
-      ...options,
-    })),
-  );
-  await type.handle("z4").cancel();
-  assert.equal((await type.handle("z4").status(DETAILS)).input, "");
-  const counts = await type.counts();
-  assert.deepEqual(counts, { blocked: 2, waiting: 2, running: 1, done: 1_097, failed: 3, cancelled: 1 });
-  const paged = async (options: TaskPageOptions): Promise<TaskPage["tasks"]> => {
-    const { tasks, cursor } = await type.page(options);
-    return cursor === null ? tasks : [...tasks, ...(await paged({ ...options, cursor }))];
-  };
-  for (const state of ["blocked", "waiting", "running", "done", "failed", "cancelled"] as const) {
-    assert.equal((await type.page({ state })).tasks.length, Math.min(50, counts[state]), state);
-    for (const prefix of ["", "z"]) {
-      assert.deepEqual(
-        await paged({ state, prefix, limit: state === "done" ? 333 : 1 }),
-        await Array.fromAsync(type.list({ state, prefix })),
-      );
+scenario(
+  "counts() covers every state, and page() agrees with list() even if few of many finished tasks match the state",
+  async ({ q, sleep }) => {
+    const release = Promise.withResolvers<void>();
+    const type = q.tasks.define("t", (mode: string): unknown => (mode === "fail" ? fail() : mode && release.promise), {
+      perKey: { concurrency: 1 },
+    });
+    const first = type.start({ capacity: 32 });
+    const finished = await type.submitAll(
+      Array.from({ length: 1_100 }, (_, n) => ({ input: n < 1_097 ? "" : "fail" })),
+    );
+    await Promise.allSettled(finished.map((task) => task.result()));
+    await first.drain();
+    const worker = type.start();
+    const running = await type.submit("x".repeat(70_000), { id: 'z"é', key: "k", priority: 2 });
+    await sleep(1_000);
+    await type.submitAll(
+      [{ after: [running] }, { key: "k" }, { delayMs: 1e9 }, {}, {}].map((options, n) => ({
+        input: "",
+        id: `z${n}`,
+        ...options,
+      })),
+    );
+    await type.handle("z4").cancel();
+    assert.equal((await type.handle("z4").status(DETAILS)).input, "");
+    const counts = await type.counts();
+    assert.deepEqual(counts, { blocked: 2, waiting: 2, running: 1, done: 1_097, failed: 3, cancelled: 1 });
+    const paged = async (options: TaskPageOptions): Promise<TaskPage["tasks"]> => {
+      const { tasks, cursor } = await type.page(options);
+      return cursor === null ? tasks : [...tasks, ...(await paged({ ...options, cursor }))];
+    };
+    for (const state of ["blocked", "waiting", "running", "done", "failed", "cancelled"] as const) {
+      assert.equal((await type.page({ state })).tasks.length, Math.min(50, counts[state]), state);
+      for (const prefix of ["", "z"]) {
+        assert.deepEqual(
+          await paged({ state, prefix, limit: state === "done" ? 333 : 1 }),
+          await Array.fromAsync(type.list({ state, prefix })),
+        );
+      }
     }
-  }
-  const bounded = await type.page({ state: "running", prefix: finished[0]?.id[0] ?? "" });
-  assert.ok(bounded.tasks.length === 0 && bounded.cursor !== null);
-  release.resolve();
-  await worker.drain();
-});
+    const bounded = await type.page({ state: "running", prefix: finished[0]?.id[0] ?? "" });
+    assert.ok(bounded.tasks.length === 0 && bounded.cursor !== null);
+    release.resolve();
+    await worker.drain();
+  },
+);
 
 scenario("a paused type starts nothing, and keeps its rate limit when resumed", async ({ q, sleep }) => {
   const type = q.tasks.define("t", () => null, { perKey: { rate: { limit: 1, windowMs: 5_000 } } });
@@ -245,13 +253,16 @@ test("task calls obey defaultTimeoutMs during an outage", async () => {
   }
 });
 
-scenario("a handle per request shares leases", async ({ q }) => {
-  for (let n = 0; n < 3; n++) {
-    await q.tasks.type("t").submit(n, { queueMs: 60_000 });
-    await (await q.tasks.type("t").submit(n)).cancel();
-  }
-  for (const prefix of ["task/t//q/", "task/t//n/"]) {
-    const leases = await Array.fromAsync(q.kv.range({ prefix }), ({ lease }) => lease);
-    assert.deepEqual([leases.length, new Set(leases).size], [3, 1]);
-  }
-});
+scenario(
+  "task type handles that are created per request share their queue-timeout and retention leases",
+  async ({ q }) => {
+    for (let n = 0; n < 3; n++) {
+      await q.tasks.type("t").submit(n, { queueMs: 60_000 });
+      await (await q.tasks.type("t").submit(n)).cancel();
+    }
+    for (const prefix of ["task/t//q/", "task/t//n/"]) {
+      const leases = await Array.fromAsync(q.kv.range({ prefix }), ({ lease }) => lease);
+      assert.deepEqual([leases.length, new Set(leases).size], [3, 1]);
+    }
+  },
+);

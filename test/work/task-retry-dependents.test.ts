@@ -39,16 +39,19 @@ function scenario(name: string, body: (graph: Graph) => Promise<void>): void {
   });
 }
 
-scenario("retryFailed runs a settled join after its retried dependency", async ({ type, repair }) => {
-  const part = await type.submit(1, { id: "z" });
-  const report = await type.submit(1, { id: "a", after: [part], join: "settled", priority: 0 });
-  await assert.rejects(report.result(), FAILED);
-  repair();
-  await type.pause();
-  assert.equal(await type.retryFailed(), 2);
-  await type.resume();
-  assert.deepEqual(await report.result(LIMIT), ["done"]);
-});
+scenario(
+  'retryFailed() runs a task with join: "settled" only after its retried dependency has finished',
+  async ({ type, repair }) => {
+    const part = await type.submit(1, { id: "z" });
+    const report = await type.submit(1, { id: "a", after: [part], join: "settled", priority: 0 });
+    await assert.rejects(report.result(), FAILED);
+    repair();
+    await type.pause();
+    assert.equal(await type.retryFailed(), 2);
+    await type.resume();
+    assert.deepEqual(await report.result(LIMIT), ["done"]);
+  },
+);
 
 scenario("a running task does not wait for a dependency that is retried", async ({ type, repair, sleep }) => {
   const part = await type.submit(1);

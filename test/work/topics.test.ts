@@ -507,7 +507,7 @@ test("messages that retention deletes before they are processed are reported thr
   }
 });
 
-test("a loss is reported once, however late the member sees the deletion of the loss record", async () => {
+test("lost messages are reported only once, even if store latency delays the deletion of the loss record", async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const world = new MemoryWorld(seed);
     const { q, store } = addClient(world);
@@ -529,7 +529,7 @@ test("a loss is reported once, however late the member sees the deletion of the 
   }
 });
 
-test("publishers and group members trim the topic automatically", async () => {
+test("a client that publishes to and consumes a topic trims it automatically", async () => {
   const world = new MemoryWorld(12);
   const { q } = addClient(world);
   const topic = q.topic("orders", { retainMs: 1_000, trimMs: 1_000 });

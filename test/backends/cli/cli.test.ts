@@ -97,7 +97,7 @@ describe("the CLI on ZooKeeper", { skip: missing(ZOOKEEPER), timeout }, () => {
     await interrupt(reader);
   });
 
-  test("the command is not terminated when the server grants much less than --ttl", async () => {
+  test("lock runs its command to completion with a --ttl of 10h, which is more than the server grants", async () => {
     await exits(0, env, "lock capped --ttl 10h", "true");
   });
 });
@@ -115,11 +115,11 @@ describe("the CLI on Consul", { skip: missing(CONSUL), timeout }, () => {
   lockAndElectionTests(() => env);
   semaphoreAndCounterTests(() => env);
 
-  test("--take is rejected with an error that names it", async () => {
+  test("--take 2 is rejected with an error that names the flag", async () => {
     assert.match((await exits(2, env, "semaphore s --permits 3 --take 2")).stderr, /--take 2 is not supported/);
   });
 
-  test("template follows native services and keys through a restart", async (t) => {
+  test("template re-renders when Consul services and keys change, including after a server restart", async (t) => {
     const folder = mkdtempSync(join(tmpdir(), "quorate-template-"));
     t.after(() => rmSync(folder, { recursive: true }));
     const [source, output] = [join(folder, "in"), join(folder, "out")];

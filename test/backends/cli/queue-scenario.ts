@@ -3,7 +3,11 @@ import assert from "node:assert/strict";
 import type { QueueProvider } from "../../../src/index.ts";
 import { exits } from "./scenarios.ts";
 
-/** @param broker a client of the server at `url` */
+/**
+ * Runs the `quorate queue` subcommands against RabbitMQ and checks their output.
+ *
+ * @param broker a client of the server at `url`
+ */
 export async function queueCommandTest(broker: QueueProvider, url: string): Promise<void> {
   const run = async (line: string): Promise<string> =>
     (await exits(0, { QUORATE_ENDPOINTS: url }, `queue ${line}`)).stdout;

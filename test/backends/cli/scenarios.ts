@@ -36,7 +36,7 @@ export async function interrupt(command: RunningCommand): Promise<void> {
 }
 
 export function lockAndElectionTests(env: () => Variables): void {
-  test("lock excludes others, then runs a command with its variables and exit code", async () => {
+  test("lock excludes other callers, passes the lock's environment variables to its command, and exits with the command's code", async () => {
     const holder = start(env(), `lock jobs/A ${LONG_TTL} -w json`);
     const [, first = ""] = await holder.waitForOutput(
       /^\{"name":"jobs\/A","fence":(\d+),"lease":0,"key":"jobs\/A"\}\n/,

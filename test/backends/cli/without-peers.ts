@@ -1,4 +1,7 @@
-/** Preloaded into the CLI: hides the Redis clients from its own directory, as in a global installation. */
+/**
+ * A module that is preloaded into the CLI. It makes imports of the Redis client packages from `src/` fail, as they
+ * would in a global installation.
+ */
 import { registerHooks } from "node:module";
 
 const sources = new URL("../../../src/", import.meta.url).href;

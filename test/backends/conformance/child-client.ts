@@ -1,4 +1,7 @@
-/** Runs one of `programs/`, or the program at a URL, in a child process and reads its reports, which are lines of JSON. */
+/**
+ * Runs a script from `programs/`, or the script at a URL, in a child process. Reads its reports, which are JSON lines
+ * on stdout.
+ */
 import assert from "node:assert/strict";
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";

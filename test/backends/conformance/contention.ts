@@ -1,4 +1,4 @@
-/** Eight processes contend for locks while the caller injects faults. */
+/** The contention harness, in which eight processes contend for locks while the caller injects faults. */
 import assert from "node:assert/strict";
 import { eventually } from "../../support/eventually.ts";
 import { ChildClient } from "./child-client.ts";

@@ -1,4 +1,4 @@
-/** An embedded member as the server of a conformance suite. */
+/** Starts an embedded member as the server of a conformance suite. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -115,19 +115,23 @@ function networkFailures(suite: SuiteContext): void {
       assertIncreasing(hold.fence, (await waiting).fence);
     });
 
-    suite.test(kind, "a partitioned waiter blocks no one for longer than its TTL, and rejoins", async (name) => {
-      using proxy = await suite.proxy();
-      await using q = await suite.connect(short, proxy.port);
-      const first = await acquire(suite.a, kind, name);
-      const waiting = acquire(q, kind, name);
-      await roundTrips(q);
-      proxy.freeze();
-      await first.release(LIMIT);
-      const second = await acquire(suite.b, kind, name);
-      proxy.heal();
-      await second.release(LIMIT);
-      assertIncreasing(second.fence, (await waiting).fence);
-    });
+    suite.test(
+      kind,
+      "a partitioned waiter does not block another client indefinitely, and acquires after the partition heals",
+      async (name) => {
+        using proxy = await suite.proxy();
+        await using q = await suite.connect(short, proxy.port);
+        const first = await acquire(suite.a, kind, name);
+        const waiting = acquire(q, kind, name);
+        await roundTrips(q);
+        proxy.freeze();
+        await first.release(LIMIT);
+        const second = await acquire(suite.b, kind, name);
+        proxy.heal();
+        await second.release(LIMIT);
+        assertIncreasing(second.fence, (await waiting).fence);
+      },
+    );
   }
 
   suite.test("election", "a waiter and an observer recover from a missed notification", async (name) => {

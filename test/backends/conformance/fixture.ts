@@ -1,4 +1,4 @@
-/** What a backend provides to the conformance suite and the contention harness. */
+/** The interfaces that a backend implements for the conformance suite and the contention harness. */
 import type * as neutral from "../../../src/client/coordination/interfaces.ts";
 
 /** A client with every primitive. Tests use only those that its capabilities list. */
@@ -32,7 +32,7 @@ export interface ServerFixture {
 
 export interface BackendFixture {
   readonly name: string;
-  /** The result of `missing(program)`. */
+  /** The reason to skip the suite, as returned by `missing(program)`, or false if the server is installed. */
   readonly skip?: string | false;
   /** The module that exports `connect`. */
   readonly module: URL;

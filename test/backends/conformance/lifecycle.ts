@@ -26,17 +26,21 @@ export function lifecycle(suite: SuiteContext): void {
       await hold.release(LIMIT);
     });
 
-    suite.test(kind, "a request that arrives after its timeout is undone", async (name) => {
-      using proxy = await suite.proxy();
-      await using q = await suite.connect({}, proxy.port);
-      await (await acquire(q, kind, name)).release(LIMIT);
-      proxy.freeze();
-      await assert.rejects(acquire(q, kind, name, { timeoutMs: 100 }), { code: "TIMEOUT" });
-      proxy.heal();
-      await roundTrips(q);
-      await using next = await acquire(suite.b, kind, name);
-      assert.equal(next.held, true);
-    });
+    suite.test(
+      kind,
+      "an acquire request that reaches the server after its timeout does not block the next client",
+      async (name) => {
+        using proxy = await suite.proxy();
+        await using q = await suite.connect({}, proxy.port);
+        await (await acquire(q, kind, name)).release(LIMIT);
+        proxy.freeze();
+        await assert.rejects(acquire(q, kind, name, { timeoutMs: 100 }), { code: "TIMEOUT" });
+        proxy.heal();
+        await roundTrips(q);
+        await using next = await acquire(suite.b, kind, name);
+        assert.equal(next.held, true);
+      },
+    );
 
     suite.test(kind, "close releases holds and cancels waiters", async (name) => {
       await using q = await suite.connect();

@@ -33,7 +33,7 @@ async function forEachResponse(
 
 export function lostResponses(suite: SuiteContext): void {
   for (const kind of EXCLUSIVE) {
-    suite.test(kind, "acquire succeeds and leaves no orphan", () =>
+    suite.test(kind, "acquire succeeds despite a lost response, and leaves nothing that blocks the next holder", () =>
       forEachResponse(suite, async (q, name, withLoss) => {
         const hold = await withLoss(() => acquire(q, kind, name));
         await assertTaken(suite.b, kind, name);
@@ -43,7 +43,7 @@ export function lostResponses(suite: SuiteContext): void {
       }),
     );
 
-    suite.test(kind, "a repeated release does not affect the next holder", () =>
+    suite.test(kind, "a release whose response is lost does not affect the next holder", () =>
       forEachResponse(suite, async (q, name, withLoss) => {
         const hold = await acquire(q, kind, name);
         const [next] = await Promise.all([acquire(suite.b, kind, name), withLoss(() => hold.release(LIMIT))]);

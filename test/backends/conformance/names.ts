@@ -58,7 +58,7 @@ export function names(suite: SuiteContext): void {
   });
 
   for (const kind of EXCLUSIVE) {
-    suite.test(kind, "invalid ones are rejected", async () => {
+    suite.test(kind, "invalid names are rejected", async () => {
       for (const name of ["", "a/", "a//b", "\ud83d", 7 as never]) {
         await assert.rejects(async () => acquire(suite.a, kind, name), { code: "INVALID_ARGUMENT" });
       }

@@ -119,22 +119,26 @@ function sharedHolds(suite: SuiteContext): void {
     assert.deepEqual(await waiting, [true, false, true]);
   });
 
-  suite.test("semaphore", "rejects a different limit", async (name) => {
+  suite.test("semaphore", "rejects a permit count that differs from the current holder's", async (name) => {
     await using _permit = await suite.a.semaphore(name, { permits: 2 }).acquire(LIMIT);
     await assert.rejects(suite.b.semaphore(name, { permits: 3 }).acquire(LIMIT), { code: "MISMATCH" });
   });
 
-  suite.test("semaphore", "takes several permits at once, or rejects the option", async (name) => {
-    const semaphore = suite.a.semaphore(name, { permits: 3 });
-    const { weightedPermits } = suite.a.capabilities;
-    const tooMany = { ...LIMIT, permits: weightedPermits ? 4 : 2 };
-    await assert.rejects(async () => semaphore.acquire(tooMany), { code: "INVALID_ARGUMENT" });
-    if (!weightedPermits) return;
-    await using _two = await semaphore.acquire({ ...LIMIT, permits: 2 });
-    assert.equal(await semaphore.tryAcquire({ ...LIMIT, permits: 2 }), null);
-    await using _one = await semaphore.acquire(LIMIT);
-    assert.equal(await semaphore.tryAcquire(LIMIT), null);
-  });
+  suite.test(
+    "semaphore",
+    "acquires several permits at once if the backend has weightedPermits, and otherwise rejects the option",
+    async (name) => {
+      const semaphore = suite.a.semaphore(name, { permits: 3 });
+      const { weightedPermits } = suite.a.capabilities;
+      const tooMany = { ...LIMIT, permits: weightedPermits ? 4 : 2 };
+      await assert.rejects(async () => semaphore.acquire(tooMany), { code: "INVALID_ARGUMENT" });
+      if (!weightedPermits) return;
+      await using _two = await semaphore.acquire({ ...LIMIT, permits: 2 });
+      assert.equal(await semaphore.tryAcquire({ ...LIMIT, permits: 2 }), null);
+      await using _one = await semaphore.acquire(LIMIT);
+      assert.equal(await semaphore.tryAcquire(LIMIT), null);
+    },
+  );
 }
 
 function elections(suite: SuiteContext): void {

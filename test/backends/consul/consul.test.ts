@@ -86,7 +86,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
   });
 
   for (const name of ["invoice/42", "Größe: 锁?"]) {
-    test(`the lock ${name} and consul lock exclude each other`, async (t) => {
+    test(`the lock ${name} and the consul lock command exclude each other`, async (t) => {
       await using q = await open();
       const first = await q.lock(name).acquire();
       await assertNativeExcluded(name, 1);
@@ -112,7 +112,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     await (await nativeHolder(t, "pool", 2))();
   });
 
-  test("acquiring a key that a native holder left behind yields a new fencing token", async () => {
+  test("acquiring a key that consul lock left behind yields a fencing token above the key's ModifyIndex", async () => {
     await using q = await open();
     await server.call("PUT", "kv/left/.lock?flags=3304740253564472344", "");
     const [left] = await entries("left");
@@ -248,7 +248,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     assert.deepEqual(await entries("many"), []);
   });
 
-  test("a counter continues after the session of its receipts is destroyed", async () => {
+  test("a counter keeps working after the session that owns its deduplication receipts is destroyed, and leaves no receipts", async () => {
     await using q = await open();
     const counter = q.counter("receipts");
     assert.equal(await counter.add(1, SLOW), 1n);

@@ -29,7 +29,7 @@ describe("three Consul servers", { skip: missing(CONSUL), timeout: 900_000 }, ()
   const urlOf = (agents: readonly ConsulServer[]): string =>
     `consul://${agents.map(({ port }) => `127.0.0.1:${port}`).join(",")}`;
 
-  test("8 processes never overlap, and tokens increase, while leaders are killed", async (t) => {
+  test("lock holds of 8 processes never overlap, and fencing tokens increase, while Consul leaders are killed", async (t) => {
     const first = await leader();
     let killed = first;
     const kill = async (): Promise<void> => {
@@ -45,7 +45,7 @@ describe("three Consul servers", { skip: missing(CONSUL), timeout: 900_000 }, ()
     t.diagnostic(`${acquisitions} acquisitions`);
   });
 
-  test("a holder whose only agent dies and is removed stops before the next one starts", async (t) => {
+  test("a holder whose only agent dies and is deregistered has its signal aborted before the next holder acquires the lock", async (t) => {
     const dead = await leader();
     t.after(() => dead.restart());
     const others = servers.filter((server) => server !== dead);

@@ -1,4 +1,4 @@
-/** Consul servers on loopback, with data that survives a restart. */
+/** Runs Consul servers on loopback, with data that survives a restart. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";

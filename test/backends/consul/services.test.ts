@@ -170,7 +170,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       assert.deepEqual(await eventually("an address", lookUp, SOON), ["127.0.0.1"]);
     });
 
-    test("Consul's limits are checked before anything is written", async () => {
+    test("registrations and updates that exceed Consul's limits are rejected and leave the registered instance unchanged", async () => {
       const entries = (length: number) =>
         Object.fromEntries(Array.from({ length }, (_, n) => [`k${n}`, "v".repeat(512)]));
       const instance = await services.register(

@@ -40,7 +40,7 @@ test("a member that accepts peers has no default storage", async () => {
   await assert.rejects(q.files("set").put("a", ""), NO_STORAGE);
 });
 
-test("a restored cluster reads the saved files, and collects the original's contents only on request", async () => {
+test("a restored cluster reads the backed-up files, and its gc deletes the original cluster's objects only with inherited: true", async () => {
   await using resources = new AsyncDisposableStack();
   const storage = directory(join(root, "shared"));
   const open = async () => {

@@ -51,7 +51,7 @@ async function json<T = FileInfo>(line: string): Promise<T> {
   return JSON.parse((await cli(0, `${line} -w json`)).out) as T;
 }
 
-test("pipes carry binary contents, which the library reads from its default folder", async () => {
+test("put and get transfer binary contents through pipes, and the library reads the same file from its default storage", async () => {
   const words = ["pipes", "a", "--storage", join(root, "data/files")];
   assert.equal((await quorate(["files", "put", ...words], { env, input: bytes })).stderr, "");
   assertBytes(await bytesOf(q.files("pipes"), "a"), bytes);
@@ -69,7 +69,7 @@ test("local files are transferred with a progress bar only on a terminal", async
   assert.equal(statSync("out").mode & 0o777, 0o600);
 });
 
-test("a failed get keeps the destination, and verify repairs the copy", async () => {
+test("a failed get leaves the destination file unchanged, and verify --repair restores a damaged copy", async () => {
   const both = "--storage s1 --storage s2";
   const { object } = await json(`put damage a ${both}`);
   truncateSync(join("s1", object), 2 * MIB);
@@ -94,7 +94,7 @@ test("ls paginates and escapes names", async () => {
     assert.doesNotMatch((await cli(0, `ls names -w ${format}`)).out, /[^\P{Cc}\n]/u);
 });
 
-test("rm honours --if-revision, and gc the grace period", async () => {
+test("put and rm honour --if-revision, and gc honours the grace period and --dry-run", async () => {
   const { revision } = await json("put old a --if-revision 0 --storage s");
   await cli(73, "put old a --if-revision 0 --storage other");
   await cli(73, `rm old a --if-revision ${revision + 1}`);

@@ -39,14 +39,14 @@ export async function* failing(error: Error): AsyncGenerator<Uint8Array> {
   throw error;
 }
 
-/** A source that runs `action` before it yields its last byte. */
+/** Returns a source that yields `bytes`, and runs `action` before it yields the last byte. */
 export async function* interrupted(bytes: Uint8Array, action: () => unknown): AsyncGenerator<Uint8Array> {
   yield* chunked(bytes.subarray(0, -1));
   await action();
   yield bytes.subarray(-1);
 }
 
-/** A storage that runs `action` after each write: between an upload and its commit. */
+/** Wraps a storage so that `action` runs after each write, which is between an upload and its commit. */
 export function afterWrite(storage: FileStorage, action: () => unknown): FileStorage {
   return {
     name: storage.name,
@@ -78,7 +78,7 @@ export async function bytesOf(files: Files, path: string): Promise<Uint8Array> {
   return await ((await files.get(path)) ?? assert.fail(`${path} does not exist`)).bytes();
 }
 
-/** The names of all objects in the folder of `file`. */
+/** Returns the sorted names of all objects in the storage folder that holds `file`. */
 export async function objectsInFolderOf(storage: FileStorage, file: FileInfo): Promise<string[]> {
   return (await all(storage.list(file.object.split("/")[0] ?? ""))).map(({ name }) => name).sort();
 }

@@ -24,7 +24,7 @@ import {
 } from "./context.ts";
 
 export function uploadFailureTests(fresh: () => Subject): void {
-  test("a failing source rejects with its own error", async () => {
+  test("put rejects with the source's own error if the source fails, and keeps the old file", async () => {
     const subject = fresh();
     const old = await subject.files.put("a", "old");
     const error = Object.assign(new Error("the source failed"), { code: "ENOENT" });
@@ -107,7 +107,7 @@ export function damageTests(fresh: () => Subject): void {
     "a missing copy": null,
   };
   for (const [title, contents] of Object.entries(copies)) {
-    test(`a second storage masks and repairs ${title}`, async () => {
+    test(`reads succeed from a second storage despite ${title}, which verify reports and repairs`, async () => {
       const { q, name, storage, mirror } = fresh();
       const files = q.files(name, { storage: [storage, mirror] });
       const info = await files.put("a", bytes);
@@ -169,7 +169,7 @@ export function garbageTests(fresh: () => Subject): void {
     assertBytes(await bytesOf(files, "a"), bytes);
   });
 
-  test("other file sets in the same storage are left alone", async () => {
+  test("gc does not delete the contents of other file sets in the same storage", async () => {
     const { q, name, files, storage } = fresh();
     const others = [`${name}/a`, `../${name}`, name.toUpperCase()].map((other) => q.files(other, { storage }));
     for (const one of [files, ...others]) await one.put("a", "kept");

@@ -31,7 +31,7 @@ describe("GlusterFS", { skip: missingGluster(), timeout: 900_000 }, () => {
 
   filesConformance({ name: "a mounted volume", storage: (label) => ["directory", join(first.path, label), CHECKED] });
 
-  test("another mount reads a whole object that it listed during the upload, and then its replacement", async () => {
+  test("a second mount that lists the folder during an upload later reads the whole object, and then its replacement", async () => {
     const [writer, reader] = [on(first, "shared"), on(await volume.mount(), "shared")];
     await writer.write(
       "f/a",

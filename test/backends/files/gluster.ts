@@ -1,4 +1,7 @@
-/** A GlusterFS volume with one brick on loopback, mounted through FUSE. Volume files replace `glusterd`. */
+/**
+ * Runs a GlusterFS volume with one brick on loopback, mounted through FUSE. It is configured with volume files, so it
+ * needs no `glusterd`.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";

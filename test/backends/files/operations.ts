@@ -60,7 +60,7 @@ export function contentTests(fresh: () => Subject): void {
   });
 
   for (const size of [0, 1, MIB, MIB + 1, 17 * MIB + 3]) {
-    test(`stores, verifies and collects a stream of ${size} bytes`, async () => {
+    test(`stores, verifies and garbage-collects a stream of ${size} bytes`, async () => {
       const { files } = fresh();
       const bytes = randomBytes(size);
       let progress = 0;
@@ -87,7 +87,7 @@ export function contentTests(fresh: () => Subject): void {
     assertBytes(await bytesOf(files, "a"), Buffer.concat([1, 2, 3].map((byte) => Buffer.alloc(MIB, byte))));
   });
 
-  test("a wrapper around the storage may keep its chunks", async () => {
+  test("contents stay intact if a storage wrapper buffers all chunks before it writes them", async () => {
     const { q, name, storage } = fresh();
     const buffering = afterWrite(storage, () => undefined);
     buffering.write = async (object, chunks, options) =>

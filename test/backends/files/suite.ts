@@ -1,4 +1,4 @@
-/** The tests that `q.files()` must pass on every storage. */
+/** Registers the tests that `q.files()` must pass on every storage. */
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -53,7 +53,7 @@ test("does not mistake another web server's response for an empty folder", async
   }
 });
 
-test("names each NameNode that is unresponsive or not running", async (t) => {
+test("the error names each NameNode that is unresponsive or not running", async (t) => {
   const urls = [await mockServer(t, () => undefined), await freeUrl()];
   await assert.rejects(namesIn(hdfs(urls, { connectTimeoutMs: 200 }), "f"), {
     code: "UNAVAILABLE",

@@ -80,7 +80,7 @@ describe("HDFS", { skip: missing(HADOOP) }, () => {
     }
   });
 
-  test("names the user that lacks permission", async () => {
+  test("a PERMISSION_DENIED error names the user", async () => {
     for (const contents of ["x", LARGE]) {
       await assert.rejects(open("/denied", { user: "guest" }).write("f/a", chunked(contents)), {
         code: "PERMISSION_DENIED",
@@ -104,7 +104,7 @@ describe("HDFS", { skip: missing(HADOOP) }, () => {
     await assert.rejects(text(storage.read("f/a")), { code: "FAILED_PRECONDITION", message: /RPC port.*9870/ });
   });
 
-  test("reads succeed in safe mode, and writes succeed again after it ends", async () => {
+  test("in safe mode reads succeed and writes fail with UNAVAILABLE; writes succeed again after it ends", async () => {
     const storage = open("/safe");
     await storage.write("f/a", chunked("before"));
     await cluster.safeMode("enter");

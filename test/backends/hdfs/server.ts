@@ -1,4 +1,4 @@
-/** A real HDFS cluster on loopback: one DataNode, and one NameNode or an HA pair with a shared edits directory. */
+/** Runs a real HDFS cluster on loopback: one DataNode, and one NameNode or an HA pair with a shared edits directory. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { cpSync, writeFileSync } from "node:fs";
@@ -32,7 +32,7 @@ interface ClusterOptions {
   readonly properties?: Properties;
 }
 
-/** Addresses are `host:port`. */
+/** A NameNode process. `rpc`, `http` and `https` are its addresses, as `host:port`. */
 export interface NameNode {
   readonly id: string;
   readonly rpc: string;

@@ -22,7 +22,7 @@ export function consuming(context: () => Context): void {
     }
   });
 
-  test("a long run of one busy key does not block another key", async () => {
+  test("a backlog of 500 messages with one key does not block a message with another key", async () => {
     const topic = context().client.topic("hot", { partitions: 1 });
     await topic.publishAll(numbered(500), { key: "hot" });
     await topic.publish("x", { key: "cold" });
@@ -42,7 +42,7 @@ export function consuming(context: () => Context): void {
     await assert.rejects(held.ack(), { code: "FENCED", message: /rebalancing/ });
   });
 
-  test("messages that retention deleted are reported, and the group continues", async () => {
+  test("messages that were deleted before the group read them are reported as MESSAGES_LOST, and the group continues", async () => {
     const topic = context().client.topic("lost", { partitions: 1 });
     await topic.group("lost").create();
     await topic.publishAll(["a", "b", "c"]);

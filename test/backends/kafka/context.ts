@@ -1,4 +1,4 @@
-/** The one broker that all integration tests share, with a listener for each kind of connection. */
+/** Starts the Kafka broker that the integration tests share, with a listener for each kind of connection. */
 import { readFileSync } from "node:fs";
 import { Admin } from "@platformatic/kafka";
 import { connect, type KafkaClient } from "../../../src/client/backends/kafka/index.ts";
@@ -18,7 +18,7 @@ export interface Context {
   readonly admin: Admin;
   /** Options for clients created directly with the Kafka library (the peer dependency). */
   readonly native: { clientId: string; bootstrapBrokers: string[] };
-  /** The listener on `proxied` advertises `proxy`. */
+  /** The ports of the additional listeners. The listener on `proxied` advertises the port `proxy` to clients. */
   readonly ports: Readonly<Record<"proxied" | "proxy" | "sasl" | "mtls", number>>;
   readonly tls: Readonly<Record<"ca" | "cert" | "key", string>>;
   /** Creates a topic with one partition, as an operator would. */

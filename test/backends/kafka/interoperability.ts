@@ -1,4 +1,4 @@
-/** Topics and groups that other clients create, write or read. */
+/** Tests topics and consumer groups that other Kafka clients create, write or read. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { test } from "node:test";
@@ -12,7 +12,7 @@ export function interoperability(context: () => Context): void {
   const read = async (topic: string, format: string): Promise<string[]> =>
     (await context().server.kcat(["-C", "-e", "-q", "-t", topic, "-f", `${format}\n`])).trimEnd().split("\n");
 
-  test("kcat and Quorate read each other's records, and both choose the same partition as the Java client", async () => {
+  test("kcat and Quorate read each other's records, and Quorate chooses the same partitions as kcat's murmur2 partitioner", async () => {
     const { client, server } = context();
     const topic = client.topic("both-ways", { partitions: 6 });
     const keys = Array.from({ length: 40 }, (_, at) => `${"ké".repeat(at % 5)}${at}`);
@@ -47,7 +47,7 @@ export function interoperability(context: () => Context): void {
   });
 
   for (const codec of ["gzip", "snappy", "lz4", "zstd"]) {
-    test(`a batch that Java compressed with ${codec} is read from the middle`, async () => {
+    test(`a batch that the broker compressed with ${codec} can be read from an offset in its middle`, async () => {
       await context().createTopic(codec, { "compression.type": codec });
       const topic = context().client.topic(codec);
       const values = numbered(20).map((value) => value.padEnd(10_000));
@@ -108,7 +108,7 @@ export function interoperability(context: () => Context): void {
     assert.deepEqual(seen.slice(0, 2), ["0:0", "0:3"]);
   });
 
-  test("kcat joins our group and continues from its offsets", async (t) => {
+  test("kcat joins a Quorate consumer group and continues from its offsets; seek and drop fail while kcat is a member", async (t) => {
     const { client, server } = context();
     const topic = client.topic("mixed", { partitions: 2 });
     await topic.publish("ours");
@@ -154,7 +154,7 @@ export function interoperability(context: () => Context): void {
     assert.equal((await topic.publishAll(numbered(10).map((value) => value.padEnd(900)))).at(-1)?.offset, "0:9");
   });
 
-  test("a new topic retains messages by default, and never gets fewer replicas than requested", async () => {
+  test("a new topic has unlimited retention time and its share of retainBytes per partition; an unsatisfiable replicationFactor fails", async () => {
     const { admin, client } = context();
     await client.topic("settings", { retainBytes: 8_000 }).publish("x");
     const configurationKeys = ["retention.ms", "retention.bytes"];

@@ -24,7 +24,7 @@ export function networkFaults(context: () => Context): void {
     assert.deepEqual([proxy.lostResponses, (await topic.group("idempotent").lag()).messages], [3, 31]);
   });
 
-  test("cancelling is OUTCOME_UNKNOWN after the send, and has no effect before it", async () => {
+  test("an aborted publish that is in flight is OUTCOME_UNKNOWN, and one that times out while queued is never stored", async () => {
     using proxy = await startProxy();
     await using client = await connect(`kafka://127.0.0.1:${proxy.port}`, LONG_TIMEOUTS);
     const topic = client.topic("cancel", { partitions: 1 });

@@ -1,4 +1,4 @@
-/** Real Kafka brokers in KRaft mode on loopback: one node, or a cluster of three. */
+/** Runs real Kafka brokers in KRaft mode on loopback: one node, or a cluster of three. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../../support/eventually.ts";

@@ -1,4 +1,4 @@
-/** Service accounts and roles on a test's API server. */
+/** Creates service accounts and roles on a test's API server. */
 import assert from "node:assert/strict";
 import { eventually } from "../../support/eventually.ts";
 import type { ApiServer } from "./server.ts";
@@ -37,7 +37,10 @@ export async function apply(
   );
 }
 
-/** Grants rules on the Leases of `default`. The first rule must not be limited to names. */
+/**
+ * Grants `user` the rules on Leases in the `default` namespace, and waits until they apply. The wait checks the first
+ * rule, which therefore must not have `resourceNames`.
+ */
 export async function grant(
   server: ApiServer,
   user: string,

@@ -1,4 +1,4 @@
-/** Mutual exclusion with client-go's leader election. The first build of `elector/` takes minutes. */
+/** Tests mutual exclusion with client-go's leader election. The first build of `elector/` takes minutes. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Clients of a test's own API server. */
+/** Helpers that connect clients to a test's own API server. */
 import {
   connect,
   type KubernetesClient,
@@ -20,7 +20,7 @@ export function connectTo(
   return connect("kubernetes://", { ...LONG_LIMITS, kubeconfig: server.kubeconfig(fields), ...options });
 }
 
-/** Kubeconfig fields for a connection through a proxy. */
+/** Returns the kubeconfig fields for a connection through a proxy. */
 export function through({ port }: { readonly port: number }): KubeconfigFields {
   return { cluster: { server: `https://127.0.0.1:${port}` } };
 }

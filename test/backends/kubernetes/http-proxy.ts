@@ -7,7 +7,11 @@ import type { AddressInfo } from "node:net";
 import { pipeline } from "node:stream";
 import { ADMIN_TOKEN, type ApiServer, type KubeconfigFields } from "./server.ts";
 
-/** @param intercept returns true if it has handled the request */
+/**
+ * Starts the proxy. Returns the kubeconfig fields that connect through it.
+ *
+ * @param intercept returns true if it has handled the request
+ */
 export async function startHttpProxy(
   server: ApiServer,
   intercept: (incoming: IncomingMessage, response: ServerResponse) => boolean,

@@ -94,7 +94,7 @@ export function leaseTests(server: ApiServer): void {
     await untilTrue("a new client acquires", () => leadership.proclaim("a", CALL).then(() => tryWithNewClient("dead")));
   });
 
-  it("has the server timestamp each renewal, which the expiry rule relies on", async () => {
+  it("the API server timestamps each renewal, which the check for an expired Lease relies on", async () => {
     await using q = await connectTo(server);
     const leadership = await q.election("stamped").campaign("a", CALL);
     const renewedAt = (): Promise<number> =>
@@ -111,7 +111,7 @@ export function leaseTests(server: ApiServer): void {
     await untilTrue("repeated attempts acquire", async () => (await q.lock("ahead").tryAcquire(CALL)) !== null);
   });
 
-  it("waits with a watch, and starts another after a rate limit or an expired version", async () => {
+  it("waits with a watch, and starts a new watch after status 429 or an expired resourceVersion (410)", async () => {
     const watching = Promise.withResolvers<void>();
     const requests: string[] = [];
     using proxy = await startHttpProxy(server, ({ method, url = "" }, response) => {
@@ -150,7 +150,7 @@ export function leaseTests(server: ApiServer): void {
     assert.ok(await tryWithNewClient("delayed"));
   });
 
-  it("does not overwrite foreign data", async () => {
+  it("a Lease with no duration or an invalid quorate/lock annotation causes MISMATCH and keeps its holder", async () => {
     await holdNatively("no-duration");
     await holdNatively("annotated", 1);
     await patch("annotated", { metadata: { annotations: { "quorate/lock": "yes" } } });

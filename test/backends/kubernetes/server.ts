@@ -1,4 +1,6 @@
-/** A real kube-apiserver with RBAC on loopback, by default over its own etcd. It runs no controllers and no nodes. */
+/**
+ * Runs a real kube-apiserver with RBAC on loopback, by default with its own etcd. It runs no controllers and no nodes.
+ */
 import assert from "node:assert/strict";
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { once } from "node:events";
@@ -17,7 +19,9 @@ export const KUBE_APISERVER: Installable = fromConda("kube-apiserver", ["kuberne
 
 export const ADMIN_TOKEN = "admin-token";
 
-/** Installs the server. Returns the reason to skip if that fails. */
+/**
+ * Installs kube-apiserver if necessary. Returns the reason to skip if it or etcd is unavailable, and otherwise false.
+ */
 export function missingApiServer(): string | false {
   return missing(ETCD) || missing(KUBE_APISERVER);
 }
@@ -44,7 +48,9 @@ export class ApiServer {
   }
 
   /**
-   * Starts a server and points the environment variables at it, so that no client of this process finds the machine's own cluster.
+   * Starts a server and points this process's environment variables at it, so that no client connects to a cluster that
+   * is configured on the machine.
+   *
    * @param flags additional flags of kube-apiserver
    */
   static async start(flags: readonly string[] = []): Promise<ApiServer> {

@@ -16,7 +16,7 @@ const fixture: MessageFixture = {
 queueConformance(fixture);
 topicConformance(fixture);
 
-test("the soak ledger does not let duplicates or unconfirmed messages hide a loss", () => {
+test("the soak ledger still counts a lost message when duplicates and unconfirmed messages were handled", () => {
   const ledger = new Ledger();
   const [early, lost, unconfirmed] = [ledger.next(), ledger.next(), ledger.next()];
   for (const value of [early, early, unconfirmed]) ledger.handle(value);

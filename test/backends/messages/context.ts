@@ -8,7 +8,10 @@ import { type Channel, type ChannelOptions, openChannel } from "./channel.ts";
 import { type BrokerFixture, connectTo, type Kind, type MessageClient, type MessageFixture } from "./fixture.ts";
 import { LIMIT } from "./steps.ts";
 
-/** Create it inside `describe`: it registers the hooks that start and stop the server. */
+/**
+ * The shared state of a message suite. Create it inside `describe`, because it registers the hooks that start and stop
+ * the server.
+ */
 export class MessageSuite {
   readonly kind: Kind;
   readonly fixture: MessageFixture;
@@ -35,12 +38,14 @@ export class MessageSuite {
     return connectTo(this.fixture.module, this.address(options, port));
   }
 
-  /** A proxy for a client's first connection. */
+  /**
+   * Starts a proxy to the server's main port. A client that the server redirects uses it only for its first connection.
+   */
   proxy(): Promise<FaultProxy> {
     return FaultProxy.start(this.server.port);
   }
 
-  /** A proxy for all of a client's connections. Only one can exist at a time. */
+  /** Starts a proxy that carries all of a client's connections, even after a redirect. Only one can exist at a time. */
   fullProxy(): Promise<FaultProxy> {
     const listener = this.server.proxiedListener;
     return listener === undefined ? this.proxy() : FaultProxy.start(listener.port, listener.proxyPort);
@@ -55,7 +60,7 @@ export class MessageSuite {
     return openChannel(client, this.kind, name, { codec: text, ...options });
   }
 
-  /** Registers a test that gets an unused name. */
+  /** Registers a test and passes it a unique queue or topic name. */
   test(title: string, body: (name: string) => Promise<void>): void {
     test(title, { timeout: 4 * LIMIT.timeoutMs }, () => body(randomUUID()));
   }

@@ -1,4 +1,4 @@
-/** Sending, receiving and processing without failures. */
+/** Tests sending, receiving and processing messages without faults. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { bytes, json } from "../../../src/client/kv/codec.ts";
@@ -70,32 +70,35 @@ export function delivery(suite: MessageSuite): void {
     assert.deepEqual(seen, [["later", {}]]);
   });
 
-  suite.test("concurrency limits the handlers, and drain waits for them and releases the rest", async (name) => {
-    const channel = suite.open(name);
-    const values = numbered(20);
-    await channel.sendAll(values, LIMIT);
-    const started: string[] = [];
-    let finished = 0;
-    await using processor = channel.process(
-      async ({ value }) => {
-        started.push(value);
-        await handlers.opened;
-        // One handler outlasts the others, so that drain has to wait for it.
-        if (value === started[0]) await channel.counts();
-        finished++;
-      },
-      { concurrency: 4 },
-    );
-    using handlers = latch();
-    await becomes("running handlers", () => started.length, 4);
-    const drained = processor.drain(LIMIT);
-    handlers.open();
-    await drained;
-    assert.equal(finished, 4);
-    await processor.ended;
-    await countsBecome(channel, 16);
-    assert.deepEqual([...started, ...valuesOf(await take(channel, 16))].sort(), values);
-  });
+  suite.test(
+    "concurrency limits the running handlers, and drain waits for them and leaves the other messages available",
+    async (name) => {
+      const channel = suite.open(name);
+      const values = numbered(20);
+      await channel.sendAll(values, LIMIT);
+      const started: string[] = [];
+      let finished = 0;
+      await using processor = channel.process(
+        async ({ value }) => {
+          started.push(value);
+          await handlers.opened;
+          // One handler outlasts the others, so that drain has to wait for it.
+          if (value === started[0]) await channel.counts();
+          finished++;
+        },
+        { concurrency: 4 },
+      );
+      using handlers = latch();
+      await becomes("running handlers", () => started.length, 4);
+      const drained = processor.drain(LIMIT);
+      handlers.open();
+      await drained;
+      assert.equal(finished, 4);
+      await processor.ended;
+      await countsBecome(channel, 16);
+      assert.deepEqual([...started, ...valuesOf(await take(channel, 16))].sort(), values);
+    },
+  );
 
   suite.test(
     "messages with the same key stay in order across retries, or keys are rejected as unsupported",

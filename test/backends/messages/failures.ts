@@ -1,4 +1,4 @@
-/** Broken connections and a server restart. */
+/** Tests broken connections and a server restart. */
 import assert from "node:assert/strict";
 import type { MessageSuite } from "./context.ts";
 import { becomes, collect, countsBecome, isConfirmed, LIMIT, next, numbered, take, valuesOf } from "./steps.ts";
@@ -38,7 +38,7 @@ export function failures(suite: MessageSuite): void {
 }
 
 export function restart(suite: MessageSuite): void {
-  suite.test("messages and dead letters survive, and a running processor resumes", async (name) => {
+  suite.test("messages and dead letters survive a server restart, and a running processor resumes", async (name) => {
     const stored = suite.open(name);
     await stored.send("dead", LIMIT);
     await using consumer = stored.consumer();

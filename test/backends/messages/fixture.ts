@@ -1,4 +1,4 @@
-/** What a backend provides to the queue and topic conformance suites. */
+/** The interfaces that a backend implements for the queue and topic conformance suites. */
 import type { QueueProvider, TopicProvider } from "../../../src/client/work/interfaces.ts";
 import type { Address, ServerFixture } from "../conformance/fixture.ts";
 
@@ -14,7 +14,7 @@ export interface BrokerFixture extends Omit<ServerFixture, "embeddedClient"> {
 
 export interface MessageFixture {
   readonly name: string;
-  /** The result of `missing(program)`. */
+  /** The reason to skip the suite, as returned by `missing(program)`, or false if the server is installed. */
   readonly skip?: string | false;
   /** The module that exports `connect`. */
   readonly module: URL;

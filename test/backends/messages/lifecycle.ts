@@ -1,4 +1,6 @@
-/** Consumers and clients that close, exit or are killed. */
+/**
+ * Tests what happens to unacknowledged messages when a consumer or client closes, or its process exits or is killed.
+ */
 import assert from "node:assert/strict";
 import { ChildClient } from "../conformance/child-client.ts";
 import type { MessageSuite } from "./context.ts";
@@ -39,18 +41,25 @@ export function lifecycle(suite: MessageSuite): void {
     ["close", "closes its client and exits by itself"],
     ["stay", "is killed"],
   ] as const) {
-    suite.test(`a message before acknowledged ones is redelivered when its process ${title}`, async (name) => {
-      const channel = suite.open(name, { attempts: 100 });
-      const address = suite.address(action === "stay" ? suite.fixture.shortSession : {});
-      await using child = new ChildClient<string>(RECEIVER, suite.fixture.module, address, [suite.kind, name, action]);
-      assert.equal(await child.next(), "waiting");
-      await channel.sendAll(numbered(3), LIMIT);
-      const unsettled = await child.next();
-      if (action === "stay") child.signal("SIGKILL");
-      else await child.succeeded();
-      await using processor = collect(channel);
-      await processor.handled([unsettled]);
-      await countsBecome(channel, 0);
-    });
+    suite.test(
+      `an unacknowledged message that precedes acknowledged ones is redelivered when its consumer's process ${title}`,
+      async (name) => {
+        const channel = suite.open(name, { attempts: 100 });
+        const address = suite.address(action === "stay" ? suite.fixture.shortSession : {});
+        await using child = new ChildClient<string>(RECEIVER, suite.fixture.module, address, [
+          suite.kind,
+          name,
+          action,
+        ]);
+        assert.equal(await child.next(), "waiting");
+        await channel.sendAll(numbered(3), LIMIT);
+        const unsettled = await child.next();
+        if (action === "stay") child.signal("SIGKILL");
+        else await child.succeeded();
+        await using processor = collect(channel);
+        await processor.handled([unsettled]);
+        await countsBecome(channel, 0);
+      },
+    );
   }
 }

@@ -1,4 +1,4 @@
-/** Unusual names, size limits and invalid arguments. */
+/** Tests unusual names, size limits and invalid arguments. */
 import assert from "node:assert/strict";
 import type { MessageSuite } from "./context.ts";
 import { countsBecome, INVALID, LIMIT, next, take, valuesOf } from "./steps.ts";

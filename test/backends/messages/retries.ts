@@ -1,4 +1,4 @@
-/** Retries, delays and dead letters. */
+/** Tests retries, delays and dead letters. */
 import assert from "node:assert/strict";
 import { json } from "../../../src/client/kv/codec.ts";
 import { idOf } from "./channel.ts";
@@ -37,23 +37,26 @@ export function retries(suite: MessageSuite): void {
     await countsBecome(channel, 0);
   });
 
-  suite.test("a message in a growing backoff blocks neither other messages nor drain, and is kept", async (name) => {
-    const channel = suite.open(name);
-    await channel.send("fails", LIMIT);
-    const seen: string[] = [];
-    await using processor = channel.process(
-      async ({ value }) => {
-        seen.push(value);
-        if (value === "fails") throw new Error("not yet");
-      },
-      { retry: { baseMs: 10, factor: HOUR_MS, mostMs: HOUR_MS } },
-    );
-    await becomes("two attempts", () => seen, ["fails", "fails"]);
-    await channel.send("works", LIMIT);
-    await becomes("the next message", () => seen, ["fails", "fails", "works"]);
-    await processor.drain(LIMIT);
-    await becomes("the message is kept", async () => (await channel.counts()).pending > 0, true);
-  });
+  suite.test(
+    "a message that is waiting out a long retry backoff blocks neither other messages nor drain, and stays pending",
+    async (name) => {
+      const channel = suite.open(name);
+      await channel.send("fails", LIMIT);
+      const seen: string[] = [];
+      await using processor = channel.process(
+        async ({ value }) => {
+          seen.push(value);
+          if (value === "fails") throw new Error("not yet");
+        },
+        { retry: { baseMs: 10, factor: HOUR_MS, mostMs: HOUR_MS } },
+      );
+      await becomes("two attempts", () => seen, ["fails", "fails"]);
+      await channel.send("works", LIMIT);
+      await becomes("the next message", () => seen, ["fails", "fails", "works"]);
+      await processor.drain(LIMIT);
+      await becomes("the message is kept", async () => (await channel.counts()).pending > 0, true);
+    },
+  );
 
   suite.test("explicit retries count towards the default of five attempts", async (name) => {
     const channel = suite.open(name);
@@ -109,7 +112,7 @@ export function retries(suite: MessageSuite): void {
       const due = Date.now() + 700;
       await channel.send("short", { ...LIMIT, delayMs: 700 });
       assert.deepEqual(valuesOf(await take(channel, 1)), ["short"]);
-      // A lower bound holds on a machine of any speed.
+      // Only a lower bound is checked, because it holds on a machine of any speed.
       assert.ok(Date.now() >= due);
       await countsBecome(channel, 1);
     },

@@ -42,7 +42,7 @@ export async function take<M extends ReceivedMessage>(
   return messages;
 }
 
-/** Waits until `read` returns `expected`. */
+/** Polls until `read` returns `expected`, for up to 20 seconds. */
 export function becomes<T>(description: string, read: () => T | Promise<T>, expected: T): Promise<void> {
   return eventually(description, async () => assert.deepEqual(await read(), expected), {
     withinMs: 20_000,
@@ -67,7 +67,10 @@ export function collect(
   });
 }
 
-/** Returns true if the send was confirmed. Rethrows an error that an outage does not explain. */
+/**
+ * Returns true if the send was confirmed, and false after a retryable error, a timeout or an unknown outcome. Rethrows
+ * any other error.
+ */
 export async function isConfirmed(send: Promise<unknown>): Promise<boolean> {
   try {
     await send;

@@ -1,4 +1,7 @@
-/** The queue and topic conformance suites: what every backend must do, and what its `capabilities` claim. */
+/**
+ * The queue and topic conformance suites. They test the behaviour required of every backend, and the optional features
+ * that its `capabilities` declare.
+ */
 import { describe } from "node:test";
 import { connecting } from "../conformance/connecting.ts";
 import { MessageSuite } from "./context.ts";

@@ -4,24 +4,27 @@ import type { MessageSuite } from "./context.ts";
 import { becomes, HOUR_MS, INVALID, LIMIT, next, numbered, take, valuesOf } from "./steps.ts";
 
 export function topics(suite: MessageSuite): void {
-  suite.test("each group has its own position and dead letters, which drop deletes", async (name) => {
-    const topic = suite.client.topic(name, { partitions: 1 });
-    const [billing, search] = [topic.group("billing"), topic.group("search / 日本語")];
-    const { offset } = await topic.raw().publish(Buffer.from("paid"), { ...LIMIT, key: "k" });
-    await using consumer = billing.consumer();
-    await (await next(consumer)).reject("unwanted");
-    assert.deepEqual(await search.lag(LIMIT), { messages: 1, partitions: [1], dead: 0 });
-    assert.deepEqual(valuesOf(await take(search, 1)), ["paid"]);
-    assert.deepEqual(await Array.fromAsync(billing.deadLetters.list(LIMIT), ({ key }) => key), ["k"]);
-    assert.equal(await billing.deadLetters.replay(offset), true);
-    const replayed = await next(consumer);
-    assert.deepEqual([replayed.value, replayed.key], ["paid", "k"]);
-    await replayed.reject("still unwanted");
-    await consumer.close();
-    assert.deepEqual(await search.lag(LIMIT), { messages: 0, partitions: [0], dead: 0 });
-    await billing.drop(LIMIT);
-    await becomes("the lag", () => topic.group("billing").lag(LIMIT), { messages: 1, partitions: [1], dead: 0 });
-  });
+  suite.test(
+    "each consumer group has its own position and dead letters, and dropping the group deletes both",
+    async (name) => {
+      const topic = suite.client.topic(name, { partitions: 1 });
+      const [billing, search] = [topic.group("billing"), topic.group("search / 日本語")];
+      const { offset } = await topic.raw().publish(Buffer.from("paid"), { ...LIMIT, key: "k" });
+      await using consumer = billing.consumer();
+      await (await next(consumer)).reject("unwanted");
+      assert.deepEqual(await search.lag(LIMIT), { messages: 1, partitions: [1], dead: 0 });
+      assert.deepEqual(valuesOf(await take(search, 1)), ["paid"]);
+      assert.deepEqual(await Array.fromAsync(billing.deadLetters.list(LIMIT), ({ key }) => key), ["k"]);
+      assert.equal(await billing.deadLetters.replay(offset), true);
+      const replayed = await next(consumer);
+      assert.deepEqual([replayed.value, replayed.key], ["paid", "k"]);
+      await replayed.reject("still unwanted");
+      await consumer.close();
+      assert.deepEqual(await search.lag(LIMIT), { messages: 0, partitions: [0], dead: 0 });
+      await billing.drop(LIMIT);
+      await becomes("the lag", () => topic.group("billing").lag(LIMIT), { messages: 1, partitions: [1], dead: 0 });
+    },
+  );
 
   suite.test("a key stays in one partition, and lag counts per partition", async (name) => {
     const topic = suite.client.topic(name);

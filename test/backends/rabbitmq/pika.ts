@@ -17,7 +17,7 @@ export function pikaTests(setup: () => Setup): void {
     return (await promisify(execFile)(join(PIKA.directory, "bin/python"), args, { timeout: 120_000 })).stdout;
   };
 
-  test("pika reads our message, and its rejection becomes a dead letter", { skip }, async (t) => {
+  test("pika reads a message sent by Quorate, and rejecting it in pika creates a dead letter", { skip }, async (t) => {
     const queue = (await open(t, setup().server.url)).queue("to-pika", { codec: json() });
     const { token } = await queue.send({ name: "ü" }, { headers: { trace: "t1" }, delayMs: 1 });
     const { body, headers, message_id, delivery_mode } = JSON.parse(await pika("to-pika", "reject"));
@@ -29,7 +29,9 @@ export function pikaTests(setup: () => Setup): void {
     assert.deepEqual((await next(queue.consumer())).headers, { trace: "t1" });
   });
 
-  test("we read pika's queue, and a retry keeps its properties", { skip }, async (t) => {
+  test("Quorate consumes from a queue declared by pika, and a retry keeps the message's AMQP properties", {
+    skip,
+  }, async (t) => {
     t.mock.method(process, "emitWarning", () => undefined);
     await pika("from-pika", "publish");
     const queue = (await open(t, setup().server.url)).queue("from-pika", { codec: json() });

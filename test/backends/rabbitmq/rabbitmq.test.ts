@@ -1,4 +1,4 @@
-/** All tests against one RabbitMQ node, which is slow to start. */
+/** Runs these RabbitMQ tests against one shared node, because a node is slow to start. */
 import { after, before, describe, test } from "node:test";
 import { missing } from "../../support/programs.ts";
 import { queueTelemetryTest } from "../../telemetry/messages.ts";

@@ -1,4 +1,4 @@
-/** RabbitMQ nodes on loopback, with a port mapper (epmd) of their own. */
+/** Runs RabbitMQ nodes on loopback. Each cluster has its own Erlang port mapper (epmd). */
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";

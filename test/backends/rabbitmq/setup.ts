@@ -1,4 +1,4 @@
-/** The node that the integration tests share, and clients that close with their test. */
+/** Starts the RabbitMQ node that the integration tests share, and opens clients that are closed after their test. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

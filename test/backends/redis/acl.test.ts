@@ -1,4 +1,4 @@
-/** The ACL rules in docs/backends/redis.md are enough for every primitive. */
+/** Tests that the ACL rules in docs/backends/redis.md are sufficient for every primitive. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, test } from "node:test";
@@ -21,7 +21,7 @@ async function useEveryPrimitive(url: string): Promise<void> {
   const handOver = async (acquire: (q: RedisClient) => Promise<HeldLock>): Promise<void> => {
     const held = await acquire(first);
     const waiting = acquire(second);
-    // A round trip, during which the waiter joins the queue.
+    // This round trip gives the waiter time to join the wait queue.
     await second.counter("count").add(1, LIMIT);
     await held.release(LIMIT);
     assert.ok((await waiting).fence > held.fence);
@@ -36,7 +36,7 @@ async function useEveryPrimitive(url: string): Promise<void> {
 }
 
 describe("the documented ACL", { skip: missing(REDIS), concurrency: true }, () => {
-  test("grants the commands of the scripts and the connection, and no others", () => {
+  test("grants exactly the commands that the Lua scripts and the connection layer use", () => {
     const source = readdirSync(SCRIPTS)
       .map((file) => readFileSync(new URL(file, SCRIPTS), "utf8"))
       .join("");
@@ -57,7 +57,7 @@ describe("the documented ACL", { skip: missing(REDIS), concurrency: true }, () =
     await waiting;
   });
 
-  test("is enough without channels, but not without scripts", async () => {
+  test("is enough without Pub/Sub channel permissions, but not without EVAL", async () => {
     await using server = await RedisServer.start();
     await server.cli(...CREATE_USER, "resetchannels");
     await useEveryPrimitive(server.url);

@@ -1,4 +1,4 @@
-/** Connections to one Redis server: URLs, the application's clients, TLS, error replies and network faults. */
+/** Tests connections to one Redis server: URLs, application-supplied clients, TLS, error replies and network faults. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -49,7 +49,7 @@ describe("a Redis connection", { skip: missing(REDIS), concurrency: 4 }, () => {
       await assert.rejects(open(t, target(url)), /not in the Redis protocol/);
     });
 
-    test(`${kind}: never repeats a script, and replaces half-open connections`, async (t) => {
+    test(`${kind}: does not resend a script whose response was lost, and replaces half-open connections`, async (t) => {
       await using server = await RedisServer.start();
       using proxy = await FaultProxy.start(server.port);
       const connection = await open(t, target(`redis://127.0.0.1:${proxy.port}`));
@@ -102,7 +102,7 @@ describe("a Redis connection", { skip: missing(REDIS), concurrency: 4 }, () => {
     });
   }
 
-  test("follows the database and prefix of a connected client, and leaves it open", async (t) => {
+  test("uses the database and key prefix of an already connected client, and leaves that client open", async (t) => {
     await using server = await RedisServer.start();
     const commandOptions = { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } };
     const nodeRedis = await createClient({ url: `${server.url}/1`, keyPrefix: "app:", commandOptions }).connect();

@@ -1,4 +1,4 @@
-/** Guarantees of the Redis drivers beyond the conformance suite. */
+/** Tests guarantees of the Redis drivers that the conformance suite does not cover. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -67,7 +67,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     assert.deepEqual(order, ["a1", "a2", "a3", "b", "a4"]);
   });
 
-  test("batches with aborted members stay exclusive, increase tokens and leave no waiter", async () => {
+  test("with 400 contenders in two clients, some of which abort, the lock stays exclusive, fencing tokens increase and no waiter remains", async () => {
     await using a = await client();
     await using b = await client();
     let last = 0n;
@@ -93,7 +93,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     assert.ok((await redis.pttl(queueOf("busy"))) > 0);
   });
 
-  test("a batch waits again if its key was taken over", async () => {
+  test("a client's remaining contenders rejoin the wait queue if another program overwrote the lock key", async () => {
     await using q = await client();
     const lock = q.lock("stolen", { label: "worker 1" });
     const held = await lock.acquire();
@@ -102,14 +102,14 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     await held.release(SLOW);
     const victim = await second;
     assert.match((await redis.getset("stolen", "native")) ?? "", new RegExp(`:${victim.fence}:worker 1$`));
-    await sleep(20); // A batch trusts its grant for 5 ms.
+    await sleep(20); // A batch of contenders reuses its grant for 5 ms without checking Redis.
     await victim.release(SLOW);
     await waiters(queueOf("stolen"), 1);
     assert.equal(await redis.getdel("stolen"), "native");
     assert.ok((await third).fence > victim.fence);
   });
 
-  test("a waiter does not poll a Quorate holder", async () => {
+  test("a waiter does not poll while a Quorate client holds the lock", async () => {
     await using q = await client();
     const held = await q.lock("quiet").acquire();
     const waiter = q.lock("quiet").acquire();
@@ -142,7 +142,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     }
   });
 
-  test("tokens increase after data loss, and while the clock is behind the last token", async () => {
+  test("fencing tokens increase after data loss, and while the clock is behind the last token", async () => {
     await using q = await client();
     const next = (): Promise<bigint> => q.lock("tokens").run(async (lock) => lock.fence);
     const first = await next();
@@ -165,7 +165,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     assert.ok((await q.semaphore("resize", { permits: 3 }).acquire({ permits: 3 })).held);
   });
 
-  test("counters are exact at any size", async () => {
+  test("counters are exact for positive and negative values up to 10^40", async () => {
     await using q = await client();
     const sizes = [0n, 1n, 10n ** 15n - 1n, 2n ** 53n + 1n, 2n ** 63n - 1n, 2n ** 63n, 10n ** 40n - 1n, 10n ** 40n];
     const values = sizes.flatMap((size) => [size, -size]);
@@ -180,7 +180,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     await Promise.all(values.map(check));
   });
 
-  test("a counter keeps one record for sequential adds, and prunes old records", async () => {
+  test("a counter keeps one deduplication record for sequential adds, and prunes old records", async () => {
     await using q = await client();
     await redis.hset("quorate:counter:pruned", "writer:old.1", "1000 1 1", "writer:old.2", "1000 1 2");
     for (let n = 0; n < 5; n++) await q.counter("pruned").add(1, SLOW);
@@ -200,7 +200,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     assert.equal(await redis.hget("vote", "value:c.1"), "v2");
   });
 
-  test("foreign data causes MISMATCH and is left unchanged", async () => {
+  test("data written by another program causes MISMATCH, and a list at the lock's key is left unchanged", async () => {
     await using q = await client();
     await redis.rpush("list", "item");
     await redis.hset("quorate:counter:text", "value", "many");
@@ -225,7 +225,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     }
   });
 
-  test("in a Cluster, any name works, and holders and waiters survive a slot migration", async (t) => {
+  test("in a Cluster, lock names with braces work, and holders and waiters survive a slot migration", async (t) => {
     await using cluster = await RedisCluster.start(2);
     await using q = await connect(cluster.url, { sessionTtlMs: TTL_MS, connectTimeoutMs: 60_000 });
     const connection = await openConnection(cluster.url, { connectTimeoutMs: 60_000 });

@@ -1,4 +1,4 @@
-/** Quorate's locks exclude those of redis-py and npm redlock, in both directions. */
+/** Tests that Quorate's locks and those of redis-py and npm redlock exclude each other, in both directions. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { join } from "node:path";

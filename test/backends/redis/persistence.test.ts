@@ -1,4 +1,7 @@
-/** Joining a busy lock's queue bypasses the AOF. A restart must still find a consistent queue and every granted token. */
+/**
+ * Tests restarts of a contended lock. Waiters that join its queue are not written to the AOF immediately, but a restart
+ * must still find a consistent queue and the last granted fencing token.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { Redis } from "ioredis";
@@ -73,7 +76,7 @@ describe("a busy Redis lock", { skip: missing(REDIS), timeout: 300_000 }, () => 
     { event: "a fourth waiter", act: () => acquire(5), order: [0, 1, 2, 3, 4, 5] },
   ];
   for (const { event, act, order } of cases) {
-    test(`${event} saves the queue and its last token`, async () => {
+    test(`${event} persists the wait queue and its last fencing token`, async () => {
       await fill();
       await act();
       const stored = await redis.hgetall(queue);

@@ -1,4 +1,4 @@
-/** A real Redis server on loopback. Call `missing(REDIS)` first, which installs it. */
+/** Runs a real Redis server on loopback. Call `missing(REDIS)` first, which installs it. */
 import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Routing on a Redis Cluster and through Sentinel, by URL and with each library's client. */
+/** Tests routing on a Redis Cluster and through Sentinel, with a URL, a node-redis client and an ioredis client. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { createClient, createCluster, createSentinel } from "@redis/client";
@@ -137,7 +137,7 @@ describe("Redis topologies", { skip: missing(REDIS), concurrency: 4 }, () => {
     await untilOutput(owner, "DBSIZE", /^0$/);
   });
 
-  test("suggests the correct URL when the URL does not match the server's topology", async (t) => {
+  test("a URL that does not match the server's topology fails with a CONFIG error that explains the mismatch", async (t) => {
     await using group = await startSentinelGroup();
     const { primary, replica, sentinel } = group;
     for (const [url, message] of [
@@ -153,7 +153,7 @@ describe("Redis topologies", { skip: missing(REDIS), concurrency: 4 }, () => {
     }
   });
 
-  test("Sentinel: has its own credentials, and is not needed while the primary is unchanged", async (t) => {
+  test("Sentinel: uses separate credentials, and an open connection keeps working after the sentinel is killed", async (t) => {
     await using primary = await RedisServer.start({ password: "data" });
     const config = [`sentinel monitor main ${host} ${primary.port} 1`, "sentinel auth-pass main data"];
     await using sentinel = await RedisServer.start({ sentinel: true, password: "watch", config });

@@ -1,4 +1,4 @@
-/** A real Redis Cluster and a real Sentinel group on loopback. */
+/** Runs a real Redis Cluster or a real Sentinel group on loopback. */
 import assert from "node:assert/strict";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/ports.ts";
@@ -99,7 +99,10 @@ export interface SentinelGroup extends AsyncDisposable {
   readonly primary: RedisServer;
   readonly replica: RedisServer;
   readonly sentinel: RedisServer;
-  /** Promotes the replica. Sentinel never does so by itself here, so a stall cannot change the roles. */
+  /**
+   * Promotes the replica. Sentinel's failure timeout is 10 minutes here, so a stall does not cause a failover by
+   * itself.
+   */
   failOver(): Promise<void>;
 }
 

@@ -125,7 +125,7 @@ describe("S3", { skip: missing(MINIO) }, () => {
     assert.equal(await text(storage.read("f/a")), "kept");
   });
 
-  test("lists in pages through the user's client", async (t) => {
+  test("follows list pagination through a caller-supplied S3 client", async (t) => {
     let pages = 0;
     const storage = intercepted(t, "paged", (input) => {
       if ("ContinuationToken" in input) pages++;
@@ -153,7 +153,7 @@ describe("S3", { skip: missing(MINIO) }, () => {
     assert.equal(proxy.lostResponses, 2);
   });
 
-  test("does not mistake a missing bucket for a missing object", async () => {
+  test("reports a missing bucket as FAILED_PRECONDITION on write, read, list and delete", async () => {
     const storage = open("", { bucket: "absent" });
     const expected = { code: "FAILED_PRECONDITION", message: /absent.*create the bucket/ };
     await assert.rejects(storage.write("f/a", chunked(contents.subarray(0, 8 * MIB))), expected);

@@ -1,4 +1,4 @@
-/** A real MinIO server on loopback, with one bucket. */
+/** Runs a real MinIO server on loopback, with one bucket. */
 import { join } from "node:path";
 import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
 import { eventually } from "../../support/eventually.ts";

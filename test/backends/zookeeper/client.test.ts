@@ -1,4 +1,4 @@
-/** Behaviour specific to ZooKeeper, which the conformance suite does not cover. */
+/** Tests behaviour specific to ZooKeeper, which the conformance suite does not cover. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
@@ -58,7 +58,7 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
     }
   });
 
-  test("a hold survives failover to another server, and unreachable servers are skipped", async () => {
+  test("a held lock survives failover to another server, and unreachable servers are skipped", async () => {
     using first = await FaultProxy.start(server.port);
     using second = await FaultProxy.start(server.port);
     const hosts = `127.0.0.1:${first.port},127.0.0.1:${await freePort()},127.0.0.1:${second.port}`;
@@ -89,7 +89,7 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
     assert.equal(signal.reason.code, "EVICTED");
   });
 
-  test("unused paths are deleted, but tokens keep increasing and a counter on such a path stays", async () => {
+  test("unused lock paths are deleted, but fencing tokens keep increasing and a counter on such a path is kept", async () => {
     await using client = await connect(`${server.url}/cleanup`, LONG_TIMEOUTS);
     await client.lock("kept").run(() => client.counter("kept").add(7, LIMIT), LIMIT);
     await becomes("/cleanup/kept", ["~counter"]);
@@ -125,7 +125,7 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
     assert.equal(value, 2n ** 63n - 2n);
   });
 
-  test("a value can have 1,000,000 bytes, and no more", async () => {
+  test("an election value is limited to 1,000,000 bytes", async () => {
     const value = "é".repeat(500_000);
     await using leadership = await q.election("large").campaign(value, LIMIT);
     await assert.rejects(leadership.proclaim(`${value}x`, LIMIT), { code: "REQUEST_TOO_LARGE" });

@@ -28,7 +28,7 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
   });
   after(() => Promise.all(servers.map((server) => server.remove())));
 
-  test("8 processes never overlap, and tokens never decrease, while leaders are killed", async (t) => {
+  test("8 processes never hold a lock at the same time, and fencing tokens never decrease, while leaders are killed", async (t) => {
     let leader: ZooKeeperServer;
     const kill = async (): Promise<void> => {
       leader = await find("leader");
@@ -43,7 +43,7 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
     t.diagnostic(`${acquisitions} acquisitions`);
   });
 
-  test("a hold survives the leader's crash, and each addition counts once", async () => {
+  test("a held lock survives the leader's crash, and each counter addition is applied once", async () => {
     await using q = await connect(urlOf(servers), LONG_TIMEOUTS);
     await using other = await connect(urlOf(servers), LONG_TIMEOUTS);
     await using held = await q.lock("survivor").acquire(LIMIT);
@@ -62,7 +62,7 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
     assert.equal(await other.lock("survivor").tryAcquire(LIMIT), null);
   });
 
-  test("holds outlive their TTL while a follower is unresponsive", async (t) => {
+  test("locks stay held for longer than the session TTL while a follower is unresponsive", async (t) => {
     const options = { ...LONG_TIMEOUTS, sessionTtlMs: 15_000 };
     // Clients choose a server at random, so some of these use the follower.
     const clients = await Promise.all(Array.from({ length: 16 }, () => connect(urlOf(servers), options)));
@@ -76,7 +76,7 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
   });
 
   for (const mode of ["follower", "leader"]) {
-    test(`a ${mode} without a quorum neither renews a hold nor serves a stale read`, async () => {
+    test(`a ${mode} without a quorum neither keeps a client's leadership alive nor serves a stale read`, async () => {
       const isolated = await find(mode);
       const others = servers.filter((server) => server !== isolated);
       await using reader = await connect(isolated.url, LONG_TIMEOUTS);

@@ -3,7 +3,9 @@ import { missing } from "../../support/programs.ts";
 import type { BackendFixture } from "../conformance/fixture.ts";
 import { ZOOKEEPER, ZooKeeperServer } from "./server.ts";
 
-/** A standalone server, used with a chroot and digest authentication. */
+/**
+ * Returns a conformance fixture that starts a standalone server and connects with a chroot and digest authentication.
+ */
 export function zooKeeperFixture(dialect: ZooKeeperDialect): BackendFixture {
   const url = (port: number, password = "s3cr%40t"): string =>
     `zookeeper://app:${password}@127.0.0.1:${port}/teams/app?dialect=${dialect}`;

@@ -1,4 +1,7 @@
-/** Mutual exclusion, in both directions, with the real Curator and kazoo. */
+/**
+ * Tests that Quorate's recipes interoperate with the real Curator and kazoo, including mutual exclusion in both
+ * directions.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import {
@@ -50,7 +53,7 @@ describe("native ZooKeeper clients", { skip: missing(ZOOKEEPER) || missing(KAZOO
       after(() => Promise.all([q.close(), native.stop()]));
 
       for (const [ours, theirs] of CONFLICTS) {
-        test(`our ${ours} and its ${theirs} exclude each other`, async () => {
+        test(`Quorate's ${ours} and the native client's ${theirs} exclude each other`, async () => {
           const name = `Café ${ours}/${theirs}`;
           await acquireNatively(theirs, name);
           await using _otherPermit = ours === "semaphore" ? await acquire(q, ours, name) : null;
@@ -95,7 +98,7 @@ describe("native ZooKeeper clients", { skip: missing(ZOOKEEPER) || missing(KAZOO
         assert.equal(await native.call("add", counter.name, 1), String(2n ** 60n + 1n));
       });
 
-      test("a client of the other dialect respects its lock, and refuses its semaphore and counter", async () => {
+      test("a Quorate client set to the other dialect respects the native lock, and fails with MISMATCH on the native semaphore and counter", async () => {
         const options = { ...LONG_TIMEOUTS, dialect: dialect === "kazoo" ? "curator" : "kazoo" } as const;
         await using other = await connect(`${server.url}/${dialect}`, options);
         await acquireNatively("lock", "mixed/lock");
@@ -108,7 +111,7 @@ describe("native ZooKeeper clients", { skip: missing(ZOOKEEPER) || missing(KAZOO
       });
 
       if (dialect === "kazoo") {
-        test("the size of its semaphore is checked", async () => {
+        test("a permit count that differs from the kazoo semaphore's fails with MISMATCH", async () => {
           await acquireNatively("semaphore", "sized");
           const acquiring = q.semaphore("sized", { permits: 3 }).acquire(LIMIT);
           await assert.rejects(acquiring, { code: "MISMATCH", message: /2 permits, not 3/ });

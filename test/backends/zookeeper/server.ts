@@ -1,4 +1,4 @@
-/** Real ZooKeeper servers on loopback: one standalone server, or an ensemble. */
+/** Runs real ZooKeeper servers on loopback: one standalone server, or an ensemble. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -40,7 +40,7 @@ const SETTINGS = [
   "clientPortAddress=127.0.0.1",
   "admin.enableServer=false",
   "4lw.commands.whitelist=srvr",
-  // The page cache survives kill -9.
+  // The tests need no fsync, because the page cache survives kill -9.
   "forceSync=no",
   "preAllocSize=1024",
 ];

@@ -7,7 +7,7 @@ import { CompetitorProcess } from "./competitor-process.ts";
 import { FencedResource } from "./fenced-resource.ts";
 import { type Domain, WORKLOADS } from "./messages.ts";
 
-/** The TTL of the competitors' sessions, to which all their holds are attached. */
+/** The TTL of the competitors' sessions, to which all their locks, permits and leaderships are attached. */
 export const TTL_MS = 3_000;
 
 const COMPETITORS = 4;
@@ -55,7 +55,10 @@ export class Competition {
     return this.findByName(name);
   }
 
-  /** Waits until each competitor has used every recipe at least once more. */
+  /**
+   * Waits until each competitor has used every recipe at least once more. Throws early if a competitor reports a
+   * violation or exits unexpectedly.
+   */
   async waitForProgress(withinMs: number): Promise<void> {
     const uses = (competitor: CompetitorProcess): number[] =>
       WORKLOADS.map((use) => this.resource.uses(competitor.name, use));

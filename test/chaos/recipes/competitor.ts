@@ -113,7 +113,10 @@ function reportIfHeld(grant: Grant, hold: Hold): void {
   if (hold.held) resourceClient.notify({ type: "held", at, ...grant });
 }
 
-/** Keeps the hold for a random number of steps, reporting it before and after each one, and then releases it. */
+/**
+ * Keeps the hold for one to four steps, and then releases it. Each step waits for a random time and calls `act`. The
+ * hold is reported to the fenced resource before and after each call.
+ */
 async function holdAndRelease(grant: Grant, hold: Hold, act: (step: number) => Promise<void>): Promise<void> {
   try {
     reportIfHeld(grant, hold);

@@ -60,7 +60,7 @@ export function findLimitViolations(holdings: readonly Holding[], limit: number)
 
 /**
  * Returns a violation for each pair of mutually exclusive grants that were not held in the order of their fencing
- * tokens.
+ * tokens. Each grant is compared only with the `ORDER_WINDOW` grants before it.
  */
 export function findOrderViolations(holdings: readonly Holding[], limit: number): string[] {
   const violations: string[] = [];

@@ -32,7 +32,9 @@ export class AttemptLog {
     if (step > 0) this.resumed += 1;
   }
 
-  /** Returns a violation for each attempt that started from a stale checkpoint. */
+  /**
+   * Returns a violation for each acknowledged checkpoint that is ahead of the step from which a later attempt started.
+   */
   violations(): readonly string[] {
     const violations: string[] = [];
     for (const [task, { startSteps, checkpointedSteps }] of this.#tasks) {

@@ -16,7 +16,10 @@ export interface Branch {
 /** Changes a source file in the bundle only, to plant a defect. */
 export type Edit = (file: string, source: string) => string;
 
-/** Writes an instrumented program that fuzzes a target, and returns the branch of each counter. */
+/**
+ * Writes an instrumented program that fuzzes a target, and builds its libFuzzer addon. Returns the source location of
+ * each branch counter.
+ */
 export async function bundle(name: string, program: string, edit?: Edit): Promise<Branch[]> {
   const { sources } = await loadTarget(name);
   const branches: Branch[] = [];

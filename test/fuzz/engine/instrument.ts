@@ -15,7 +15,10 @@ interface Node extends Record<"body" | "consequent" | "right" | "callee", Node> 
 
 const ALLOCATOR = /^(\w*Array|ArrayBuffer|Buffer\.alloc\w*)$/;
 
-/** Returns JavaScript. `newCounter` assigns a counter to a branch; with null, only allocations are checked. */
+/**
+ * Strips the types from `typescript`, and returns instrumented JavaScript. `newCounter` assigns a counter to a branch;
+ * if it is null, only allocations are checked.
+ */
 export function instrument(typescript: string, newCounter: ((line: number) => number) | null): string {
   const acorn = requireTool("acorn") as { parse(source: string, options: object): Node };
   const walk = requireTool("acorn-walk") as { full(root: Node, visit: (node: Node) => void): void };

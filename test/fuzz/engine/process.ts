@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { accepts, type Parser, type Target } from "../target.ts";
 
-// The bundle's first lines define these, because modules count and allocate while they load.
+// The prelude in bundle.ts defines these, because instrumented modules already use them while they load.
 declare const fuzzCounters: Buffer;
 declare const fuzzMemory: { elements: number };
 /** Copies each input into `input` and calls `run`, then exits the process. Each of `args` ends with NUL. */

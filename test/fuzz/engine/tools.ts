@@ -11,7 +11,10 @@ const PACKAGES = fromNpm("acorn and Node-API headers", ["acorn@8.19.0", "acorn-w
 
 export const requireTool: NodeJS.Require = createRequire(join(PACKAGES.directory, "package.json"));
 
-/** Installs the tools. Returns false, or the reason to skip. */
+/**
+ * Checks for g++, and installs the other tools if needed. Returns the reason to skip the test, or false if all tools
+ * are available.
+ */
 export function missingTools(): string | false {
   if (process.platform !== "linux" || process.arch !== "x64") return "fuzzing needs Linux on x86-64";
   return (

@@ -19,7 +19,10 @@ function seeds(): Uint8Array[] {
   ];
 }
 
-/** Input: block size, then header blocks that share a dynamic table. */
+/**
+ * Decodes header blocks that share a dynamic table. The first input byte is the size at which the rest is split into
+ * blocks.
+ */
 function parse(input: Buffer): void {
   const decoder = new HpackDecoder(TABLE_BYTES, LIST_BYTES);
   for (const block of chunks(input.subarray(1), input[0])) {

@@ -1,4 +1,7 @@
-/** Both ends of a connection. Input: read size, options, then the frames that follow the client's preface. */
+/**
+ * Fuzzes the server side and the client side of an HTTP/2 connection. Input layout: read size (1 byte), options (1
+ * byte), then the frames that follow the connection preface.
+ */
 import assert from "node:assert/strict";
 import type { Method } from "../../../src/shared/grpc/call.ts";
 import { GrpcClient } from "../../../src/shared/grpc/client/grpc-client.ts";
@@ -55,7 +58,10 @@ class InspectedWire extends TestWire {
     return 0;
   }
 
-  /** Delivers the input and closes. Returns false after a connection error. */
+  /**
+   * Delivers the input, then closes the connection. Returns false after a connection error, and throws if it was
+   * INTERNAL_ERROR.
+   */
   play(greeting: Uint8Array, input: Buffer): boolean {
     const options = input[1] ?? 0;
     if ((options & NO_GREETING) === 0) this.receive(greeting);
@@ -75,7 +81,10 @@ function headers(id: number, fields: Record<string, string>, flags = 0): Uint8Ar
   return frame(FrameType.headers, Flag.endHeaders | flags, id, encodeBlock(Object.entries(fields)));
 }
 
-/** Sequences that are valid in both directions, given the header fields that start stream 1. */
+/**
+ * Returns frame sequences that are valid for both the client and the server. `fields` are the headers that start stream
+ * 1.
+ */
 function commonSeeds(fields: Record<string, string>): Uint8Array[][] {
   const head = headers(1, fields);
   const block = encodeBlock(Object.entries(fields));

@@ -92,7 +92,10 @@ function repair(file: Buffer, previousChain: number): number {
   return chain;
 }
 
-/** Input: damage, snapshot index, batch in the tail file, whether peers exist, then up to three segment files. */
+/**
+ * Fuzzes log recovery. The input starts with one byte each for the `damage()` position, the snapshot index, the batch
+ * number recorded in the tail file, and whether peers exist. Up to three segment files follow.
+ */
 const recovery: Parser = {
   name: "recovery",
   seeds() {

@@ -4,7 +4,7 @@ function refuse(): never {
   throw new Error("a parser must not change the disk");
 }
 
-/** A read-only directory whose operations need no timers. The keys are file names. */
+/** Returns a read-only in-memory `Disk` whose operations need no timers. The keys of `files` are file names. */
 export function memoryDisk(files: ReadonlyMap<string, Buffer>): Disk {
   return {
     list: () => Promise.resolve([...files.keys()]),

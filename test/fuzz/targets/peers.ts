@@ -23,7 +23,7 @@ const LOCAL = { clusterId: 9n, memberId: 1n, nonce: 5n };
 const BATCH = { proposer: 2n, boot: 1, sequence: 1 };
 const content = Uint8Array.of(1, 2, 3);
 
-/** Input: read size, damage, stream. */
+/** Input layout: read size (1 byte), `damage()` position (1 byte), then the bytes received from the peer. */
 const frames: Parser = {
   name: "frames",
   seeds: () => [
@@ -51,7 +51,7 @@ const frames: Parser = {
   },
 };
 
-/** Input: read size, damage, stream. */
+/** Input layout: read size (1 byte), `damage()` position (1 byte), then the bytes received from the peer. */
 const greeting: Parser = {
   name: "handshake",
   seeds() {

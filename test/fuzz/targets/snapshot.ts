@@ -12,7 +12,10 @@ import { COMMANDS, MEMBER, MEMBERSHIP } from "./samples.ts";
 
 const NONCE = 5;
 
-/** The content of both kinds of file. Input: read size, image. */
+/**
+ * Fuzzes the state machine image, which both stored and saved snapshots contain. Input layout: read size (1 byte), then
+ * the image.
+ */
 const image: Parser = {
   name: "state machine image",
   seeds() {
@@ -51,7 +54,10 @@ function repair(file: Buffer): void {
   file.writeUInt32LE(checksum(file.subarray(footerAt + 12), nonce), footerAt + 8);
 }
 
-/** A snapshot in the data directory. Input: damage, read offset, file. */
+/**
+ * Fuzzes a snapshot file in the data directory. Input layout: `damage()` position (1 byte), read offset (1 byte), then
+ * the file.
+ */
 const stored: Parser = {
   name: "stored snapshot",
   seeds() {
@@ -73,7 +79,10 @@ const stored: Parser = {
   declares: hasCode("DATA_CORRUPT"),
 };
 
-/** A file from `snapshot save`. Input: whether to skip the hash, the file's size in two bytes, its first sector. */
+/**
+ * Fuzzes a file written by `snapshot save`. Input layout: whether to skip the hash check (1 byte), file size (2 bytes),
+ * then the file's first sector.
+ */
 const saved: Parser = {
   name: "saved snapshot",
   seeds() {

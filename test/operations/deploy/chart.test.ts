@@ -1,4 +1,7 @@
-/** The chart's values, and its rendered commands as processes. kubernetes.test.ts installs it in an API server. */
+/**
+ * Validates the Helm chart's values, and runs its rendered commands as local processes. kubernetes.test.ts installs the
+ * chart in a real API server.
+ */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -55,7 +58,7 @@ describe("the chart's values", { skip }, () => {
 });
 
 describe("the chart's pods", { skip }, () => {
-  it("replace a member with a lost volume only if configured to, and stay alive without a quorum", async () => {
+  it("replace a member that lost its volume after member remove and member add, and pass liveness probes without a quorum", async () => {
     await using host = new Host();
     const release = await Release.create(host, {});
     await release.start();

@@ -1,4 +1,4 @@
-/** The commands of the Dockerfile and the compose file, as processes. No image is built. */
+/** Runs the commands from the Dockerfile and the Compose file as local processes. No image is built. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -55,7 +55,7 @@ export class Host implements AsyncDisposable {
     return path;
   }
 
-  /** Gives each of a container's ports a loopback port. */
+  /** Maps each of a container's ports to a free loopback port. */
   async expose(hostname: string, ports: readonly number[]): Promise<void> {
     for (const port of ports) this.#ports.set(`${hostname}:${port}`, await freePort());
   }

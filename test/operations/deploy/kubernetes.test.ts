@@ -1,4 +1,7 @@
-/** One kube-apiserver, whose storage is three members with mTLS that run the chart's commands. */
+/**
+ * Runs a real kube-apiserver that stores its data in three Quorate members. The members use mTLS, and run the commands
+ * from the Helm chart.
+ */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -81,7 +84,10 @@ describe("kube-apiserver on Quorate", { skip: missing(HELM) || missing(KUBE_APIS
     return `/api/v1/namespaces/${name}`;
   }
 
-  /** Collects events up to the object named `last`, or to a 410. Resumes after other errors, as client-go does. */
+  /**
+   * Collects watch events until the object named `last` appears or the server reports status 410 (Gone). Resumes after
+   * other errors, as client-go does.
+   */
   function watch(path: string, from: string, events: WatchEvent[] = []): Promise<WatchEvent[]> {
     return host.until(`watch ${path}`, async () => {
       const version = events.at(-1)?.object.metadata.resourceVersion ?? from;
@@ -198,7 +204,7 @@ describe("kube-apiserver on Quorate", { skip: missing(HELM) || missing(KUBE_APIS
     );
   });
 
-  it("returns to a snapshot's state, and makes earlier watchers list again", async () => {
+  it("returns to a snapshot's state after a restore, and ends a watch from before the restore with status 410", async () => {
     const path = `${await createNamespace("restore")}/configmaps`;
     await create(path, { metadata: { name: "saved" }, data: { greeting: "hello" } });
     const saved = await get(path);

@@ -1,4 +1,4 @@
-/** Short programs that the probes share. */
+/** Helpers and types that the differential probes share. */
 import type * as Library from "../../../src/index.ts";
 import type { Api } from "../scenarios/scenario.ts";
 import { collect } from "../scenarios/scenario.ts";
@@ -10,7 +10,10 @@ export interface Context {
   readonly q: Library.Quorate;
 }
 
-/** A probe whose argument is a revision needs a new cluster. A probe that waits for WebCrypto needs real time. */
+/**
+ * A call to compare between versions, and the kind of argument that it takes. `needs` is "new cluster" if the argument
+ * is a revision, and "real time" if the call waits for WebCrypto.
+ */
 export type Probe = readonly [
   kind: Kind,
   call: (context: Context, value: never) => unknown,
@@ -41,7 +44,10 @@ export function sleep({ q }: Context, ms: number): Promise<void> {
   return new Promise((resolve) => q.store.clock.after(ms, resolve));
 }
 
-/** Returns how the promise settled, and whether it did so "at once" (within 900 ms) or "later". */
+/**
+ * Waits up to 7 s for the promise. Returns "resolved", its error code or "pending", followed by "at once" (within 900
+ * ms) or "later". Rethrows an INVALID_ARGUMENT error.
+ */
 export async function timed(c: Context, promise: Promise<unknown>): Promise<string> {
   const start = c.q.store.clock.now();
   const settled = promise.then(
@@ -67,7 +73,7 @@ export async function task(
   return await (await type.submit(value, submit)).result(WAIT);
 }
 
-/** Returns how many times `run` calls a function that always fails, up to 10. */
+/** Returns how many times `run` calls a function that fails on its first nine calls and then succeeds. */
 export async function attemptsOf(run: (failing: () => Promise<void>) => Promise<unknown>): Promise<number> {
   let attempts = 0;
   await run(() => (++attempts < 10 ? fail() : noop())).catch((error: unknown) => {

@@ -62,7 +62,10 @@ function commitsUpTo(release: string): number {
   return Number(execFileSync("git", ["-C", CURRENT, "rev-list", "--count", release], { encoding: "utf8" }));
 }
 
-/** Declares one test for each probe. It tries up to `edgesPerProbe` of the probe's edge cases on each release. */
+/**
+ * Declares one test for each probe. Each test compares the current code with the releases on up to `edgesPerProbe` of
+ * the probe's edge cases.
+ */
 export async function compareWithReleases(edgesPerProbe: number): Promise<void> {
   process.removeAllListeners("warning");
   const current = await load(CURRENT);
@@ -77,7 +80,7 @@ export async function compareWithReleases(edgesPerProbe: number): Promise<void> 
     released.set(release, await load(checkOut(release, ["src", "package.json"])));
   after(async () => {
     await current.cluster.close();
-    // e0cf9c7 leaves a rejection unhandled if it is closed while a transaction's lease is being granted.
+    // Release e0cf9c7 leaves a rejection unhandled if it is closed while a transaction's lease is being granted.
     process.removeAllListeners("unhandledRejection").on("unhandledRejection", () => undefined);
     for (const { cluster } of released.values()) await cluster.close();
   });
@@ -92,7 +95,7 @@ export async function compareWithReleases(edgesPerProbe: number): Promise<void> 
       const broken: string[] = [];
       for (const { given, meant, label } of edges) {
         const now = await observe(current, probe, given());
-        // If the releases differ, the first release on which the call worked defines the expected result.
+        // If the releases differ, the oldest one that handled the argument correctly defines the expected result.
         for (const [release, version] of released) {
           const before = await observe(version, probe, given());
           if ("error" in before) continue;

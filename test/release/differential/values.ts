@@ -57,8 +57,8 @@ export const text: Kind = fc
   .map(([word, n]) => [...ABSENT, edge(word), edge(""), edge(n, String(n)), edge(BigInt(n), String(n))]);
 
 /**
- * Adds text that was truncated in the middle of an emoji. Use only for calls that do not depend on the damaged
- * character.
+ * The edge cases of `text`, plus an Error object and a string that was truncated in the middle of an emoji. Use only
+ * for calls that do not depend on the damaged character.
  */
 export const remark: Kind = text.map((edges) => [...edges, edge("cut \ud83d"), edge(new Error("why"), "Error: why")]);
 
@@ -98,7 +98,10 @@ class Row {
   save(): void {}
 }
 
-/** Values that JSON serialization changes without losing data. */
+/**
+ * Values whose data survives JSON serialization, although their type may change and function, symbol or undefined
+ * properties are dropped.
+ */
 const PRESERVED: readonly unknown[] = [
   Buffer.from("ab"),
   Uint8Array.of(1, 2),

@@ -104,7 +104,7 @@ export const coordination: Readonly<Record<string, Scenario>> = {
         assert.equal((await q.rankedElection(`${name}-ranked`).leader())?.value, "old");
         await assert.rejects(q.group(name).join("member"), { code: "TAKEN" });
         const { ttlSeconds } = await q.store.keepLeaseAlive(lease);
-        // A backup has the remaining TTL.
+        // A backup stores the lease's remaining TTL instead of its original TTL.
         assert.ok(isBackup ? ttlSeconds > 3_000 : ttlSeconds === HOUR_MS / 1_000, `the TTL is ${ttlSeconds}`);
         await q.store.revokeLease(lease);
       }
@@ -129,7 +129,8 @@ export const coordination: Readonly<Record<string, Scenario>> = {
         { label: "holder", permits: 2 },
         { label: "waiter", permits: 2 },
       ]);
-      // Read first: a failed attempt removes its key in the background, and all scenarios share that key's session.
+      // Read the leases before the failed attempts below. Each attempt leaves a key until it is removed in the
+      // background, and that key's lease must not be revoked, because all scenarios share its session.
       const leases = await leasesUnder(q, `semaphore/${name}//`);
       await assert.rejects(q.semaphore(name, { permits: 4 }).tryAcquire(), { code: "MISMATCH" });
       assert.equal(await semaphore.tryAcquire(), null);
@@ -137,7 +138,7 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       await semaphore.acquire({ permits: 3, ...WAIT });
     },
   },
-  // Only the metadata is in the cluster.
+  // File contents are stored outside the cluster, so this scenario checks only the metadata.
   files: {
     async write({ q, name }) {
       const files = q.files(name, { storage: directory(temporaryDirectory()) });

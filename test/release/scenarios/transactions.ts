@@ -36,7 +36,10 @@ function recordsIn(map: Map<string, string>): TransactionRecords {
   };
 }
 
-/** The coordinator crashes during one step, and recovery must reach `outcome` everywhere. */
+/**
+ * Returns a scenario in which the coordinator crashes during the step `crashAt`. Recovery must then apply `outcome` to
+ * both participants.
+ */
 function inDoubt(crashAt: "prepare" | "commit", outcome: "abort" | "commit", protocol?: "3pc"): Scenario {
   return {
     async write({ q, name }) {

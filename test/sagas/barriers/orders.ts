@@ -40,7 +40,10 @@ function expected(call: Call, before: readonly Call[]): "done" | "duplicate" | "
 
 let branches = 0;
 
-/** Checks every sequence of up to four calls, and then pairs of concurrent calls. */
+/**
+ * Checks every sequence of up to four calls from each of try/cancel, run/compensate and try/confirm. Then checks
+ * concurrent pairs of try and cancel calls.
+ */
 export async function checkEveryOrder(service: Service): Promise<void> {
   const kinds: readonly (readonly Call[])[] = [
     ["try", "cancel"],

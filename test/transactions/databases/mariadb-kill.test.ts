@@ -50,7 +50,7 @@ for (const kind of [MARIADB, MYSQL]) {
       await server?.stop();
     });
 
-    test("a cancelled statement behind a proxy ends its own session", async (t) => {
+    test("cancelling a statement behind a proxy kills the statement's session, not the session with the announced connection ID", async (t) => {
       const other = await bystander(t);
       await other.query("do get_lock('busy', 0)");
       const branch = await mariadb("db", announcing(other.threadId)).begin("cancelled", { timeoutMs: 600_000 });
@@ -98,7 +98,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.equal(await id(), thread);
       assert.deepEqual((await killer.query(lock.isHeld))[0], []);
 
-      // This finds no owner, but leaves the killer's lock held as during a KILL.
+      // This KILL finds no session, but `killer` keeps the named lock that marks a KILL as in flight.
       await assert.rejects(killer.query(lock.kill), { code: "ER_NO_SUCH_THREAD" });
       await (await db.begin("raced", CALL)).rollback(CALL);
       assert.notEqual(await id(), thread);

@@ -102,7 +102,7 @@ for (const kind of [MARIADB, MYSQL]) {
       });
     });
 
-    test("a callback pool works", async () => {
+    test("a mysql2 pool with the callback API can commit a transaction", async () => {
       assert.equal(await run(mariadb("db", pool.pool), [INSERT]), "committed");
       assert.equal(await count(), 1);
     });
@@ -145,7 +145,7 @@ for (const kind of [MARIADB, MYSQL]) {
     });
 
     for (const end of ["throw", "veto"] as const) {
-      test(`an indirect write to a non-transactional table is reported: ${end}`, async () => {
+      test(`an indirect write to a non-transactional table is reported as PARTIALLY_COMMITTED when the transaction aborts: ${end}`, async () => {
         for (const sql of ["insert into logged values (1)", "insert into v values (1)", "select note()"]) {
           assert.equal(await run(db, [INSERT, sql], end), "PARTIALLY_COMMITTED/-", sql);
         }
@@ -181,7 +181,7 @@ for (const kind of [MARIADB, MYSQL]) {
       for (const { irreversibleChanges } of branches) assert.match(String(irreversibleChanges), /non-transactional/);
     });
 
-    test("no SQL statement can commit the branch", async () => {
+    test("COMMIT, statements that commit implicitly and XA END are refused inside a branch", async () => {
       for (const sql of ["/* x */ commit", "do 1; commit", "/*! commit */", "truncate m", "lock tables t write"]) {
         assert.equal(await run(db, [INSERT, sql]), "TRANSACTION_ABORTED/ER_XAER_RMFAIL", sql);
       }
@@ -233,7 +233,7 @@ for (const kind of [MARIADB, MYSQL]) {
       ["a connection", "do 1", "do 2", "root"],
       ["XA END", "do 1", "do 2", "XA END"],
     ] as const) {
-      test(`client and server each time out a wait for ${resource} while the other is frozen`, async (t) => {
+      test(`if the connection freezes during a wait for ${resource}, the transaction times out and the server stops waiting too`, async (t) => {
         const holder = await pool.getConnection();
         t.after(() => holder.destroy());
         await holder.query(held);
@@ -291,7 +291,7 @@ for (const kind of [MARIADB, MYSQL]) {
   });
 }
 
-test("versions are compared as numbers", () => {
+test("server versions are compared numerically, and versions that are too old are rejected", () => {
   const check = (version: string): void => checkVersion("db", new Map([["version", version]]));
   for (const version of ["10.5.2-MariaDB", "10.11.19-MariaDB-0+deb12u1", "8.0.29-21", "8.4.0", "9.6.0"]) check(version);
   for (const version of ["10.4.34-MariaDB-log", "10.5.1-MariaDB", "5.7.44-log", "8.0.4"]) {

@@ -156,7 +156,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     ["commitAlone", "COMMIT"],
     ["rollback", "ROLLBACK"],
   ] as const) {
-    test(`abandoning ${end} does not affect the next user of the server connection`, async (t) => {
+    test(`cancelling ${end} while it is in flight does not affect the next user of the server connection`, async (t) => {
       const unlock = await holdLock(t);
       using proxy = await FaultProxy.start(pooler.port);
       const db = withFirstConnectionProxied(t, proxy, "one", "transaction", withoutPinning);
@@ -177,7 +177,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     });
   }
 
-  test("a lost response to PREPARE is resolved", async (t) => {
+  test("if the response to PREPARE is lost, the branch still votes yes and can be committed", async (t) => {
     using proxy = await FaultProxy.start(pooler.port);
     const db = withFirstConnectionProxied(t, proxy, "one", "one");
     const branch = await db.begin("lost", CALL);
@@ -203,7 +203,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     });
   }
 
-  test("three-phase records do not queue behind clients that wait for the branch's locks", async (t) => {
+  test("three-phase record writes do not queue behind clients that wait for the branch's locks", async (t) => {
     const db = participant(t, "two", { max: 6 }, "three-phase");
     const outcomes = Array.from({ length: 12 }, (_, id) =>
       outcomeOf(
@@ -265,7 +265,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
       for (let round = 0; round < 4; round++) {
         assert.equal(await run(db, [ADD]), "committed");
         added++;
-        // Times out at some point between waiting for a connection and sleeping.
+        // This transaction times out, either while it waits for a connection or during pg_sleep().
         const late = await run(db, ["select pg_sleep(0.1)"], "commit", 10 + 10 * id + 5 * round);
         assert.match(late, /^TRANSACTION_ABORTED/);
       }

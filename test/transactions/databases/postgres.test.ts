@@ -54,7 +54,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     await server?.stop();
   });
 
-  test("effects without a transaction ID are not committed at the vote", async (t) => {
+  test("a two-phase transaction with NOTIFY, LISTEN or a foreign-table write is aborted, but a one-phase NOTIFY is delivered", async (t) => {
     const listener = await pool.connect();
     t.after(() => listener.release(true));
     await listener.query("listen news");
@@ -108,7 +108,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     assert.equal(await run(db, statements), "committed");
   });
 
-  test("a commit through dblink_exec is reported", async () => {
+  test("a write committed through dblink_exec is reported as PARTIALLY_COMMITTED when the transaction aborts", async () => {
     assert.equal(await run(db, [`select dblink_exec('s', '${INSERT}')`], "throw"), "PARTIALLY_COMMITTED/-");
     assert.equal(await count(), 1);
   });
@@ -144,7 +144,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     ["a connection", "", "table u", "user"],
     ["BEGIN", "", "table u", "BEGIN"],
   ] as const) {
-    test(`client and server each time out a wait for ${resource} while the other is frozen`, async (t) => {
+    test(`if the connection freezes during a wait for ${resource}, the transaction times out and the server releases its locks`, async (t) => {
       const holder = await pool.connect();
       t.after(() => holder.release(true));
       await holder.query(`begin; ${held}`);
@@ -188,7 +188,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     await small.end();
   });
 
-  test("a fatal error during COMMIT leaves the outcome unknown, in any language", async () => {
+  test("a fatal error during COMMIT leaves the outcome unknown, even if the server's locale translates the severity", async () => {
     const translated = wrapped((text, send) =>
       send(text.endsWith("COMMIT") ? `${text}; select pg_terminate_backend(pg_backend_pid())` : text).catch(
         (error: Error) => Promise.reject(Object.assign(error, { severity: "ВАЖНО" })),

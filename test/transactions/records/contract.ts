@@ -1,4 +1,4 @@
-/** The contract of `TransactionRecords`, run against every participant on its real server. */
+/** Tests the contract of `TransactionRecords`. The tests run against every participant on its real server. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Participant, TransactionRecords } from "../../../src/client/transactions/participant.ts";

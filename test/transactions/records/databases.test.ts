@@ -1,4 +1,4 @@
-/** Three-phase commit records on real SQL servers, including unusual settings. */
+/** Tests the storage of three-phase commit records on real SQL servers, including servers with unusual settings. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { join } from "node:path";
@@ -16,7 +16,7 @@ import type { AnyParticipant } from "../participants/participant-at.ts";
 import { CALL, recordContract, recordsOf } from "./contract.ts";
 
 interface Database {
-  /** A participant whose pool has one connection. The user `limited` has no CREATE privilege. */
+  /** Creates a participant whose pool has one connection. The user `limited` has no CREATE privilege. */
   open(name?: string, user?: string): AnyParticipant & AsyncDisposable;
   admin(sql: string): Promise<void>;
   url(): string;

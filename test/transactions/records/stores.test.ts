@@ -1,4 +1,4 @@
-/** Three-phase commit records in Quorate and etcd, directly and behind an HTTP service. */
+/** Tests the storage of three-phase commit records in Quorate and etcd, and in Quorate behind an HTTP service. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";

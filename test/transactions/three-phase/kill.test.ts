@@ -1,6 +1,6 @@
 /**
- * Three-phase transfers over PostgreSQL, MariaDB and a store. The coordinator and its cluster are killed with SIGKILL
- * while one transfer is at each point of the protocol, and the participants finish without them.
+ * Tests three-phase transfers across PostgreSQL, MariaDB and a store. The coordinator and its cluster are killed with
+ * SIGKILL while one transfer is at each point of the protocol, and the participants finish without them.
  */
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";
@@ -158,7 +158,10 @@ describe("three-phase commit without the coordinator and its cluster", { skip, t
     }
   }
 
-  /** `FOR UPDATE` also shows that the rows are no longer locked. */
+  /**
+   * Asserts that each transfer is applied in all three participants or in none, according to its expected outcome. `FOR
+   * UPDATE` also shows that the rows are no longer locked.
+   */
   async function assertAtomic(transfers: readonly Transfer[], third = clients.store): Promise<void> {
     for (const { account, when, outcome } of transfers) {
       const select = `SELECT balance FROM accounts WHERE id = ${account} FOR UPDATE`;

@@ -1,4 +1,7 @@
-/** A transfer over three participants, and the point at which its coordinator is killed. */
+/**
+ * Defines the types and expected balances for a transfer across three participants whose coordinator is killed at a
+ * chosen point.
+ */
 
 /** The coordinator's writes to one participant. */
 export type Step = "record" | "prepare" | "preCommit" | "commit";

@@ -1,4 +1,4 @@
-/** Transfers, and the messages in which workers report them to the test. Each message is one line of JSON. */
+/** Defines transfers, and the messages in which workers report them to the test. Each message is one line of JSON. */
 
 /** The participants that hold accounts. */
 export const PARTICIPANTS = ["postgres", "mariadb", "kv"] as const;

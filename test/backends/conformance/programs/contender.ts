@@ -1,4 +1,7 @@
-/** Acquires and releases locks until it is killed, and reports each hold. Arguments: MODULE ADDRESS NAME... */
+/**
+ * A child process that acquires and releases locks until it is killed or its stdin closes, and reports each hold.
+ * Arguments: MODULE ADDRESS NAME...
+ */
 import { randomInt } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
 import type { QuorateError } from "../../../../src/errors.ts";

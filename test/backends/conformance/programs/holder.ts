@@ -1,4 +1,7 @@
-/** Acquires `NAME-<kind>` of every exclusive primitive. Arguments: MODULE ADDRESS NAME close|stay|pause. */
+/**
+ * A child process that acquires `NAME-<kind>` for every exclusive primitive that the backend has, and reports its
+ * progress. Arguments: MODULE ADDRESS NAME close|stay|pause.
+ */
 import { once } from "node:events";
 import { writeSync } from "node:fs";
 import type { QuorateError } from "../../../../src/errors.ts";

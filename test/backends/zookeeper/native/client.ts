@@ -1,4 +1,4 @@
-/** Curator or kazoo in a child process, which prints one line for each command. */
+/** Runs Curator or kazoo in a child process, which prints one line for each command. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -9,12 +9,16 @@ import { JAVA_OPTIONS } from "../server.ts";
 
 export const KAZOO: Installable = fromPip("kazoo", ["kazoo==2.11.0"]);
 
-/** A semaphore has two permits. A candidate's value is `native`. */
+/**
+ * The recipes that the native client can acquire. Its semaphore has two permits, and its election value is `native`.
+ */
 export type Recipe = "lock" | "read" | "write" | "semaphore" | "elect";
 
 export interface NativeClient {
   /**
-   * A recipe waits `amount` milliseconds and returns `true` if it acquired. `add` adds `amount` to a counter.
+   * Sends a command and returns its output line. A `Recipe` command waits up to `amount` milliseconds and returns
+   * `true` if it acquired. `release` releases, `leader` returns the leader's value, and `add` adds `amount` to a
+   * counter.
    * `rate` (kazoo only) returns the lock cycles per second of `amount` threads, measured for one second.
    */
   call(command: Recipe | "release" | "leader" | "add" | "rate", name: string, amount?: number): Promise<string>;
