@@ -53,7 +53,7 @@ const project = await application.convert();
 if (project === undefined) process.exit(1);
 application.validate(project);
 if (!check) await application.generateOutputs(project);
-// Every exported symbol needs a doc comment. For its members, doc comments are optional.
+// Every exported symbol needs a doc comment. Doc comments on the members of a symbol are optional.
 for (const module of project.children ?? []) {
   for (const symbol of module.children ?? []) {
     if (isDocumented(symbol)) continue;

@@ -80,7 +80,7 @@ function rules() {
     forbidden("to-test", { path: "^src/", pathNot: TEST_CODE }, { path: `^src/.*${TEST_CODE}` }),
     forbidden(
       "dev-package",
-      // The package contains the output of build-app.ts instead of the file.
+      // build-app.ts may import development dependencies, because the package ships its output and not the file itself.
       { path: "^src/", pathNot: [TEST_CODE, "^src/dashboard/build-app\\.ts$"] },
       { dependencyTypes: ["npm-dev", "npm-no-pkg", "npm-unknown"], dependencyTypesNot: ["npm-peer"] },
     ),

@@ -87,7 +87,7 @@ export function isTestCode(path) {
 
 /**
  * @param {string} path relative to the project, with slashes
- * @returns {boolean} whether the file belongs to a pure module and is not test code
+ * @returns {boolean} whether the file is non-test code in layer 0 or in a pure module, as found by `moduleOf`
  */
 export function isPure(path) {
   if (isTestCode(path)) return false;

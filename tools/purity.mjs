@@ -1,6 +1,6 @@
 // Checks that pure modules do not use globals for time, randomness, timers, the process or promises. The same applies
 // to modules that do I/O through environment.ts, except that they may use promises. The check reads the syntax tree, so
-// it ignores comments, strings and properties of the same name (`options.process`).
+// it ignores comments, strings, and properties that have the name of a global, such as `options.process`.
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import ts from "typescript";
