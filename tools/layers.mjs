@@ -93,7 +93,9 @@ export function isPure(path) {
   if (isTestCode(path)) return false;
   const [top, module, inside] = path.split("/");
   if (top !== "src" || module === undefined) return false;
-  return inside === undefined ? !ENTRY_POINTS.includes(module) : MODULES[moduleOf(path)]?.pure === true;
+  return inside === undefined
+    ? !ENTRY_POINTS.includes(module)
+    : Object.entries(MODULES).some(([name, { pure }]) => pure === true && path.startsWith(`src/${name}/`));
 }
 
 /**

@@ -194,7 +194,7 @@ test("delayed messages are relayed immediately with their remaining delay, and t
   assert.deepEqual(sent.map(({ value }) => value).sort(), values.sort());
   for (const { delayMs = 0 } of sent) assert.ok(delayMs > 3_539_000 && delayMs <= 3_540_000, `${delayMs}`);
   assert.deepEqual(await world.runUntil(from.length()), EMPTY);
-  assert.equal(await world.runUntil(q.kv.count("queue/from//b/")), 0);
+  assert.equal(await world.runUntil(q.kv.count({ prefix: "queue/from//b/" })), 0);
 });
 
 test("a delayed message waits in the source if the target does not support or refuses the delay", async () => {

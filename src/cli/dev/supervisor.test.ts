@@ -129,7 +129,8 @@ test("a configuration error on the first start is reported with the member's nam
   const fixture = new Fixture(3);
   fixture.member("m2").events.ended({ code: 2, signal: null, reason: "m2's folder belongs to another cluster" });
   assert.equal(await fixture.supervisor.configError, "m2: m2's folder belongs to another cluster");
-  assert.equal(fixture.launched.length, 3);
+  fixture.advance(60_000);
+  assert.equal(fixture.launched.length, 3, "the member must not be restarted");
 });
 
 test("a member that has started before is restarted after a configuration error", () => {

@@ -66,7 +66,7 @@ test("a corrupt byte in a snapshot is detected when it is read and at the next s
     await assert.rejects(readAll, { code: "DATA_CORRUPT" }, `byte ${at}`);
     machine.alter(path, (content) => content.writeUInt8(whole[at] ?? 0, at));
   }
-  machine.alter(path, (content) => content.writeUInt8((whole[70_000] ?? 0) ^ 1, 60_000));
+  machine.alter(path, (content) => content.writeUInt8((whole[60_000] ?? 0) ^ 1, 60_000));
   machine.crash();
   const { recovered } = (await machine.open()).storage.group(0);
   assert.equal(recovered.snapshot, null);

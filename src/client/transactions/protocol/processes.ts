@@ -2,8 +2,8 @@
 import { assert } from "../../../errors.ts";
 import type { ProcessId } from "./machine.ts";
 
-export function withProcess(set: readonly ProcessId[], process: ProcessId): readonly ProcessId[] {
-  return set.includes(process) ? set : [...set, process].sort();
+export function withProcess(set: readonly ProcessId[], id: ProcessId): readonly ProcessId[] {
+  return set.includes(id) ? set : [...set, id].sort();
 }
 
 export function without(set: readonly ProcessId[], removed: readonly ProcessId[]): readonly ProcessId[] {

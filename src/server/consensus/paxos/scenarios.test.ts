@@ -271,13 +271,14 @@ describe("dueling proposers (scenario 54)", () => {
     assert.deepEqual([c.leader, c.engine(leader).status.epoch], [leader, epoch]);
   });
 
-  it("30 s after the link between the leader and one follower breaks, the old leader is in the current leader's round", () => {
+  it("a broken link between the leader and one follower causes no election", () => {
     const c = cluster();
     const leader = c.elect();
     const [a] = [...c.members.keys()].filter((id) => id !== leader) as [MemberId];
+    const { epoch } = c.engine(leader).status;
     c.cutBetween(a, leader);
     c.run(30_000);
-    assert.equal(c.engine(c.leader).status.epoch, c.engine(leader).status.epoch);
+    assert.deepEqual([c.leader, c.engine(leader).status.epoch], [leader, epoch]);
   });
 });
 
