@@ -236,13 +236,14 @@ describe("a watch", () => {
 
 describe("a slow consumer", () => {
   test("pauses only its own watch, which resumes after the last buffered revision", async () => {
-    const { world, members, stream } = watchFixture();
+    const { world, members, cluster, stream } = watchFixture();
     const store = world.store(members, { watchBufferBytes: 1_000 });
     const slow = store.watch(watchRequest("a", { startRevision: 5 }));
     const quick = consume(store.watch(watchRequest("a", { startRevision: 5 })));
     await world.runUntil(slow.ready);
     const revisions = Array.from({ length: 20 }, (_, i) => 10 + i);
     for (const revision of revisions) {
+      cluster.revision = revision;
       for (const id of [1, 2]) stream(0).send(response(id, revision, { events: [put("a", revision)] }));
       await world.advance(10);
     }
@@ -260,8 +261,7 @@ describe("a slow consumer", () => {
     const rest = revisions.slice(late.batches.length - 1).map((revision) => put("a", revision));
     stream(0).send(response(Number(recreated.watchId), 30, { events: rest }));
     await world.advance(10);
-    assert.equal(late.batches.at(-1), `${10 + late.batches.length - 1}:a`);
-    assert.equal(new Set(late.batches).size, late.batches.length);
+    assert.deepEqual(late.batches, quick.batches);
   });
 });
 
