@@ -77,7 +77,11 @@ test("isPure accepts the files of pure modules and layer 0, but not test code or
     "test/e2e/a.ts": false,
   };
   for (const [path, pure] of Object.entries(paths)) assert.equal(isPure(path), pure, path);
-  assert.equal(isPure("src/client/transactions/protocol/machine.ts"), true, "a pure subfolder of an impure module");
+  assert.equal(
+    isPure("src/client/transactions/protocol/machine.ts"),
+    true,
+    "a pure subfolder of an impure module must count as pure",
+  );
 });
 
 test("a module that does I/O through environment.ts may await, but not use global clocks, randomness or timers", () => {

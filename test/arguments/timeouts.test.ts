@@ -14,7 +14,7 @@ const ZERO = { timeoutMs: 0 };
 async function assertTimesOutAtOnce(world: MemoryWorld, call: Promise<unknown>, code = "TIMEOUT"): Promise<void> {
   const startedAt = world.timeline.now;
   await assert.rejects(world.runUntil(call), { code });
-  assert.ok(world.timeline.now - startedAt < 100, "it waited, in virtual time");
+  assert.ok(world.timeline.now - startedAt < 100, "the call waited in virtual time instead of timing out immediately");
 }
 
 const EXCLUSIVE: readonly ((q: Quorate, options: CallOptions) => Promise<{ release(): Promise<void> }>)[] = [

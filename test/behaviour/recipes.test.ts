@@ -157,7 +157,7 @@ describe("recipes on a cluster", { skip }, () => {
         ),
       ),
     );
-    assert.ok(maxHolders <= 3 && maxHolders > 0, `${maxHolders} concurrent holders`);
+    assert.ok(maxHolders <= 3 && maxHolders > 0, `expected 1 to 3 concurrent holders, but saw ${maxHolders}`);
   });
 
   test("each counter increment is applied exactly once while the leader is killed", async () => {

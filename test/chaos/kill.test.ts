@@ -94,7 +94,7 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
         const stored = copy.get(key);
         return stored?.value !== value || stored.modRevision !== revision;
       });
-      assert.deepEqual(lost.slice(0, 10), [], `${lost.length} lost on ${name}`);
+      assert.deepEqual(lost.slice(0, 10), [], `${lost.length} acknowledged writes are missing on ${name}`);
     }
   });
 

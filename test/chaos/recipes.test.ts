@@ -156,7 +156,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, 
       assert.ok(count > MINUTES * MIN_GRANTS, `${domain} was granted ${count} times`);
     assert.ok(Math.min(made.plain, made.highRate) > MINUTES * MIN_ADDS, JSON.stringify(made));
     assert.ok(refused > 0, "no stale write was rejected");
-    assert.ok(unknown > 0, "every outcome was known");
+    assert.ok(unknown > 0, "no counter addition had an unknown outcome");
     assert.ok(guarded.length > 0, "no guarded write was applied");
   });
 

@@ -85,8 +85,12 @@ test("four processes that share a data directory increment a total under a lock 
 
   await using q = await start({ dataDir, timeoutMs: 120_000 });
   const total = Number((await q.kv.get("total"))?.value);
-  assert.equal(total, await q.kv.count({ prefix: "receipts/" }), "every increment is in the total once");
-  assert.equal(new Set(acknowledged).size, acknowledged.length, "no acknowledged value was lost and reached again");
+  assert.equal(total, await q.kv.count({ prefix: "receipts/" }), "the total must count every increment exactly once");
+  assert.equal(
+    new Set(acknowledged).size,
+    acknowledged.length,
+    "no two increments may be acknowledged with the same total",
+  );
   assert.equal(Math.max(...acknowledged), total);
   t.diagnostic(`total ${total}; takeovers in ms: ${takeoversMs.sort((a, b) => a - b).join(" ")}`);
 });

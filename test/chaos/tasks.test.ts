@@ -59,7 +59,7 @@ describe(`${TASKS} tasks under kill -9 and SIGSTOP of workers and members`, {
   let q: Quorate;
 
   before(async () => {
-    assert.ok(TASKS >= GROUP_SIZE, `QUORATE_TASKS is ${TASKS}: use a number from ${GROUP_SIZE} on`);
+    assert.ok(TASKS >= GROUP_SIZE, `QUORATE_TASKS is ${TASKS}: use a number of at least ${GROUP_SIZE}`);
     console.log(`chaos seed ${random.seed}`);
     cluster = await ClusterUnderTest.start();
     q = await connect(cluster.endpoints);

@@ -108,7 +108,10 @@ for (const name of ["etcd", "quorate"]) {
   };
 
   const assertWarns = async (server: ServerProcess, warning: RegExp): Promise<void> => {
-    if (isQuorate) await eventually("a warning", () => assert.match(server.log, warning), { withinMs: 10_000 });
+    if (isQuorate)
+      await eventually("the server logs the expected warning", () => assert.match(server.log, warning), {
+        withinMs: 10_000,
+      });
   };
 
   suite(`TLS on ${name}`, { skip: !isQuorate && missing(CURRENT_ETCD), timeout: 600_000 }, () => {
@@ -207,7 +210,11 @@ for (const name of ["etcd", "quorate"]) {
         const { cert, key } = pki.custom("leaf", issuing, [HOST, ANY], undefined, bits);
         // A 512-bit key is too short for the signatures of TLS 1.3.
         const lax = { rejectUnauthorized: false, ciphers: "DEFAULT:@SECLEVEL=0", maxVersion: "TLSv1.2" } as const;
-        assert.equal(await responds(`${url}/version`, { cert, key, ...lax }), bits > 512, `any usage, RSA ${bits}`);
+        assert.equal(
+          await responds(`${url}/version`, { cert, key, ...lax }),
+          bits > 512,
+          `a certificate with anyExtendedKeyUsage and a ${bits}-bit RSA key`,
+        );
       }
 
       const identity = { cert: pinned.cert, key: pinned.key };

@@ -257,7 +257,7 @@ test("an operator can resolve a transaction with a 300 KB audit log, and no stor
   for (let at = 0; at < 300; at++) await world.runUntil(store.put(putRequest(`txn/audit/${at}`, lines)));
   const assertSmall = <T>(response: T): T => {
     const text = JSON.stringify(response, (_key, value: unknown) => (typeof value === "bigint" ? `${value}` : value));
-    assert.ok(text.length < 100_000, `a response of ${text.length} bytes`);
+    assert.ok(text.length < 100_000, `a store response of ${text.length} bytes is too large`);
     return response;
   };
   const [txn, range] = [store.txn.bind(store), store.range.bind(store)];

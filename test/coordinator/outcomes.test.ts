@@ -124,7 +124,7 @@ test("the documented failure table matches the actual outcomes", async () => {
   const path = new URL("../../docs/guide/transactions.md", import.meta.url);
   const page = readFileSync(path, "utf8");
   const begin = page.indexOf(head[0] ?? "");
-  assert.ok(begin >= 0, "the page has no table of failures");
+  assert.ok(begin >= 0, "docs/guide/transactions.md has no table of failures");
   const end = page.indexOf("\n\n", begin);
   if (process.env["QUORATE_RECORD"] === "1") {
     writeFileSync(path, page.slice(0, begin) + table + page.slice(end));

@@ -64,7 +64,7 @@ export class ThreePhaseWorld extends MemoryWorld {
     void one.write(key);
     await this.advance(100);
     one.die();
-    return this.a.inDoubt.at(-1) ?? assert.fail("nothing is prepared");
+    return this.a.inDoubt.at(-1) ?? assert.fail("participant a has no prepared transaction");
   }
 
   /** The state of a key at each participant. */

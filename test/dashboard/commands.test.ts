@@ -23,7 +23,9 @@ async function assertServes(
   t.after(() => command.signal("SIGKILL"));
   const [, url = ""] = await command.waitForOutput(/^Dashboard: (http:\/\/127\.0\.0\.1:\d+\/)\n/m);
   await whenListening?.();
-  const session = await eventually("it is connected", () => caller(url)("session", {}), { withinMs: 90_000 });
+  const session = await eventually("the dashboard is connected to the cluster", () => caller(url)("session", {}), {
+    withinMs: 90_000,
+  });
   assert.deepEqual(session, { readOnly: words.includes("--read-only"), user: null, loginRequired: false });
   command.signal("SIGTERM");
   const { code, stderr } = await command.ended();

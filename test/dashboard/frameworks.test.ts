@@ -37,7 +37,7 @@ for (const base of ["/", "/admin/quorate", "/api/ui/"]) {
       const app = load(pathOf("fastify"))({ routerOptions: { ignoreTrailingSlash }, forceCloseConnections: true });
       t.after(() => app.close());
       app.addHook("onRequest", async ({ headers }: { headers: object }) =>
-        assert.ok(!("x-refuse" in headers), "refused"),
+        assert.ok(!("x-refuse" in headers), "the request was refused by the onRequest hook"),
       );
       app.register(dashboard.fastify, { prefix: base });
       app.post("/echo", async ({ body }: { body: unknown }) => body);

@@ -81,7 +81,7 @@ test("every kind of lock shows its holder, fencing token and waiters", async () 
     const held = await acquire();
     const waiter = acquire();
     await eventually(
-      `a waiter for ${name}`,
+      `${name} has one waiter`,
       async () => assert.equal((await d.call("getLock", { kind, name })).waiters, 1),
       WAIT,
     );
@@ -124,7 +124,7 @@ test("a transaction is listed while a participant has not voted", async () => {
     { timeoutMs: 300_000 },
   );
   await eventually(
-    "the transaction",
+    "the transaction is listed",
     async () => assert.equal((await d.call("listTransactions", {})).rows.length, 1),
     WAIT,
   );

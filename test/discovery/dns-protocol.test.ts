@@ -106,9 +106,13 @@ test("source port 0 and socket errors leave the server running", async (t) => {
   tcp.emit("error", new Error("EMFILE"));
   const resolver = new Resolver();
   resolver.setServers([`127.0.0.1:${dns.address.port}`]);
-  await eventually("it responds", async () => assert.deepEqual(await resolver.resolve4("ns.quorate"), ["127.0.0.1"]), {
-    withinMs: 60_000,
-  });
+  await eventually(
+    "the server responds",
+    async () => assert.deepEqual(await resolver.resolve4("ns.quorate"), ["127.0.0.1"]),
+    {
+      withinMs: 60_000,
+    },
+  );
 });
 
 test("a domain that DNS cannot encode is rejected", async () => {

@@ -142,7 +142,7 @@ describe("registration", () => {
       await world.runUntil(a.release());
       // The first lease expires.
       await world.advance(500);
-      assert.deepEqual(world.keys(), [], `released after ${delayMs} ms`);
+      assert.deepEqual(world.keys(), [], `no key remains if the instance is released after ${delayMs} ms`);
     }
   });
 

@@ -52,7 +52,7 @@ test("a member of an earlier cluster with the same URLs and token is refused unt
       async () => assert.match(member.log, /wrong cluster: bootstrap ID/),
       LIMIT,
     );
-  assert.equal((await eventually("it responds", () => stale.client.status(), LIMIT)).leader, 0n);
+  assert.equal((await eventually("the stale member responds", () => stale.client.status(), LIMIT)).leader, 0n);
 
   await stale.end("SIGKILL");
   rmSync(stale.settings.dataDir, { recursive: true });

@@ -97,7 +97,11 @@ test("a three-member cluster restarts a killed member, and keeps its data across
   // The members must exit even if `quorate dev` itself is killed.
   second.signal("SIGKILL");
   await second.ended();
-  await eventually("its members have stopped", () => assert.deepEqual(memberPids(), []), { withinMs: 20_000 });
+  await eventually(
+    "the members of the killed quorate dev process have stopped",
+    () => assert.deepEqual(memberPids(), []),
+    { withinMs: 20_000 },
+  );
   const five = await quorate(["dev", ...args, "--members", "5"], { cwd: folder });
   assertUsageError(five, /--members 5 does not match the cluster in .* created with --members 3/);
 });

@@ -176,9 +176,13 @@ test("Ctrl-Z suspends both the command and its supervisor, and SIGCONT resumes b
   const both = (): string => stateOf(command.pid) + stateOf(pid);
   command.signal("SIGTSTP");
   // The shell may be in state D: it blocks in vfork if its child was suspended before calling exec.
-  await eventually("both are stopped", () => assert.match(both(), /^T[TD]$/), { withinMs: 30_000 });
+  await eventually("the command and its supervisor are suspended", () => assert.match(both(), /^T[TD]$/), {
+    withinMs: 30_000,
+  });
   command.signal("SIGCONT");
-  await eventually("both have resumed", () => assert.doesNotMatch(both(), /T/), { withinMs: 30_000 });
+  await eventually("the command and its supervisor have resumed", () => assert.doesNotMatch(both(), /T/), {
+    withinMs: 30_000,
+  });
   process.kill(-pid, "SIGKILL");
   assert.equal((await command.ended()).code, 137);
 });
@@ -235,7 +239,10 @@ describe("losing the lock terminates the command's process group", { timeout: 24
         assert.equal((await command.ended()).code, 74);
       }
       const lastOfFirst = lastTimestamp(command.stdout);
-      assert.ok(lastOfFirst > 0n && lastOfFirst < lastTimestamp(stdout), `${lastOfFirst} is not before ${stdout}`);
+      assert.ok(
+        lastOfFirst > 0n && lastOfFirst < lastTimestamp(stdout),
+        `the first holder's last timestamp ${lastOfFirst} is not before the next holder's ${stdout}`,
+      );
     }
   });
 

@@ -81,7 +81,7 @@ test("the first candidate becomes leader, and an observer sees each leader chang
   await observer.waitForOutput(/^\d+, [0-9a-f]+, one\n/m);
   const two = start("elect", "first", "--value", "two", "--", "sh", "-c", 'echo "fence $QUORATE_FENCE"');
   await eventually(
-    "both are candidates",
+    "both processes are listed as candidates",
     async () => assert.equal((await listContenders("elect", "first")).length, 2),
     {
       withinMs: 60_000,

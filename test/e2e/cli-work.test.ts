@@ -176,7 +176,7 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
    */
   async function waitForAttempt(id: string, { after: before }: { readonly after: number }): Promise<number> {
     return await eventually(
-      `${id} is in an attempt after ${before}`,
+      `task ${id} is running with an attempt number above ${before}`,
       async () => {
         const status = await slow().handle(id).status();
         assert.ok(status.state === "running" && status.attempts > before, JSON.stringify(status));

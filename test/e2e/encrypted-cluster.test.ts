@@ -72,7 +72,7 @@ describe("a cluster with peer and client TLS", { timeout: 300_000 }, () => {
       const { code, stderr } = await quorate(["put", "k", value, ...all]);
       assert.equal(code, 0, stderr);
     };
-    await eventually("the first write", () => put("one"), { withinMs: 10_000 });
+    await eventually("the first write succeeds", () => put("one"), { withinMs: 10_000 });
     const findLeader = async (): Promise<Member> => {
       const status = await quorate(["endpoint", "status", "--cluster", "-w", "json", ...all]);
       const statuses = JSON.parse(status.stdout) as {

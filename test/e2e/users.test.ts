@@ -84,7 +84,7 @@ describe("a cluster with authentication enabled", { timeout: 600_000 }, () => {
     }
     const assertKeyDeleted = async (): Promise<void> =>
       assert.equal(await expectSuccess("ann:a", "get", "jobs/short"), "");
-    await eventually("its key is gone", assertKeyDeleted, { withinMs: 60_000 });
+    await eventually("the expired lease's key is deleted", assertKeyDeleted, { withinMs: 60_000 });
     for (const member of cluster.members) await member.end("SIGKILL");
     for (const member of cluster.members) member.start();
     await eventually(

@@ -19,7 +19,7 @@ export async function run(
   try {
     const limit = { timeout: 600_000, killSignal: "SIGKILL" } as const;
     const { stdout, stderr } = await promisify(execFile)(file, [...args, program, scenario, directory], limit);
-    assert.notEqual(stdout, "", `it exited with calls pending: ${stderr}`);
+    assert.notEqual(stdout, "", `the process exited with calls pending: ${stderr}`);
     return { result: JSON.parse(stdout), stderr };
   } finally {
     rmSync(directory, { recursive: true, force: true });

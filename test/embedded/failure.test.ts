@@ -144,7 +144,7 @@ describe("an embedded member", { timeout: 300_000 }, () => {
     watching.catch(() => undefined);
     assert.ok(simulateDiskFailure(dataDir) > 0);
     const write = await q.kv.put("a", "2", CALL_OPTIONS).then(
-      () => assert.fail("it was acknowledged"),
+      () => assert.fail("the write was acknowledged although the disk had failed"),
       (error: QuorateError) => error,
     );
     assert.equal(write.code, "OUTCOME_UNKNOWN", write.message);

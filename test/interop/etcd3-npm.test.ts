@@ -130,7 +130,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     watcher.on("put", recordEvent("put")).on("delete", recordEvent("delete"));
     await client.put("watched/b").value("3");
     await eventually(
-      "all four events",
+      "the watcher has received all four events",
       () =>
         assert.deepEqual(seen, [
           "put watched/a=1 was nothing",
@@ -152,9 +152,13 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     everything.on("data", (response) => all.push(...response.events.map((event) => String(event.type))));
     await client.put("filtered/a").value("1");
     await client.delete().key("filtered/a");
-    await eventually("both got their events", () => assert.deepEqual([all, deletes], [["Put", "Delete"], ["Delete"]]), {
-      withinMs: 10_000,
-    });
+    await eventually(
+      "both watchers have received their events",
+      () => assert.deepEqual([all, deletes], [["Put", "Delete"], ["Delete"]]),
+      {
+        withinMs: 10_000,
+      },
+    );
     await everything.cancel();
     await client.put("filtered/a").value("2");
     await client.delete().key("filtered/a");
@@ -182,7 +186,9 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     let renewals = 0;
     lease.on("keepaliveSucceeded", () => renewals++);
     // The client renews three times per TTL.
-    await eventually("it was renewed for twice its TTL", () => assert.ok(renewals > 6), { withinMs: 15_000 });
+    await eventually("the lease has been renewed for twice its TTL", () => assert.ok(renewals > 6), {
+      withinMs: 15_000,
+    });
     assert.equal(await client.get("kept").string(), "alive");
     await lease.revoke();
     assert.equal(await client.get("kept").exists(), false);

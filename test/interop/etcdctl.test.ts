@@ -152,9 +152,13 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
         seen += text;
       });
       const replayed = "PUT\nwatched/a\n1\nPUT\nwatched/a\n2\nDELETE\nwatched/a\n";
-      await eventually("the replay", () => assert.equal(seen.replaceAll(/\n+/g, "\n"), replayed), { withinMs: 10_000 });
+      await eventually("the past events are replayed", () => assert.equal(seen.replaceAll(/\n+/g, "\n"), replayed), {
+        withinMs: 10_000,
+      });
       await ctl.run(["put", "watched/b", "live"]);
-      await eventually("the live event", () => assert.match(seen, /PUT\nwatched\/b\nlive\n$/), { withinMs: 10_000 });
+      await eventually("the new event is received", () => assert.match(seen, /PUT\nwatched\/b\nlive\n$/), {
+        withinMs: 10_000,
+      });
     } finally {
       watcher.kill("SIGKILL");
     }
@@ -204,8 +208,8 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
       "no election is in progress",
       async () => {
         const found = (await ctl.run(["endpoint", "status"])).split("\n").map((line) => line.split(", "));
-        assert.equal(found.filter((row) => row[4] === "true").length, 1, "one leader");
-        assert.equal(new Set(found.map((row) => row[6])).size, 1, "one term");
+        assert.equal(found.filter((row) => row[4] === "true").length, 1, "exactly one member is the leader");
+        assert.equal(new Set(found.map((row) => row[6])).size, 1, "all members report the same term");
         return found;
       },
       { withinMs: 10_000 },
@@ -214,13 +218,13 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
       rows.map((row) => row[0]),
       cluster.endpoints,
     );
-    assert.equal(new Set(rows.map((row) => row[1])).size, 3, "three ids");
+    assert.equal(new Set(rows.map((row) => row[1])).size, 3, "the three members have distinct IDs");
     for (const row of rows) assert.match(row[2] as string, /^\d+\.\d+\.\d+/, "the version is in semver format");
   });
 
   test("endpoint hashkv is the same on all members", async () => {
     await eventually(
-      "equal hashes",
+      "all members report the same hash",
       async () => {
         const rows = (await ctl.run(["endpoint", "hashkv"])).split("\n").map((line) => line.split(", ")[1]);
         assert.equal(rows.length, 3);

@@ -119,8 +119,13 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
   test("a promoted learner accepts writes, and cannot be promoted again", async () => {
     const id = (await listMembers(ctl)).find((member) => member.name === fourth.name)?.id;
     assert.ok(id !== undefined);
-    await eventually("it is promoted", () => ctl.run(["member", "promote", id]), { withinMs: 20_000, everyMs: 250 });
-    await eventually("it serves", () => fourth.client.put("via the fourth", "works"), { withinMs: 10_000 });
+    await eventually("the learner is promoted", () => ctl.run(["member", "promote", id]), {
+      withinMs: 20_000,
+      everyMs: 250,
+    });
+    await eventually("the promoted member accepts a write", () => fourth.client.put("via the fourth", "works"), {
+      withinMs: 10_000,
+    });
     assert.equal(await ctl.run(["get", "via the fourth", "--print-value-only"]), "works");
     await cluster.ready();
     assert.equal((await listMembers(ctl)).find((member) => member.name === fourth.name)?.isLearner, false);

@@ -40,7 +40,7 @@ describe("a sample of the mutants", () => {
       assert.ok(mutant !== undefined, `there is no mutant ${name} in test/mutation/catalogue.ts`);
       const options = { target: targetOf(mutant, "raft"), seeds: 60, rateSeeds: 0, timeoutMs: TIMEOUT_MS };
       const { detection } = await detect(mutant, options, controls);
-      assert.ok(detection !== null, `${name} escaped in ${options.seeds} seeds`);
+      assert.ok(detection !== null, `mutant ${name} was not detected in ${options.seeds} seeds`);
       const { property, message } = detection.failure;
       assert.ok(!UNSPECIFIC_FAILURES.includes(property), `${property}: ${message}`);
     });

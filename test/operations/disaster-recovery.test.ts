@@ -24,7 +24,7 @@ async function succeed(...args: string[]): Promise<string> {
 async function verify({ endpoint }: MemberProcess): Promise<number> {
   const options = { connectTimeoutMs: 60_000, timeoutMs: 60_000 };
   const revision = await eventually(
-    "root reads and writes",
+    "the root user can read and write",
     async () => {
       await using q = await connect(endpoint, { ...options, user: { name: "root", password: "secret" } });
       assert.equal((await q.kv.get("kept"))?.value, "yes");
@@ -74,7 +74,7 @@ test("after quorum loss, a survivor recovers in place and from its snapshot", { 
   await succeed("member", "add", planned.name, "--learner", `--peer-urls=${planned.peerUrl}`, at, ...ROOT);
   const added = planned.start();
   const id = new RegExp(`^(\\w+), .*${planned.peerUrl}`, "m").exec(await succeed("member", "list", at, ...ROOT))?.[1];
-  await eventually("it is promoted", () => succeed("member", "promote", id ?? "", at, ...ROOT), RETRY_OPTIONS);
+  await eventually("the learner is promoted", () => succeed("member", "promote", id ?? "", at, ...ROOT), RETRY_OPTIONS);
   const inPlace = await verify(added);
 
   await cluster.forget(added);

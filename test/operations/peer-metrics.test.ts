@@ -47,7 +47,11 @@ test("peer metrics track a peer that runs a released version, including its fail
   for (const server of [a, b]) {
     const failures = `etcd_network_peer_sent_failures_total{To="${id}"}`;
     const before = await value(server, failures);
-    await eventually("failures grow", async () => assert.ok((await value(server, failures)) > before), WAIT);
+    await eventually(
+      "the count of failed sends increases",
+      async () => assert.ok((await value(server, failures)) > before),
+      WAIT,
+    );
   }
 
   // Each attempt moves the log further past the stopped member, until it needs a snapshot.

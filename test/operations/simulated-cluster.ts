@@ -32,7 +32,7 @@ export class Member {
   }
 
   get replica(): RunningMember["replica"] {
-    return this.#running?.replica ?? assert.fail("not started");
+    return this.#running?.replica ?? assert.fail("the member has not been started");
   }
 
   get keys(): string[] {

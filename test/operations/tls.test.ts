@@ -71,7 +71,8 @@ async function pair(t: TestContext, urls: string[], first: Options, second = fir
       assert.equal((await q.kv.get("k"))?.value, "v");
     };
     return {
-      logs: (warning) => eventually("a warning", () => assert.match(lines.join("\n"), warning), SOON),
+      logs: (warning) =>
+        eventually("the expected warning is logged", () => assert.match(lines.join("\n"), warning), SOON),
       commits: () => eventually("a write commits", write, SOON),
     };
   };
@@ -173,7 +174,7 @@ test("a generated certificate is replaced when it is damaged, expired or about t
   using _running = await keepSelfSigned(options);
   assert.equal(generated, 3);
   t.mock.timers.tick(3_600_000);
-  await eventually("renewal", () => assert.equal(generated, 4), SOON);
+  await eventually("the certificate is renewed", () => assert.equal(generated, 4), SOON);
 });
 
 test("a PEM file may hold several CRLs, and any other content rejects every certificate", () => {

@@ -84,7 +84,7 @@ if (process.argv[2] !== "isolated") {
         const resolver = new Resolver();
         resolver.setServers([server]);
         const lookUp = (): Promise<void> => assert.rejects(resolver.resolve4("no.service.quorate"), /ENOTFOUND/);
-        await eventually("a response over UDP", lookUp, { withinMs: 60_000 });
+        await eventually("the DNS server responds over UDP", lookUp, { withinMs: 60_000 });
       }
     } finally {
       await stop();

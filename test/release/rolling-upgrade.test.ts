@@ -70,7 +70,7 @@ class MixedCluster {
         assert.equal((await retry("a renewal", () => q.store.keepLeaseAlive(id))).ttlSeconds, 600);
       }
       if ((await status(leader)).raftTerm === raftTerm) break;
-      assert.ok(attempt < 5, "the leader loses its leadership every time");
+      assert.ok(attempt < 5, "the term changed during each of the attempts, so the leader never kept its leadership");
     }
     const { revision } = (await status(leader)).header;
     const hashOf = (server: Server): Promise<{ hash: number }> => server.post("maintenance/hashkv", { revision });

@@ -170,7 +170,11 @@ test("a saga that is cancelled at any point is compensated if and only if cancel
   for (let at = 0, maxPoints = 0; at <= maxPoints; at++) {
     const { points, state, cancelled } = await runWithFault(at, "is cancelled", false);
     maxPoints = Math.max(maxPoints, points);
-    assert.equal(state, cancelled === true ? "compensated" : "done", `at point ${at}`);
+    assert.equal(
+      state,
+      cancelled === true ? "compensated" : "done",
+      `wrong final state after cancel() at injection point ${at}`,
+    );
     resultCounts.set(cancelled, (resultCounts.get(cancelled) ?? 0) + 1);
   }
   assert.ok(

@@ -150,7 +150,11 @@ test("a writer that is killed repeatedly loses no entry that it reported as dura
     });
     const last = entries.at(-1)?.index ?? from;
     assert.ok(last >= durable, `${durable} was durable, ${last} is the last`);
-    assert.equal(Buffer.from(state ?? "").toString(), `state ${last}`, "state and entries of a batch stay together");
+    assert.equal(
+      Buffer.from(state ?? "").toString(),
+      `state ${last}`,
+      "the recovered state must come from the same batch as the last recovered entry",
+    );
     if (snapshot !== null)
       assert.equal((await snapshotContent(storage.group(0)))?.toString(), `up to ${snapshot.index}`);
     await storage.close();

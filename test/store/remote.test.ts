@@ -224,7 +224,9 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
         const following = (async () => {
           for await (const state of one.states()) states.push(state.is);
         })();
-        await eventually("the first state", () => assert.deepEqual(states, ["connected"]), { withinMs: 5_000 });
+        await eventually('states() reports "connected" first', () => assert.deepEqual(states, ["connected"]), {
+          withinMs: 5_000,
+        });
         await cluster.member(0).end("SIGKILL");
         await eventually("the connection is lost", () => assert.equal(states.at(-1), "connecting"), {
           withinMs: 5_000,

@@ -39,10 +39,14 @@ export async function putMany(options: BulkOptions): Promise<void> {
       });
       // On a busy machine, this load can cause a leader change. Retrying is safe because it writes the same keys and
       // values.
-      await eventually("keys are put", () => client.call(KV.method.txn, { success }, { timeoutMs: TXN_TIMEOUT_MS }), {
-        withinMs: TXN_TIMEOUT_MS,
-        everyMs: 250,
-      });
+      await eventually(
+        "a batch of keys is written",
+        () => client.call(KV.method.txn, { success }, { timeoutMs: TXN_TIMEOUT_MS }),
+        {
+          withinMs: TXN_TIMEOUT_MS,
+          everyMs: 250,
+        },
+      );
     }
   };
   const clients = endpoints.map((endpoint) => new MemberClient(endpoint));

@@ -41,7 +41,7 @@ export function registerSdk(t: TestContext): Sdk {
     processor,
     spans,
     span(name) {
-      assert.equal(spans(name).length, 1, `spans named ${name}`);
+      assert.equal(spans(name).length, 1, `expected exactly one span named ${name}`);
       return spans(name)[0] as ReadableSpan;
     },
     async points<T>(metric: string) {

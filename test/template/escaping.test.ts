@@ -119,9 +119,13 @@ for (const { program, template, check, flags, injection, value, respondWith } of
         proxy.kill();
         await exited;
       });
-      await eventually("it responds", async () => assert.equal(await (await fetch(`http://${listen}`)).text(), value), {
-        withinMs: 60_000,
-      });
+      await eventually(
+        "the proxy responds with the original value",
+        async () => assert.equal(await (await fetch(`http://${listen}`)).text(), value),
+        {
+          withinMs: 60_000,
+        },
+      );
     });
   });
 }

@@ -252,9 +252,13 @@ for (const kind of KINDS) {
       const rolledBack = blocked.rollback({ timeoutMs: 5_000 });
       await Promise.all([waiting, rolledBack]);
       // The rolled-back branch has released its own locks too.
-      await eventually("account 2 is free", () => database.query("UPDATE accounts SET balance = 100 WHERE id = 2"), {
-        withinMs: 5_000,
-      });
+      await eventually(
+        "the row lock on account 2 is released",
+        () => database.query("UPDATE accounts SET balance = 100 WHERE id = 2"),
+        {
+          withinMs: 5_000,
+        },
+      );
       await local.commit(holder, CALL);
       assert.equal(await balance(1), 107);
     });

@@ -207,7 +207,7 @@ test("backpressure slows a fast sender to the rate of a slow consumer without re
   await world.runUntil(sending);
   await world.advance(5_000);
   assert.equal(count, 200);
-  assert.ok(maxReady > 5 && maxReady <= 20, `up to ${maxReady} messages`);
+  assert.ok(maxReady > 5 && maxReady <= 20, `the backlog peaked at ${maxReady} messages, expected 6 to 20`);
   await world.runUntil(worker.drain());
 });
 
@@ -298,7 +298,7 @@ test("message groups that are waiting for a retry do not block other messages, a
     await world.runUntil(message?.ack() as Promise<void>);
   }
   await world.advance(90_000);
-  assert.ok(consumer.held <= 2, `${consumer.held} are held`);
+  assert.ok(consumer.held <= 2, `the consumer holds ${consumer.held} messages, expected at most 2`);
   const seen: string[] = [];
   for (let left = 8; left > 0; left--) {
     const [message] = await world.runUntil(consumer.receive({ timeoutMs: 5_000 }));

@@ -378,7 +378,7 @@ test("a message group passes to another consumer in order, at whatever point its
       seen.push(`${message?.value[0]}${message?.attempt}`);
       await world.runUntil(message?.ack() as Promise<void>);
     }
-    assert.deepEqual(seen, ["a1", "b1", "c1"], `closed after ${at / 4} ms`);
+    assert.deepEqual(seen, ["a1", "b1", "c1"], `wrong deliveries when the consumer is closed after ${at / 4} ms`);
     await world.runUntil(others.close());
   }
 });

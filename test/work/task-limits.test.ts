@@ -35,7 +35,10 @@ test("the per-key concurrency limit holds across workers, and does not delay oth
   const slow = await world.runUntil(Promise.all(Array.from({ length: 24 }, () => type.submit("a", { key: "a" }))));
   const alone = await world.runUntil(type.submit("b", { key: "b" }));
   await world.runUntil(alone.result());
-  assert.ok(done.filter((key) => key === "a").length < 12, "b had to wait for a");
+  assert.ok(
+    done.filter((key) => key === "a").length < 12,
+    'the task with key "b" was delayed by the tasks with key "a"',
+  );
   assert.equal((await world.runUntil(type.length())).blocked > 0, true);
   assert.equal((await world.runUntil(slow.at(-1)?.status() ?? Promise.reject(new Error()))).state, "blocked");
   assert.equal(await world.runUntil(slow.at(-1)?.cancel() ?? Promise.resolve(false)), true);

@@ -555,7 +555,11 @@ test("all partitions resume after an outage that is shorter than the session TTL
     await world.advance(beginsAt / 2);
     store.faults.refuse(7_000);
     await world.advance(30_000);
-    assert.deepEqual([...seen].sort(), ["a", "b", "c", "d", "x"], `outage after ${beginsAt / 2} ms`);
+    assert.deepEqual(
+      [...seen].sort(),
+      ["a", "b", "c", "d", "x"],
+      `wrong deliveries when the outage starts after ${beginsAt / 2} ms`,
+    );
     await world.runUntil(worker.drain());
   }
 });

@@ -32,7 +32,8 @@ function copy(): { dataDir: string; segment: string; file: string } {
   const dataDir = join(folder, "data");
   cpSync(intact, dataDir, { recursive: true });
   const paths = readdirSync(join(dataDir, "log")).map((name) => join(dataDir, "log", name));
-  const segment = paths.find((path) => readFileSync(path).includes("value-4")) ?? assert.fail("no segment");
+  const segment =
+    paths.find((path) => readFileSync(path).includes("value-4")) ?? assert.fail("no log segment contains value-4");
   return { dataDir, segment, file: join(folder, "saved") };
 }
 

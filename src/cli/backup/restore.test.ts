@@ -24,7 +24,7 @@ test("a value written during a restore is preserved, unless overwriting is enabl
     message: /wrote the key "k240" during the restore, and it was not overwritten; 100 keys restored before that/,
   });
   assert.equal((await world.runUntil(kv.get("k240")))?.value, "newer");
-  assert.equal(await world.runUntil(kv.count({ prefix: "" })), 101, "of its transaction nothing is written");
+  assert.equal(await world.runUntil(kv.count({ prefix: "" })), 101, "no key of the failed transaction may be written");
   assert.equal(
     (await world.runUntil(restore(store, saved(...names), { leases: new Map(), overwrite: true }))).keys,
     150,

@@ -24,5 +24,8 @@ test("many schedules are loaded, fired and checked in batches, and each fires on
   await world.runUntil(running);
   assert.equal((await world.runUntil(q.tasks.type("digest").length())).waiting, 450);
   const maxEvaluations = Math.max(...evaluationsAt.values());
-  assert.ok(maxEvaluations > 0 && maxEvaluations <= 300, `${maxEvaluations} patterns were evaluated without yielding`);
+  assert.ok(
+    maxEvaluations > 0 && maxEvaluations <= 300,
+    `${maxEvaluations} schedule patterns were evaluated without yielding to the event loop`,
+  );
 });

@@ -90,7 +90,7 @@ function readDocumentedRows(): Map<string, Row> {
   const page = readFileSync(new URL("docs/errors.md", root), "utf8");
   const rows = [...page.matchAll(/^\| `([A-Z0-9_]+)` \| ([^|]+) \| ([^|]+) \| ([^|]+) \|$/gm)];
   const codes = rows.map(([, code]) => code);
-  assert.deepEqual([...new Set(codes)], codes, "a code has two rows");
+  assert.deepEqual([...new Set(codes)], codes, "docs/errors.md lists an error code twice");
   return new Map(
     rows.map(([, code = "", statuses = "", retryable = "", advice = ""]) => [
       code,

@@ -38,7 +38,7 @@ test("race returns a timely result; after a process pause the deadline applies b
   assert.equal(ctx.callOptions().timeoutMs, 1_000);
   process.pause();
   await time.advance(2_000);
-  assert.equal(ctx.signal.aborted, false, "no timer could run");
+  assert.equal(ctx.signal.aborted, false, "the timeout timer must not fire while the process is paused");
   assert.ok(ctx.isDone);
   assert.throws(() => ctx.callOptions(), { code: "TIMEOUT" }, "a store rejects a timeout of 0");
   await assert.rejects(ctx.race(Promise.resolve(7)), { code: "TIMEOUT" });
@@ -48,7 +48,11 @@ test("a timeout above the timer limit expires on time, and callOptions caps it a
   const time = virtualTime();
   const { clock } = time;
   using ctx = new OperationContext(clock, { timeoutMs: 2 ** 32 });
-  assert.equal(ctx.callOptions().timeoutMs, 2 ** 31 - 1, "a store rejects a longer timeout");
+  assert.equal(
+    ctx.callOptions().timeoutMs,
+    2 ** 31 - 1,
+    "callOptions() must cap the timeout, because a store rejects a longer one",
+  );
   await time.advance(2 ** 31);
   assert.equal(ctx.isDone, false);
   await time.advance(2 ** 31);
@@ -74,7 +78,7 @@ test("raceWrite reports OUTCOME_UNKNOWN once the write is sent, and sends nothin
   using ctx = new OperationContext(time.clock, { timeoutMs: 100 });
   await assert.rejects(time.runUntil(ctx.raceWrite("put", () => never)), { code: "OUTCOME_UNKNOWN" });
   await assert.rejects(
-    ctx.raceWrite("put", () => assert.fail("the write was sent")),
+    ctx.raceWrite("put", () => assert.fail("no write may be sent after the context has ended")),
     { code: "TIMEOUT" },
   );
 });

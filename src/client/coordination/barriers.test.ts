@@ -141,7 +141,7 @@ test("a dead participant blocks a double barrier only until its session expires"
   assert.ok(left.pending && late.pending);
   await world.advance(8_000);
   assert.equal(left.value, "over");
-  assert.ok(late.pending, "the late participant is alone in the next round");
+  assert.ok(late.pending, "the late participant must wait, because no other participant has entered the next round");
   const last = new Outcome(enter(one.source));
   await world.advance(1_000);
   assert.ok(late.value?.held && last.value?.held);

@@ -131,7 +131,7 @@ test("a rate limiter admits at most `limit` calls per window across all clients"
   await world.advance(2_000);
   assert.ok((waiting.value ?? 0) >= 2_000);
   await world.advance(3_000);
-  assert.equal(world.server.keyspace.leases.size, 0, "unused leases are gone");
+  assert.equal(world.server.keyspace.leases.size, 0, "no lease may remain after the last window has ended");
   assert.throws(() => new RateLimiter(world.client().store, "r", { limit: 0, windowMs: 1 }), {
     code: "INVALID_ARGUMENT",
   });
@@ -147,5 +147,5 @@ test("a rate limiter's window lasts at least windowMs, even if its first call is
   const startedAt = world.timeline.now;
   while (isOpen()) await world.advance(10);
   assert.equal(first.value, true);
-  assert.ok(world.timeline.now - startedAt >= 1_000, `it lasted ${world.timeline.now - startedAt} ms`);
+  assert.ok(world.timeline.now - startedAt >= 1_000, `the window lasted only ${world.timeline.now - startedAt} ms`);
 });

@@ -143,7 +143,10 @@ test("the holder's signal is aborted before the next holder acquires the lock", 
   one.store.faults.refuse(60_000);
   await world.advance(20_000);
   assert.ok(second.value?.held);
-  assert.ok(abortedAt > 0 && abortedAt < grantedAt, `aborted at ${abortedAt}, granted at ${grantedAt}`);
+  assert.ok(
+    abortedAt > 0 && abortedAt < grantedAt,
+    `the old holder's signal was aborted at ${abortedAt} ms, and the next client acquired the lock at ${grantedAt} ms`,
+  );
 });
 
 test("a dead waiter blocks later waiters only until its lease expires", async () => {

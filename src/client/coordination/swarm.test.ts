@@ -17,7 +17,10 @@ test("the same seed produces the same result", async () => {
 });
 
 test(`recipes keep their guarantees under faults with seeds ${first} to ${first + count - 1}`, async () => {
-  assert.ok(Number.isInteger(first) && Number.isInteger(count) && count > 0, "QUORATE_SEEDS is start:count");
+  assert.ok(
+    Number.isInteger(first) && Number.isInteger(count) && count > 0,
+    "QUORATE_SEEDS must have the form start:count",
+  );
   for (let seed = first; seed < first + count; seed++) {
     const { grants, adds } = await runSwarm(seed);
     // Check that the run did enough work to be meaningful.

@@ -37,7 +37,7 @@ describe("MurmurHash3", () => {
       ["ππππππππ", 0x9747b28c, 0xd58063c1],
     ];
     for (const [text, seed, value] of known) {
-      assert.equal(murmur3(text, seed), value, `${text} with seed ${seed}`);
+      assert.equal(murmur3(text, seed), value, `wrong hash for ${text} with seed ${seed}`);
       assert.equal(murmur3(new TextEncoder().encode(text), seed), value);
     }
   });
@@ -68,7 +68,10 @@ for (const [name, createPlacement] of Object.entries(ALGORITHMS)) {
       for (const count of [2, 3, 10, 50]) {
         const fair = KEYS.length / count;
         for (const [id, share] of countKeysByNode(createPlacement(makeNodes(count)))) {
-          assert(Math.abs(share - fair) < 0.3 * fair, `${id} of ${count} has ${share} keys instead of ${fair}`);
+          assert(
+            Math.abs(share - fair) < 0.3 * fair,
+            `node ${id} (one of ${count} nodes) has ${share} keys, expected about ${fair}`,
+          );
         }
       }
     });
@@ -88,7 +91,7 @@ for (const [name, createPlacement] of Object.entries(ALGORITHMS)) {
         }
         assert(
           moved <= KEYS.length / count + 0.05 * KEYS.length,
-          `${moved} of ${KEYS.length} keys moved from 1 of ${count}`,
+          `${moved} of ${KEYS.length} keys moved when one of ${count} nodes was removed`,
         );
       }
     });
@@ -280,7 +283,7 @@ describe("ring", () => {
   test("a different seed places most keys on different nodes", () => {
     const [one, other] = [ring(makeNodes(10)), ring(makeNodes(10), { seed: 1 })];
     const same = KEYS.filter((key) => one.locate(key)?.id === other.locate(key)?.id).length;
-    assert(same < KEYS.length / 5, `${same} of ${KEYS.length} keys are at the same node`);
+    assert(same < KEYS.length / 5, `${same} of ${KEYS.length} keys map to the same node with both seeds`);
   });
 });
 
@@ -330,7 +333,7 @@ describe("bounded loads", () => {
         `${node.id} has ${load(node)} of ${n + 1}`,
       );
     });
-    assert(onOwner > 3_500, `${onOwner} of 5000 keys are on their owner`);
+    assert(onOwner > 3_500, `only ${onOwner} of 5000 keys were placed on their first-choice node`);
   });
 
   test("skips excluded nodes, and rejects a factor that is not above 1", () => {

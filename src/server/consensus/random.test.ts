@@ -19,7 +19,7 @@ describe("SeededRandom", () => {
     assert.equal(new Set(firsts).size, 4000);
     for (let part = 0; part < 8; part++) {
       const hits = firsts.filter((value) => Math.floor(value / 2 ** 29) === part).length;
-      assert.ok(hits > 400 && hits < 600, `${hits} of 4000 in eighth ${part}`);
+      assert.ok(hits > 400 && hits < 600, `${hits} of 4000 values fell into bucket ${part} of 8, expected about 500`);
     }
   });
 

@@ -18,7 +18,10 @@ describe("swarm", () => {
   });
 
   it(`raft passes seeds ${first} to ${first + count - 1}`, () => {
-    assert.ok(Number.isInteger(first) && Number.isInteger(count) && count > 0, "QUORATE_SEEDS is start:count");
+    assert.ok(
+      Number.isInteger(first) && Number.isInteger(count) && count > 0,
+      "QUORATE_SEEDS must have the form start:count",
+    );
     let committed = 0;
     let reads = 0;
     for (let seed = first; seed < first + count; seed++) {
@@ -27,6 +30,9 @@ describe("swarm", () => {
       reads += result.reads;
     }
     // Guard against runs that pass only because they made no progress.
-    assert.ok(committed > 10 * count && reads > 5 * count, `${committed} entries and ${reads} reads in ${count} runs`);
+    assert.ok(
+      committed > 10 * count && reads > 5 * count,
+      `too little progress: ${committed} committed entries and ${reads} reads in ${count} runs`,
+    );
   });
 });

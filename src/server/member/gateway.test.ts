@@ -40,7 +40,11 @@ test("a malformed request is rejected with the reason, and an oversized one with
       const value = "A".repeat(4_000_000);
       const large = await post(harness, "/v3/kv/put", JSON.stringify({ key: "YQ==", value }));
       assert.deepEqual([large.status, large.body.includes("etcdserver: request is too large")], [400, true]);
-      assert.equal((await post(harness, "/v3/kv/put", put)).status, 200, "the connection goes on");
+      assert.equal(
+        (await post(harness, "/v3/kv/put", put)).status,
+        200,
+        "a valid request still succeeds after the oversized request",
+      );
     },
     { maxRequestBytes: 10_000 },
   );

@@ -50,7 +50,7 @@ function put({ replica }: Harness, key: string, value: string): void {
 
 function linesOf(input: Readable): () => Promise<string> {
   const lines = createInterface({ input }).on("error", ignore)[Symbol.asyncIterator]();
-  return async () => (await lines.next()).value ?? assert.fail("the stream ended");
+  return async () => (await lines.next()).value ?? assert.fail("the stream ended before the expected line arrived");
 }
 
 for (const [version, open] of Object.entries({ http1, http2 })) {

@@ -105,7 +105,7 @@ test("/metrics uses etcd's names and reflects requests, fsyncs and leader change
       'grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 2',
       'grpc_server_handled_total{grpc_code="InvalidArgument",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1',
     ]) {
-      assert.ok(lines.includes(line), `no line: ${line}`);
+      assert.ok(lines.includes(line), `the metrics output lacks this line: ${line}`);
     }
     // Every sample belongs to a family that has a TYPE line.
     const families = new Set(lines.filter((line) => line.startsWith("# TYPE ")).map((line) => line.split(" ")[2]));
@@ -211,12 +211,16 @@ test("a connection is closed if its request is incomplete for too long, if it st
   t.mock.timers.tick(1);
   assert.equal(slow.server.destroyed, true);
   assert.equal(idle.server.destroyed, false);
-  assert.equal(idle.server.timeout ?? 0, 0, "Node must not set a shorter timeout");
+  assert.equal(idle.server.timeout ?? 0, 0, "Node must not set its own, shorter idle timeout on the socket");
   t.mock.timers.tick(100_000);
-  assert.equal(idle.server.destroyed, false, "proxies keep connections for a minute, Go's clients for 90 s");
+  assert.equal(
+    idle.server.destroyed,
+    false,
+    "an idle connection must stay open longer than proxies (60 s) and Go clients (90 s) keep it for reuse",
+  );
   t.mock.timers.tick(10_000);
   assert.equal(idle.server.destroyed, true);
-  assert.equal(busy.server.destroyed, false, "its second request is still in flight");
+  assert.equal(busy.server.destroyed, false, "a connection stays open while its second request is in flight");
   busy.client.destroy();
   slow.client.destroy();
   idle.client.destroy();

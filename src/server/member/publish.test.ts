@@ -26,7 +26,7 @@ test("a member publishes its name once, as soon as there is a leader", async () 
   clock.advance(10_000);
   replica.setStatus({ leader: 9n });
   await flushEventLoop();
-  assert.equal(replica.proposed.length, 1, "said once");
+  assert.equal(replica.proposed.length, 1, "the member's attributes are published only once");
   stop();
 });
 

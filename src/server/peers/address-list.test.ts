@@ -65,7 +65,7 @@ suite("addresses in a hello", () => {
     assert.deepEqual(
       decodeHello(bodyOf(bytes))?.addresses,
       long.slice(0, 3),
-      "an older reader takes 1024 bytes at most",
+      "the addresses are limited so that the hello fits in the 1024 bytes that older versions accept",
     );
   });
 
@@ -76,9 +76,17 @@ suite("addresses in a hello", () => {
     };
     const good: [number, string] = [2380, "m1"];
     assert.deepEqual(decodeAddresses(raw(1, good)), [addressOf("m1")]);
-    assert.deepEqual(decodeAddresses(raw(9, ...Array.from({ length: 9 }, () => good))), [], "more than are allowed");
-    assert.deepEqual(decodeAddresses(raw(2, good)), [], "fewer than announced");
-    assert.deepEqual(decodeAddresses(raw(1, good).subarray(0, 5)), [], "cut off");
+    assert.deepEqual(
+      decodeAddresses(raw(9, ...Array.from({ length: 9 }, () => good))),
+      [],
+      "a list with too many addresses is ignored",
+    );
+    assert.deepEqual(
+      decodeAddresses(raw(2, good)),
+      [],
+      "a list with fewer addresses than its count field specifies is ignored",
+    );
+    assert.deepEqual(decodeAddresses(raw(1, good).subarray(0, 5)), [], "a truncated list is ignored");
     const bad: [number, string][] = [
       [0, "m1"],
       [1, ""],
@@ -87,7 +95,11 @@ suite("addresses in a hello", () => {
       [1, "\u001b[31m"],
       [1, "m/1"],
     ];
-    assert.deepEqual(decodeAddresses(raw(7, ...bad, good)), [addressOf("m1")], "no addresses are left out");
+    assert.deepEqual(
+      decodeAddresses(raw(7, ...bad, good)),
+      [addressOf("m1")],
+      "invalid addresses are skipped, and the valid address is kept",
+    );
   });
 
   test("decoding arbitrary bytes does not throw", () => {
@@ -106,7 +118,11 @@ suite("addresses in a hello", () => {
     const withAddresses = bodyOf(encodeHello({ ...hello, addresses: [addressOf("m1")] }, crc32));
     assert.deepEqual(withAddresses.subarray(0, bare.length), bare);
     assert.deepEqual(decodeHello(bare), hello);
-    assert.deepEqual(decodeHello(bare.subarray(0, 36)), hello, "as a version wrote it that did not know of them");
+    assert.deepEqual(
+      decodeHello(bare.subarray(0, 36)),
+      hello,
+      "a hello from an older version without address support is decoded",
+    );
     assert.deepEqual(decodeHello(withAddresses), { ...hello, addresses: [addressOf("m1")] });
     const back = { ...hello, isDialBack: true, addresses: [addressOf("m1")] };
     assert.deepEqual(decodeHello(bodyOf(encodeHello(back, crc32))), back);

@@ -53,7 +53,7 @@ suite("handshake", () => {
           assert.deepEqual([...left], [...after]);
           return;
         }
-        assert.fail("never complete");
+        assert.fail("the reader never reported a complete hello");
       }),
     );
   });

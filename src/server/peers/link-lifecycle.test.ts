@@ -144,7 +144,7 @@ suite("membership changes and transport lifecycle", () => {
     const w = await startPair();
     w.a.transport.setPeers([peer(2n, portOf(2n), 7777)]);
     await w.advance(10);
-    assert.deepEqual(w.a.events, ["up 2"], "its address is still in the list");
+    assert.deepEqual(w.a.events, ["up 2"], "the link stays up while its address is still among the peer's addresses");
     await w.b.transport.close();
     const moved = await w.start({ id: 2n, port: 7777 });
     await w.advance(10);

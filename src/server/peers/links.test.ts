@@ -263,7 +263,7 @@ suite("peer admission", () => {
     const b = await w.start({ id: 2n, clusterId: 0xbadn });
     a.transport.setPeers([peer(2n)]);
     await w.advance(10_000);
-    assert.ok(a.events.length > 5, "it tried again");
+    assert.ok(a.events.length > 5, "the refused peer kept retrying");
     assert.equal(b.log.filter((line) => /^warn .*rejected/.test(line)).length, 1);
     await w.close();
   });

@@ -203,7 +203,11 @@ suite("a connected peer that is not in the member list", () => {
           for (const other of ids) {
             if (other === id) continue;
             const wanted = lists(id, other) || lists(other, id) ? true : undefined;
-            assert.equal(transport.link(other)?.connected, wanted, `the link from ${id} to ${other}`);
+            assert.equal(
+              transport.link(other)?.connected,
+              wanted,
+              `the link from ${id} to ${other} exists only if one of them lists the other`,
+            );
           }
         }
       }),

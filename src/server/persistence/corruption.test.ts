@@ -147,7 +147,7 @@ async function tryDamage(fixture: Fixture, kind: string, damage: Damage, seed: n
   const refused = withoutPeers instanceof Error;
   if (refused) {
     assert.match(String(withoutPeers.code), /^DATA_(CORRUPT|DIR)$/, `${context()}: ${withoutPeers.stack}`);
-    assert.deepEqual(filesOf(machine), damaged, `${context()}: a refusal changes nothing`);
+    assert.deepEqual(filesOf(machine), damaged, `${context()}: a refused open leaves the files unchanged`);
   }
   const copy = machineWith(new Map([...damaged].map(([path, text]) => [path, Buffer.from(text, "base64")])), seed);
   let running: Awaited<ReturnType<Machine["open"]>>;
@@ -155,7 +155,10 @@ async function tryDamage(fixture: Fixture, kind: string, damage: Damage, seed: n
     running = await copy.open({ repairable: true });
   } catch (error) {
     // With peers, opening may fail only if the directory's identity is lost.
-    assert.ok(refused, `${context()}: refused with peers, not without: ${(error as Error).message}`);
+    assert.ok(
+      refused,
+      `${context()}: opening failed with peers but succeeded without them: ${(error as Error).message}`,
+    );
     assert.match((error as Error).message, /identity/, context());
     return "untrusted";
   }
@@ -239,7 +242,11 @@ async function assertStaysUntrusted(
   await writeAndCrash(second, true);
   const third = (await machine.open()).storage;
   for (const id of groups)
-    assert.equal(third.group(id).recovered.untrusted, false, `${context}: trusted after markTrusted`);
+    assert.equal(
+      third.group(id).recovered.untrusted,
+      false,
+      `${context}: the log is trusted again after markTrusted()`,
+    );
   await third.close();
 }
 

@@ -402,7 +402,10 @@ test("scenario 39: the engine state survives deletion of the segment it was writ
   await takeSnapshot(group, { index: 100, epoch: 1, membership }, Buffer.from("all"));
   await group.release(100);
   const left = machine.disk.files.filter((path) => path.endsWith(".log")).length;
-  assert.ok(before > 4 && left <= 2, `${before} segments before, ${left} after`);
+  assert.ok(
+    before > 4 && left <= 2,
+    `expected most segments to be deleted, but ${before} existed before the release and ${left} after it`,
+  );
   machine.crash();
   const { recovered } = (await machine.open({ repairable: false })).storage.group(0);
   assert.equal(Buffer.from(recovered.state ?? "").toString(), "voted once");

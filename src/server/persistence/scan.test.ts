@@ -156,7 +156,7 @@ test("a batch with the wrong offset, segment seed, chain hash or number is rejec
     { ...start, batch: 5 },
   ];
   for (const other of others) {
-    const { end } = scanBatches(bytes, bytes.length, other, () => assert.fail("nothing may be found"));
+    const { end } = scanBatches(bytes, bytes.length, other, () => assert.fail("the scan must not return a batch"));
     assert.equal(end, segmentHeaderBytes);
   }
 });

@@ -24,7 +24,10 @@ test("under writes at ten times the disk bandwidth, the leader keeps its leaders
   assert.equal(leader.status().engine.epoch, epoch);
   assert.ok(leader.keyspace.compactRevision > 0);
   const outcomes = results.flat().map((result) => (result.type === "error" ? result.error.message : result.type));
-  assert.ok(outcomes.filter((outcome) => outcome === "put").length > 200, "the disks take 240 values in this time");
+  assert.ok(
+    outcomes.filter((outcome) => outcome === "put").length > 200,
+    "more than 200 puts succeed, out of the 240 that the disks can write in this time",
+  );
   assert.ok(outcomes.includes("etcdserver: too many requests"));
   await cluster.timeline.run(8_000);
   for (const id of THREE) assert.equal((await cluster.run(id, command)).type, "put");

@@ -30,7 +30,11 @@ test("a voter whose addition is in the log but not applied is listed, for any cl
     const added = member(9n);
     const engine = engineWith(7, [change(8, { op: "add", member: added })]);
     assert.deepEqual(expectedMembers(applied, engine), [...old, added], `${size} members`);
-    assert.deepEqual(expectedMembers(applied, engineWith(7, [])), old, `${size} members, nothing pending`);
+    assert.deepEqual(
+      expectedMembers(applied, engineWith(7, [])),
+      old,
+      `with ${size} members and no pending change, only the applied members are listed`,
+    );
   }
 });
 

@@ -113,7 +113,7 @@ test("a batch never overtakes an earlier batch that could not be sent", () => {
   assert.deepEqual(sent, [1, 2, 3]);
   all.linkReplaced(8n);
   all.sendUnsent(1, 9n, (batch) => sent.push(batch.sequence) > 0);
-  assert.deepEqual(sent, [1, 2, 3], "the link to another member does not matter");
+  assert.deepEqual(sent, [1, 2, 3], "replacing the link to a different member resends no batch");
   all.linkReplaced(9n);
   all.sendUnsent(1, 9n, (batch) => sent.push(batch.sequence) > 0);
   assert.deepEqual(sent, [1, 2, 3, 1, 2, 3]);

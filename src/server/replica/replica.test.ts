@@ -73,7 +73,7 @@ test("a write pending when the leader crashes succeeds under the next leader and
   }
   assert.equal(await cluster.read(leader, "a"), "4");
   const { kvs } = cluster.replica(follower).keyspace.range(rangeRequest("a"));
-  assert.equal(kvs[0]?.version, 6, "six puts, each exactly once");
+  assert.equal(kvs[0]?.version, 6, "each of the six puts is applied exactly once");
 });
 
 test("a partitioned leader fails writes and linearizable reads, and catches up when the partition heals", async () => {
@@ -214,7 +214,10 @@ test("a snapshot transfer resumes where it stopped after the connection breaks",
   cluster.network.heal();
   assert.equal(await cluster.read(lagging, "k29"), `29${big}`);
   const all = Math.ceil((30 * 1_000_000) / (256 << 10));
-  assert(chunks() < all * 1.5, `${chunks()} chunks for ${all}: it started over`);
+  assert(
+    chunks() < all * 1.5,
+    `the transfer restarted instead of resuming: ${chunks()} chunks were sent for a snapshot of ${all} chunks`,
+  );
 });
 
 test("an expired lease is revoked with its keys on all members, and a renewed lease is not", async () => {
@@ -306,7 +309,10 @@ test("the leader compacts history that exceeds its budget, to the same revision 
   for (let i = 0; i < 100; i++) await cluster.run(leader, put("a", "x".repeat(1_000)));
   await cluster.timeline.run(3_000);
   const compacted = THREE.map((id) => cluster.replica(id).keyspace.compactRevision);
-  assert((compacted[0] ?? 0) > 50, `compacted at ${compacted[0]}`);
+  assert(
+    (compacted[0] ?? 0) > 50,
+    `expected a compaction beyond revision 50, but the compacted revision is ${compacted[0]}`,
+  );
   assert.equal(new Set(compacted).size, 1);
   for (const id of THREE) assert(cluster.replica(id).keyspace.historyBytes <= 20_000);
 });
@@ -413,7 +419,7 @@ test("the entries kept for lagging members are limited by size as well as by cou
   const big = "x".repeat(1_000_000);
   for (let i = 0; i < 45; i++) await cluster.run(leader, put("a", big));
   const { firstIndex, lastIndex } = cluster.replica(leader).status().engine;
-  assert(lastIndex - firstIndex < 26, `entries ${firstIndex} to ${lastIndex} are held`);
+  assert(lastIndex - firstIndex < 26, `too many entries are kept in memory: ${firstIndex} to ${lastIndex}`);
 });
 
 test("adding a second voter succeeds and lists it before it starts, although the change cannot commit without it", async () => {

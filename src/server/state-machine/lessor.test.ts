@@ -155,8 +155,12 @@ test("a checkpoint reset stays pending until it is applied, and is repeated only
   lessor.renew(2n, 1_000);
   assert.deepEqual(lessor.checkpoints(1_000), reset);
   assert.equal(lessor.renew(2n, 1_010), 3_600);
-  assert.equal(lessor.isCheckpointStale(2n), true, "the second renewal is not durable either");
-  assert.deepEqual(lessor.checkpoints(1_010), [], "another renewal does not repeat the reset early");
+  assert.equal(lessor.isCheckpointStale(2n), true, "the checkpoint is still stale after a second renewal");
+  assert.deepEqual(
+    lessor.checkpoints(1_010),
+    [],
+    "a second renewal does not propose the reset again before the retry delay",
+  );
   assert.equal(lessor.nextDeadline, 4_000);
   assert.deepEqual(lessor.checkpoints(3_999), []);
   assert.deepEqual(lessor.checkpoints(4_000), reset);

@@ -181,7 +181,7 @@ test("a sink may cancel its own watcher, cancel other watchers and start new one
       hub.watch(request("a", "", 1), late);
       return true;
     },
-    compacted: () => assert.fail("nothing is compacted"),
+    compacted: () => assert.fail("the watcher must not be notified of a compaction"),
   });
   victimWatcher = hub.watch(request("a"), victim);
   history.change("a");
@@ -223,7 +223,7 @@ test("with a million watchers, a put needs fewer than 60 index lookups on averag
   const hub = new WatchHub(history);
   const silent: WatchSink = {
     events: () => assert.fail("received an event for an unwatched key"),
-    compacted: () => assert.fail("nothing is compacted"),
+    compacted: () => assert.fail("the watcher must not be notified of a compaction"),
   };
   const name = (n: number): string => `key/${String(n).padStart(8, "0")}`;
   for (let n = 0; n < 500_000; n++) {

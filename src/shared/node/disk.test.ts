@@ -45,7 +45,10 @@ test("write and writeAndSync store buffers contiguously, from one small buffer t
       assert.equal(await file.size(), 5 + expected.length);
       const readBack = Buffer.alloc(expected.length + 10);
       assert.equal(await file.read(readBack, 5), expected.length);
-      assert.ok(readBack.subarray(0, expected.length).equals(expected), `${write} of ${count} pieces of ${size}`);
+      assert.ok(
+        readBack.subarray(0, expected.length).equals(expected),
+        `the file's contents differ after ${write} of ${count} buffers of ${size} bytes`,
+      );
     }
   }
   assert.equal(await file.read(Buffer.alloc(1), 1 << 30), 0);

@@ -88,7 +88,8 @@ suite("writer", () => {
       for (let i = count - 1; i >= 0; i--) w.varint(i);
     });
     const reader = new BinaryReader(bytes);
-    for (let i = 0; i < count; i++) if (reader.uint32() !== i) assert.fail(`number ${i} is damaged`);
+    for (let i = 0; i < count; i++)
+      if (reader.uint32() !== i) assert.fail(`varint ${i} was read back with a different value`);
     assert.equal(reader.pos, bytes.length);
   });
 

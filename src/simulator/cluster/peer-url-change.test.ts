@@ -35,7 +35,10 @@ function isCaughtUp(world: World, member: WorldMember): boolean {
 async function until(world: World, condition: () => boolean): Promise<void> {
   const conditionMet = await world.timeline.run(20_000, () => world.violation !== null || condition());
   assert.equal(world.violation, null);
-  assert.ok(conditionMet, `not within 20 s:\n${world.trace.lines.slice(-30).join("\n")}`);
+  assert.ok(
+    conditionMet,
+    `the condition did not hold within 20 s; the trace ends with:\n${world.trace.lines.slice(-30).join("\n")}`,
+  );
 }
 
 suite("changing peer URLs", () => {

@@ -62,7 +62,10 @@ suite("a test cluster", () => {
       await using q = await cluster.connect();
       assert.ok((await cluster.play(q.lock("job").acquire())).held);
     }
-    assert.ok((await cluster.play(other.lock("job").tryAcquire()))?.held, "its lease was revoked");
+    assert.ok(
+      (await cluster.play(other.lock("job").tryAcquire()))?.held,
+      "closing the client revoked its lease and freed the lock",
+    );
     await cluster.close();
     await other.close();
   });

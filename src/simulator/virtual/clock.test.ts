@@ -45,9 +45,10 @@ test("a timer fires when its clock reaches the due time, despite rate changes an
             clock.after(by, () => {
               assertMonotonic();
               waiting--;
-              assert.ok(clock.now() >= due, `fired at ${clock.now()}, asked for ${due}`);
+              assert.ok(clock.now() >= due, `the timer fired at ${clock.now()}, before its due time ${due}`);
               const leaps = steps.some((step) => step.does === "jump");
-              if (!leaps) assert.ok(clock.now() - due < 1e-5, `fired at ${clock.now()}, asked for ${due}`);
+              if (!leaps)
+                assert.ok(clock.now() - due < 1e-5, `the timer fired at ${clock.now()}, after its due time ${due}`);
             });
           }
           assertMonotonic();

@@ -77,7 +77,11 @@ export function lostResponses(suite: SuiteContext): void {
         const theirs = [await other.add(1, LIMIT), await other.add(1, LIMIT), await other.add(1, LIMIT)];
         const ours = await adding;
         const total = await other.get(LIMIT);
-        if (ours === null) assert.ok(total === 3n || total === 4n, `four adds gave ${total}`);
+        if (ours === null)
+          assert.ok(
+            total === 3n || total === 4n,
+            `the counter is ${total} after four increments, one of which has an unknown outcome; expected 3 or 4`,
+          );
         else assert.deepEqual([total, new Set([ours, ...theirs])], [4n, new Set([1n, 2n, 3n, 4n])]);
       }),
   );

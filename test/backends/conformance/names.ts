@@ -44,7 +44,10 @@ export function names(suite: SuiteContext): void {
   suite.test("lock", "a parent path is free while its descendants are held", async (name) => {
     await using holds = new AsyncDisposableStack();
     for (const suffix of ["/b-lock-0000000000", "/b__lock__0000000000", "/.lock", "/b/c", "/b", ""]) {
-      assert.ok(holds.use(await suite.a.lock(name + suffix).tryAcquire(LIMIT)), `${name}${suffix} is taken`);
+      assert.ok(
+        holds.use(await suite.a.lock(name + suffix).tryAcquire(LIMIT)),
+        `the lock ${name}${suffix} should be free`,
+      );
     }
   });
 

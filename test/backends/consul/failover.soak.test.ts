@@ -23,7 +23,7 @@ describe("three Consul servers", { skip: missing(CONSUL), timeout: 900_000 }, ()
       assert.equal((await found.call<{ Healthy: boolean }>("GET", "operator/autopilot/health"))?.Healthy, true);
       return found;
     };
-    return eventually("a leader with three voters", find, { withinMs: 60_000, everyMs: 500 });
+    return eventually("the cluster has a leader and three voters", find, { withinMs: 60_000, everyMs: 500 });
   }
 
   const urlOf = (agents: readonly ConsulServer[]): string =>

@@ -40,7 +40,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
   /** Waits until the instances of a service have these fields. */
   function listed(service: string, expected: readonly Partial<Instance>[]): Promise<readonly Instance[]> {
     return eventually(
-      `the instances of ${service}`,
+      `the instances of ${service} have the expected fields`,
       async () => {
         const found = await services.instances(service, { states: "all" }, CALL);
         assert.deepEqual(
@@ -72,7 +72,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       await listed("shop", [{ state: "down", reason: `db: ${"é".repeat(254)}` }]);
       await instance.drain("deploy");
       await listed("shop", [{ state: "draining", reason: "deploy" }]);
-      await eventually("not passing", async () => assert.equal(await passing("shop"), 0), SOON);
+      await eventually("Consul reports no passing instance", async () => assert.equal(await passing("shop"), 0), SOON);
       assert.deepEqual(await services.instances("shop", {}, CALL), []);
       failure = "";
       await instance.resume();
@@ -163,11 +163,11 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       const resolver = new Resolver();
       resolver.setServers([`127.0.0.1:${dns.address.port}`]);
       const lookUp = () => resolver.resolve4("db.service.quorate");
-      await eventually("no such name", () => assert.rejects(lookUp, { code: "ENOTFOUND" }), SOON);
+      await eventually("the lookup fails with ENOTFOUND", () => assert.rejects(lookUp, { code: "ENOTFOUND" }), SOON);
       await native("db", { Check: { TTL: "1h" } });
-      await eventually("no address", () => assert.rejects(lookUp, { code: "ENODATA" }), SOON);
+      await eventually("the lookup fails with ENODATA", () => assert.rejects(lookUp, { code: "ENODATA" }), SOON);
       await server.call("PUT", "agent/check/pass/service:db");
-      assert.deepEqual(await eventually("an address", lookUp, SOON), ["127.0.0.1"]);
+      assert.deepEqual(await eventually("the lookup returns an address", lookUp, SOON), ["127.0.0.1"]);
     });
 
     test("registrations and updates that exceed Consul's limits are rejected and leave the registered instance unchanged", async () => {

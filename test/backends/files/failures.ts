@@ -87,7 +87,7 @@ async function assertOnlyOldRemains({ files, storage }: Subject, old: FileInfo):
     assert.deepEqual(await objectsInFolderOf(storage, old), [old.object]);
   };
   // A cancelled request may still be in flight.
-  await eventually("the upload is collected", collected, { withinMs: 15_000 });
+  await eventually("the failed upload is garbage-collected", collected, { withinMs: 15_000 });
   assert.equal(await textOf(files, "a"), "old");
 }
 

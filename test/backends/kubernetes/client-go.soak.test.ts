@@ -63,7 +63,10 @@ describe("Kubernetes with client-go", { skip: missing(GO) || missingApiServer(),
       const { spec } = await server.call<LeaseObject>("GET", `${LEASES}/${name}`);
       assert.ok(Date.parse(spec?.renewTime ?? "") - Date.parse(spec?.acquireTime ?? "") > DURATION_MS + 5_000);
     };
-    return eventually("the Lease outlives its duration", check, { withinMs: 30_000, everyMs: 1_000 });
+    return eventually("the Lease has been renewed for longer than its duration", check, {
+      withinMs: 30_000,
+      everyMs: 1_000,
+    });
   };
 
   describe("exclusion", { concurrency: true }, () => {

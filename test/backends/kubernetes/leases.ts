@@ -32,7 +32,10 @@ export function leaseTests(server: ApiServer): void {
       [120, 0, `${lock.fence}`],
     );
     assert.deepEqual(JSON.parse(metadata.annotations?.["quorate/lock"] ?? ""), { ...spec, value: "pod-1" });
-    assert.ok(await tryWithNewClient(name), "a hashed name is not an alias");
+    assert.ok(
+      await tryWithNewClient(name),
+      "a lock named after another lock's hashed Lease name must be a separate lock",
+    );
     await lock.release(CALL);
     await assert.rejects(read(name), /: 404 /);
   });
@@ -145,7 +148,7 @@ export function leaseTests(server: ApiServer): void {
     });
     await using q = await connectTo(server, proxy);
     await assert.rejects(q.lock("delayed").acquire({ signal: abort.signal }), { code: "ABORTED" });
-    await eventually("the cleanup has run", () => read("delayed"), { withinMs: 15_000 });
+    await eventually("the aborted call's cleanup has created the Lease", () => read("delayed"), { withinMs: 15_000 });
     await assert.rejects(server.call("POST", LEASES, delayed), /: 409 /);
     assert.ok(await tryWithNewClient("delayed"));
   });

@@ -96,7 +96,7 @@ export function queueTests(setup: () => Setup): void {
       { prefetch: 10 },
     );
     const isDone = (): void => assert.deepEqual(handled.toSorted(), [...numbers(4), "poison", "poison"]);
-    await eventually("all are handled", isDone, { withinMs: 15_000 });
+    await eventually("the other messages were handled once and the poison message twice", isDone, { withinMs: 15_000 });
     await hasLength(queue, { dead: 1 });
   });
 

@@ -85,5 +85,9 @@ export async function next<Message>(consumer: MessageConsumer<Message>): Promise
 
 export function hasLength(queue: Pick<MessageQueue<never>, "length">, counts: Partial<MessageCounts>): Promise<void> {
   const expected = { ready: 0, delayed: 0, dead: 0, ...counts };
-  return eventually("the length", async () => assert.deepEqual(await queue.length(), expected), { withinMs: 15_000 });
+  return eventually(
+    "the queue has the expected message counts",
+    async () => assert.deepEqual(await queue.length(), expected),
+    { withinMs: 15_000 },
+  );
 }

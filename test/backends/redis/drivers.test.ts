@@ -119,7 +119,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
       await sleep(400);
       assert.equal((await scriptCalls()) - calls, 0);
     };
-    await eventually("no requests", silent, { withinMs: 15_000 });
+    await eventually("the waiter has stopped sending requests", silent, { withinMs: 15_000 });
     await held.release(SLOW);
     assert.ok((await waiter).held);
   });
@@ -241,7 +241,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     const migration = await cluster.migrate("m");
     await migration.moveKeys(1);
     const renew = (): Promise<unknown> => connection.run(RENEW_LOCK, ["{m}"], [id, String(TTL_MS)]);
-    assert.equal(await eventually("a renewal", renew, { withinMs: 15_000 }), 1);
+    assert.equal(await eventually("the lock is renewed during the slot migration", renew, { withinMs: 15_000 }), 1);
     assert.equal(await q.counter("{m}").add(1, SLOW), 1n);
     assert.ok(await q.semaphore("{m}", { permits: 2 }).run(async (permit) => permit.held));
     await Promise.all([held.release(SLOW), migration.finish()]);

@@ -80,7 +80,7 @@ describe("native Redis locks", { skip: missing(REDIS) || missing(REDIS_PY), time
         const waiter = q.lock(name).acquire();
         const queued = async (): Promise<void> =>
           assert.ok(await server.cli("HGET", lockKeys("", name).queue, "next:"));
-        await eventually("Quorate waits", queued, { withinMs: 15_000 });
+        await eventually("the Quorate client has joined the wait queue", queued, { withinMs: 15_000 });
         // Both libraries fail here if their token was replaced.
         await native.release();
         assert.ok((await waiter).fence > first.fence);

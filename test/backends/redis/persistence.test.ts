@@ -47,7 +47,7 @@ describe("a busy Redis lock", { skip: missing(REDIS), timeout: 300_000 }, () => 
       await Promise.all([0, 1, 2, 3, 4].map(acquire));
       assert.equal((await redis.hget(queue, "unsaved"))?.match(/waiter:/g)?.length, 3);
     };
-    return eventually("three unsaved waiters", attempt, { withinMs: 60_000 });
+    return eventually("the wait queue has three waiters that are not persisted yet", attempt, { withinMs: 60_000 });
   }
 
   async function assertServed(order: number[]): Promise<void> {

@@ -15,7 +15,7 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
     `zookeeper://${some.map(({ address }) => address).join(",")}`;
   const find = (mode: string): Promise<ZooKeeperServer> =>
     eventually(
-      `there is a ${mode}`,
+      `one of the servers is a ${mode}`,
       async () => {
         const modes = await Promise.all(servers.map((server) => server.mode()));
         return servers[modes.indexOf(mode)] ?? assert.fail(modes.join());

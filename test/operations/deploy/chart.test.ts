@@ -68,7 +68,10 @@ describe("the chart's pods", { skip }, () => {
     // Requests are retried, because a stalled machine can cause an election at any time.
     await host.until("a write", () => post(first, "kv/put", ENTRY));
     const { ID } = await host.until("quorate-2 has published its name", async () => {
-      return (await members()).find(({ name }) => name === "quorate-2") ?? assert.fail("unstarted");
+      return (
+        (await members()).find(({ name }) => name === "quorate-2") ??
+        assert.fail("quorate-2 has not published its name yet")
+      );
     });
 
     await release.expose("quorate-3");

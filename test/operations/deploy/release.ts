@@ -39,7 +39,10 @@ export class Release {
   private constructor(host: Host, objects: readonly KubernetesObject[]) {
     const { metadata, spec } = find(objects, "StatefulSet");
     const headless = find(objects, "Service", spec?.serviceName).spec;
-    assert.ok(headless?.clusterIP === "None" && headless.publishNotReadyAddresses, "starting pods have no DNS names");
+    assert.ok(
+      headless?.clusterIP === "None" && headless.publishNotReadyAddresses,
+      "the Service must be headless and publish not-ready addresses, or starting pods have no DNS names",
+    );
     this.pods = Array.from({ length: spec?.replicas ?? 0 }, (_, index) => `${metadata?.name}-${index}`);
     this.objects = objects;
     this.#host = host;

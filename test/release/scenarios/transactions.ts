@@ -12,7 +12,7 @@ function participant(name: string, prepared: ReadonlySet<string>, step: Step): P
     begin: async (transaction) => ({
       handle: { touch: async () => undefined },
       prepare: () => step("prepare", transaction).then(() => "yes"),
-      commitAlone: () => assert.fail("the store takes part too"),
+      commitAlone: () => assert.fail("commitAlone() must not be called, because the store is a second participant"),
       rollback: async () => undefined,
     }),
     commit: (transaction) => step("commit", transaction),

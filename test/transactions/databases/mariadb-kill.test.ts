@@ -57,11 +57,19 @@ for (const kind of [MARIADB, MYSQL]) {
       const cancel = new AbortController();
       const waiting = branch.handle.query("do get_lock('busy', 600)", [], { signal: cancel.signal });
       const waiters = "information_schema.processlist where state = 'User lock'";
-      await eventually("it waits", async () => assert.equal(await count(waiters), 1), WITHIN);
+      await eventually(
+        "the statement is waiting for the lock",
+        async () => assert.equal(await count(waiters), 1),
+        WITHIN,
+      );
       cancel.abort();
       await assert.rejects(waiting, { code: "ABORTED" });
       await branch.rollback(CALL);
-      await eventually("it has ended", async () => assert.equal(await count(waiters), 0), WITHIN);
+      await eventually(
+        "the cancelled statement is no longer waiting for the lock",
+        async () => assert.equal(await count(waiters), 0),
+        WITHIN,
+      );
       await other.ping();
     });
 

@@ -163,7 +163,11 @@ for (const kind of [MARIADB, MYSQL]) {
     test("a procedure that is interrupted after writing to a non-transactional table is reported", async () => {
       const cancel = new AbortController();
       const outcome = outcomeOf(q.transaction((tx) => tx.on(db).query("call slow()"), { signal: cancel.signal }));
-      await eventually("it has written", async () => assert.equal(await count("m"), 1), WITHIN);
+      await eventually(
+        "the procedure has written to the non-transactional table",
+        async () => assert.equal(await count("m"), 1),
+        WITHIN,
+      );
       cancel.abort();
       assert.equal(await outcome, "PARTIALLY_COMMITTED/ABORTED");
     });
@@ -243,7 +247,11 @@ for (const kind of [MARIADB, MYSQL]) {
         t.after(() => behind.close().catch(() => undefined));
         await assertTimesOut(behind, [sql]);
         const waiting = `information_schema.processlist where info = ${pool.escape(sql)}`;
-        await eventually("the server has given up", async () => assert.equal(await count(waiting), 0), WITHIN);
+        await eventually(
+          "the server is no longer running the blocked statement",
+          async () => assert.equal(await count(waiting), 0),
+          WITHIN,
+        );
       });
     }
 

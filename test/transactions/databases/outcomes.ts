@@ -44,9 +44,13 @@ export function run(
       rollback: nothing,
       prepare: async () => {
         if (end !== "veto") return "yes";
-        await eventually("prepared", async () => assert.equal(await database.status(name, {}), "prepared"), {
-          withinMs: timeoutMs,
-        });
+        await eventually(
+          "the database has prepared its branch",
+          async () => assert.equal(await database.status(name, {}), "prepared"),
+          {
+            withinMs: timeoutMs,
+          },
+        );
         throw new Error("no");
       },
     }),

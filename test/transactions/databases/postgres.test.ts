@@ -154,7 +154,11 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
       t.after(() => behind.close());
       await assertTimesOut(behind, [INSERT, sql]);
       const locks = "pg_locks where relation = 't'::regclass";
-      await eventually("its locks are released", async () => assert.equal(await count(locks), 0), { withinMs: 30_000 });
+      await eventually(
+        "the server has released the timed-out transaction's locks",
+        async () => assert.equal(await count(locks), 0),
+        { withinMs: 30_000 },
+      );
     });
   }
 

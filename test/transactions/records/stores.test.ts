@@ -89,7 +89,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
 }
 
 describe("a service that cannot store records is rejected with an error that names it, and lists no records", () => {
-  const unused = () => assert.fail("no branch is involved");
+  const unused = () => assert.fail("this test must not call any branch method");
   const twoPhaseOnly: Participant<object> = {
     name: "stock",
     begin: unused,

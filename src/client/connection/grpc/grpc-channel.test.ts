@@ -156,7 +156,7 @@ test("the reply handler can pause or cancel its stream", () => {
 
 test("a malformed response ends the stream with MALFORMED_RESPONSE", () => {
   const { t, createChannel: channel } = createChannel();
-  const { ends } = new RecordedStream(channel, () => assert.fail("garbage"));
+  const { ends } = new RecordedStream(channel, () => assert.fail("a malformed response must not be delivered"));
   t.clock.runImmediates();
   t.server.head(1);
   t.server.message(1, "a");

@@ -144,9 +144,9 @@ describe("a channel over gRPC", () => {
     await assert.rejects(sent, isFailure("CANCELLED", true));
     await assert.rejects(unsent, isFailure("CANCELLED", false));
     await assert.rejects(call("Echo", "", controller.signal), isFailure("CANCELLED", false));
-    const unreadable = { ...method("Echo"), decode: () => assert.fail("garbage") };
+    const unreadable = { ...method("Echo"), decode: () => assert.fail("simulated decoding failure") };
     await assert.rejects(channel.call(unreadable, "", { timeoutMs }), isFailure("MALFORMED_RESPONSE", true));
-    const unsendable = { ...method("Echo"), encode: () => assert.fail("not bytes") };
+    const unsendable = { ...method("Echo"), encode: () => assert.fail("simulated encoding failure") };
     await assert.rejects(channel.call(unsendable, "", { timeoutMs }), isFailure("INVALID_ARGUMENT", false));
     channel.close();
   });

@@ -67,7 +67,11 @@ describe("a read", () => {
   test("with session consistency uses the member's state unless it is behind an earlier read or write", async () => {
     const lagging = new LaggingMember();
     lagging.memberRevision = 3;
-    assert.equal(await lagging.read({ consistency: "session" }), 3, "nothing was read before");
+    assert.equal(
+      await lagging.read({ consistency: "session" }),
+      3,
+      "a stale read is allowed because the store has not seen any revision yet",
+    );
     await lagging.world.runUntil(lagging.store.put(putRequest("a", "1")));
     assert.equal(await lagging.read({ consistency: "session" }), 11, "reads its own write");
     lagging.memberRevision = 11;
@@ -85,7 +89,11 @@ describe("a read", () => {
     const lagging = new LaggingMember();
     const bound = { consistency: { maxStalenessMs: 1_000 } };
     lagging.memberRevision = 3;
-    assert.equal(await lagging.read(bound), 10, "no cluster revision is known yet");
+    assert.equal(
+      await lagging.read(bound),
+      10,
+      "the read must be linearizable because no cluster revision is known yet",
+    );
     assert.deepEqual(lagging.reads, ["cluster"]);
     lagging.memberRevision = 10;
     lagging.clusterRevision = 15;

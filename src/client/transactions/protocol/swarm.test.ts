@@ -15,7 +15,10 @@ describe("random runs of two-phase commit", () => {
   });
 
   it(`no property is violated for seeds ${first} to ${first + count - 1}`, () => {
-    assert.ok(Number.isInteger(first) && Number.isInteger(count) && count > 0, "QUORATE_SEEDS is start:count");
+    assert.ok(
+      Number.isInteger(first) && Number.isInteger(count) && count > 0,
+      "QUORATE_SEEDS must have the form start:count",
+    );
     const sums = { committed: 0, aborted: 0, crashes: 0 };
     for (let seed = first; seed < first + count; seed++) {
       const { failure, committed, aborted, crashes } = runSwarm(seed);

@@ -115,14 +115,19 @@ function check(plan: Plan, { record, attempts, pauses }: ModelState, trace: stri
   assert.equal(attempts.length + pauses.length, 0, `the saga has ended with an attempt or retry pending: ${trace}`);
   for (const { name, compensate } of defined) {
     const step = steps[name];
-    if (state === "done") assert.equal(step?.run, "done", `done without ${name}: ${trace}`);
+    if (state === "done")
+      assert.equal(step?.run, "done", `the saga is done, but step ${name} has not completed: ${trace}`);
     if (state === "compensated" && step !== undefined && step.run !== "refused" && compensate !== null) {
       assert.equal(step.undo, "done", `${name} may have taken effect but was not compensated: ${trace}`);
     }
   }
   if (state === "stuck") {
     const pastPivot = defined.some(({ name, forward }) => forward && steps[name]?.run !== undefined);
-    assert.equal(record.undoing, !pastPivot, `stuck in the wrong direction: ${trace}`);
+    assert.equal(
+      record.undoing,
+      !pastPivot,
+      `a stuck saga must be compensating if and only if it has not passed the pivot: ${trace}`,
+    );
   }
 }
 

@@ -12,7 +12,10 @@ describe("paxos swarm", () => {
   });
 
   it(`paxos passes seeds ${first} to ${first + count - 1}`, () => {
-    assert.ok(Number.isInteger(first) && Number.isInteger(count) && count > 0, "QUORATE_SEEDS is start:count");
+    assert.ok(
+      Number.isInteger(first) && Number.isInteger(count) && count > 0,
+      "QUORATE_SEEDS must have the form start:count",
+    );
     let committed = 0;
     let reads = 0;
     for (let seed = first; seed < first + count; seed++) {
@@ -21,6 +24,9 @@ describe("paxos swarm", () => {
       reads += result.reads;
     }
     // Check that the runs made progress, because the safety checks pass trivially otherwise.
-    assert.ok(committed > 10 * count && reads > 5 * count, `${committed} entries and ${reads} reads in ${count} runs`);
+    assert.ok(
+      committed > 10 * count && reads > 5 * count,
+      `too little progress: ${committed} committed entries and ${reads} reads in ${count} runs`,
+    );
   });
 });

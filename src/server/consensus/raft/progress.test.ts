@@ -27,7 +27,7 @@ describe("Progress", () => {
     assert.deepEqual([p.canSend, p.inflightMessages, p.inflightBytes], [true, 1, 10]);
     p.sent(7, 200);
     p.acknowledged(6);
-    assert.equal(p.canSend, false, "one large message fills the window by bytes");
+    assert.equal(p.canSend, false, "one large message reaches the limit on in-flight bytes");
     p.acknowledged(7);
     assert.deepEqual([p.canSend, p.inflightBytes], [true, 0]);
   });

@@ -32,7 +32,11 @@ describe("read index", () => {
     harness.engine.step({ type: "read", id: 1 }, harness.now);
     harness.engine.step({ type: "read", id: 2 }, harness.now);
     const effects = harness.take();
-    assert.equal(ofType(effects.sent, "heartbeat").length, 2, "one round");
+    assert.equal(
+      ofType(effects.sent, "heartbeat").length,
+      2,
+      "both reads share one heartbeat to each of the two peers",
+    );
     assert.equal(
       respondToHeartbeat(harness, 2n, old).reads.length,
       0,
@@ -203,7 +207,7 @@ describe("lease reads", () => {
         "heartbeatResponse",
       )[0]?.message.promiseMs;
     const follower = new RaftHarness({ options: leased });
-    assert.equal(promisedMs(follower), 0, "not durable yet");
+    assert.equal(promisedMs(follower), 0, "the follower makes no lease promise until the promise duration is durable");
     follower.sync();
     assert.equal(promisedMs(follower), 1000);
     assert.equal(promisedMs(new RaftHarness()), 0, "a member without lease reads promises nothing");

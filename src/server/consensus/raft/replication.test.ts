@@ -14,7 +14,11 @@ describe("commit", () => {
     harness.settle();
     const { lastIndex } = harness.engine.status;
     harness.propose();
-    assert.equal(harness.ack(2n, lastIndex + 1).committed.length, 0, "one peer, and a leader that has not synced");
+    assert.equal(
+      harness.ack(2n, lastIndex + 1).committed.length,
+      0,
+      "one peer's acknowledgement is not a quorum while the leader's own write is not durable",
+    );
     assert.equal(harness.ack(3n, lastIndex + 1).committed.length, 1, "two peers form a quorum without the leader");
     harness.propose();
     harness.ack(2n, lastIndex + 2);
@@ -113,7 +117,11 @@ describe("flow control", () => {
     for (let i = 0; i < 5; i++) harness.propose("c".repeat(40));
     const peer = harness.engine.status.peers.get(2n);
     assert.deepEqual([peer?.state, peer?.inflightMessages, peer?.next], ["replicate", 3, 6]);
-    assert.equal(ofType(harness.ack(2n, 3).sent, "append").length, 1, "one freed, one sent");
+    assert.equal(
+      ofType(harness.ack(2n, 3).sent, "append").length,
+      1,
+      "acknowledging one message lets the leader send exactly one more",
+    );
 
     const narrow = new RaftHarness({ options: { maxInflightBytes: 100, maxMessageBytes: 60 } });
     narrow.settle();

@@ -139,7 +139,7 @@ describe("a follower", () => {
     assert.deepEqual([rejection?.message.ok, rejection?.message.position], [false, { index: 1, epoch: 1 }]);
     const more = harness.stream(2n, 2, { counter: 3, prevIndex: 3, prevEpoch: 2, entries: [command(2, 4)] });
     assert.deepEqual([more.sent.length, harness.engine.status.lastIndex], [0, 1]);
-    assert.equal(harness.engine.status.leader, 2n, "no election");
+    assert.equal(harness.engine.status.leader, 2n, "the follower keeps its leader instead of starting an election");
     const newSession = { session: 2, counter: 0, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] };
     harness.stream(2n, 2, newSession);
     assert.equal(harness.engine.status.lastIndex, 2);
@@ -151,7 +151,11 @@ describe("a follower", () => {
     assert.equal(ofType(sent, "ack")[0]?.message.ok, false);
     const again = follower();
     const response = again.receive(2n, ping(again, { expectedCount: 1 }), { epoch: 2, leads: true });
-    assert.equal(ofType(response.sent, "ack")[0]?.message.ok, true, "only the acknowledgement was lost");
+    assert.equal(
+      ofType(response.sent, "ack")[0]?.message.ok,
+      true,
+      "the follower reports no gap if only its acknowledgement was lost",
+    );
   });
 
   it("advances the commit index from a ping only if its own entry at that index has the same epoch", () => {

@@ -93,7 +93,7 @@ describe("a follower's read", () => {
     assert.ok(request);
     const { token } = request.message;
     const foreign = harness.receive(3n, { type: "readResponse", token, index: 9, ok: true });
-    assert.equal(foreign.reads.length, 0, "not from a leader");
+    assert.equal(foreign.reads.length, 0, "a read response from a member other than the leader is ignored");
     assert.deepEqual(harness.receive(2n, { type: "readResponse", token, index: 4, ok: true }).reads, [
       { id: 5, index: 4 },
     ]);

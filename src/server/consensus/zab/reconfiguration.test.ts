@@ -100,7 +100,11 @@ describe("a membership change", () => {
       ]),
     );
     cluster.run(1.5);
-    assert.deepEqual(cluster.engine(leader).status.membership.outgoing, [1n, 2n, 3n], "the leader crashes while joint");
+    assert.deepEqual(
+      cluster.engine(leader).status.membership.outgoing,
+      [1n, 2n, 3n],
+      "the membership is still joint when the leader is about to crash",
+    );
     cluster.crash(leader);
     const next = cluster.elect();
     cluster.run(500);

@@ -32,7 +32,7 @@ test("a grant uses the client's lease ID or generates one, and raises the TTL to
     assert.deepEqual([own.ID, own.TTL], [77n, 30n]);
     const chosen = await grant(client, 1n);
     assert.ok(chosen.ID > 0n && chosen.ID < 2n ** 63n, `id ${chosen.ID}`);
-    assert.equal(chosen.TTL, 2n, "one and a half election timeouts, in whole seconds");
+    assert.equal(chosen.TTL, 2n, "the TTL is raised to 1.5 election timeouts, rounded up to whole seconds");
     const leases = await client.call(
       "/etcdserverpb.Lease/LeaseLeases",
       LeaseLeasesRequestSchema,

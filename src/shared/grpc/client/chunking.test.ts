@@ -81,7 +81,7 @@ test("the scripted responses produce the expected outcomes", () => {
 
 test("the outcomes are the same wherever the input is split", () => {
   for (let at = 0; at <= BYTES.length; at++) {
-    assert.deepEqual(play([BYTES.slice(0, at), BYTES.slice(at)]), EXPECTED, `cut at ${at}`);
+    assert.deepEqual(play([BYTES.slice(0, at), BYTES.slice(at)]), EXPECTED, `input split at byte ${at}`);
   }
   assert.deepEqual(play(Array.from(BYTES, (byte) => Uint8Array.of(byte))), EXPECTED);
 });

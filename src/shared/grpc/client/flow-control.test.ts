@@ -30,7 +30,10 @@ test("requests share the connection window round-robin", () => {
   t.clock.runImmediates();
   const [one, other] = [t.server.request(1), t.server.request(3)];
   assert.equal(one.body.length + other.body.length, DEFAULT_WINDOW);
-  assert.ok(Math.abs(one.body.length - other.body.length) <= 16_384, "neither waits for the other");
+  assert.ok(
+    Math.abs(one.body.length - other.body.length) <= 16_384,
+    "both requests get about the same share of the window",
+  );
   t.server.sendWindowUpdate(0, 200_000);
   assert.deepEqual(
     [one, other].map(({ isEnded, messages }) => [isEnded, messages[0]?.length]),

@@ -72,6 +72,6 @@ test("padding must be a prefix of the EOS code, and shorter than an octet", () =
   assert.equal(decode([0b00000_110]), null);
   assert.equal(decode([zero, 0xff]), null);
   assert.equal(decode([0xff]), null);
-  assert.equal(decode([0xff, 0xff, 0xff, 0xff]), null, "the EOS symbol itself");
+  assert.equal(decode([0xff, 0xff, 0xff, 0xff]), null, "input that contains the EOS symbol is rejected");
   assert.deepEqual(decode([]), []);
 });

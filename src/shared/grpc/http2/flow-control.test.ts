@@ -26,7 +26,10 @@ test("responses share the connection window round-robin, and error responses do 
   client.send(client.script.call(1, "/t.T/Size", String(size)), client.script.call(3, "/t.T/Size", String(size)));
   const [first, second] = [client.response(1), client.response(3)];
   assert.equal(first.body.length + second.body.length, DEFAULT_WINDOW);
-  assert.ok(Math.abs(first.body.length - second.body.length) <= 16_384, "neither waits for the other");
+  assert.ok(
+    Math.abs(first.body.length - second.body.length) <= 16_384,
+    "both responses get about the same share of the window",
+  );
   client.send(client.script.call(5, "/t.T/Fail", "no"));
   assert.equal(client.response(5).status, 5);
   client.allow(0, 2 * size);
@@ -63,7 +66,11 @@ test("a changed SETTINGS_INITIAL_WINDOW_SIZE changes the windows of open streams
   assert.equal(client.response(1).body.length, 1_001);
   client.set(Setting.initialWindowSize, 10_000);
   assert.equal(client.response(1).messages[0]?.length, 5_000);
-  assert.equal(client.count(FrameType.settings), 4, "the server's own SETTINGS, and three acknowledgements");
+  assert.equal(
+    client.count(FrameType.settings),
+    4,
+    "the server sent its own SETTINGS frame and three SETTINGS acknowledgements",
+  );
 });
 
 test("a large response arrives intact when the client raises SETTINGS_MAX_FRAME_SIZE", () => {
@@ -96,7 +103,7 @@ test("a large request is granted enough window to finish within two round trips"
     }
   }
   assert.equal(server.held[0]?.request.length, message.length);
-  assert.ok(rounds <= 2, `${rounds} round trips`);
+  assert.ok(rounds <= 2, `expected at most 2 round trips, but the request took ${rounds}`);
 });
 
 test("the connection window is replenished as DATA arrives, even for closed streams", () => {
@@ -181,7 +188,7 @@ test("write returns false when the send buffer is full, and onDrain fires when i
   const message = new Uint8Array(100_000);
   let written = 1;
   while (call.write(message)) written += 1;
-  assert.equal(written, 11, "about a mebibyte");
+  assert.equal(written, 11, "the send buffer is full after about 1 MiB");
   assert.equal(call.writable, false);
   server.clock.runImmediates();
   assert.equal(drains, 0);

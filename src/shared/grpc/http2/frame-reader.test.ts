@@ -30,7 +30,11 @@ test("the same frames are read wherever the input is split", () => {
   for (let first = 0; first <= STREAM.length; first++) {
     for (let second = first; second <= STREAM.length; second++) {
       const chunks = [STREAM.slice(0, first), STREAM.slice(first, second), STREAM.slice(second)];
-      assert.deepEqual(read(chunks), whole, `cut at ${first} and ${second}`);
+      assert.deepEqual(
+        read(chunks),
+        whole,
+        `the frames differ when the input is split at offsets ${first} and ${second}`,
+      );
     }
   }
   assert.deepEqual(read(Array.from(STREAM, (byte) => Uint8Array.of(byte))), whole);

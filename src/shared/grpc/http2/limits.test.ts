@@ -201,7 +201,7 @@ test("a client that does not read its responses gets UNAVAILABLE, and is eventua
     assert.equal(client.response(9).status, null);
     assert.equal(client.response(11).status, 14);
     assert.match(client.response(11).message, /more than 1048576 bytes of responses are queued on this connection/);
-    assert.equal(id, 33, "after five responses and ten tolerated rejections");
+    assert.equal(id, 33, "the client is disconnected after five responses and ten tolerated rejections");
     assert.equal(server.grpcServer.calls, 0);
   }
 });

@@ -36,7 +36,7 @@ describe("lease safety", () => {
       assert.equal(leaseSafety.check(history, reference)?.message, undefined, `seed ${seed}`);
       ended += reference.leases.filter(({ revoked }) => revoked !== null).length;
     }
-    assert.ok(ended > 100, `only ${ended} leases ended`);
+    assert.ok(ended > 100, `the random histories contain only ${ended} expired or revoked leases`);
   });
 
   const validCases: Record<string, (h: HistoryBuilder) => void> = {

@@ -303,7 +303,11 @@ describe("linearizability: detects violations", () => {
       shown.map((line) => /#\d+/.exec(line)?.[0]),
       ["#1", "#3", "#54", "#55"],
     );
-    assert.equal(new Set(shown.map((line) => line.indexOf("->"))).size, 1, "not aligned");
+    assert.equal(
+      new Set(shown.map((line) => line.indexOf("->"))).size,
+      1,
+      "the calls in the counterexample are not aligned in columns",
+    );
     assert.match(lines.at(-2) ?? "", /#55: got "a"="1"@2 .*, but it was "a"="3"@4/);
     assert.match(lines.at(-1) ?? "", /#54: there is no free revision for it/);
   });

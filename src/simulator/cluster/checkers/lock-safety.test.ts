@@ -38,7 +38,7 @@ describe("lock safety", () => {
       assert.equal(lockSafety.check(history, reference)?.message, undefined, `seed ${seed}`);
       writes += history.guardedWrites.length;
     }
-    assert.ok(writes > 100, `only ${writes} guarded writes`);
+    assert.ok(writes > 100, `the random histories contain only ${writes} lock-guarded writes`);
   });
 
   it("allows successive holders, and a resource that rejects the previous holder", () => {

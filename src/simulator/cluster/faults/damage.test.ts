@@ -31,7 +31,10 @@ test("injected damage is never mistaken for a torn write, even if the last batch
     damaged++;
     const { storage } = await machine.open();
     const { entries, untrusted } = storage.group(0).recovered;
-    assert.ok(untrusted || entries.length === 5, `seed ${seed}: ${entries.length} entries are trusted, 5 were durable`);
+    assert.ok(
+      untrusted || entries.length === 5,
+      `seed ${seed}: storage recovered ${entries.length} of 5 durable entries without marking the log as untrusted`,
+    );
     await storage.close();
   }
   assert.equal(damaged, TRIALS);

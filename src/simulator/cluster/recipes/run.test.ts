@@ -14,6 +14,9 @@ test("the same seed produces the same trace hash for the recipes workload, with 
     const [first, second] = [await runSeed(options), await runSeed(options)];
     assert.equal(first.failure, null, `${engine}, seed ${seed}: ${first.failure?.message}`);
     assert.equal(second.traceHash, first.traceHash, `seed ${seed} gave two different runs`);
-    assert.ok(first.entries > 50, `only ${first.entries} entries: programs have hardly lived`);
+    assert.ok(
+      first.entries > 50,
+      `the run produced only ${first.entries} log entries, so the clients did too little work`,
+    );
   }
 });
