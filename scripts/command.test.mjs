@@ -40,12 +40,12 @@ function quorate(folder, args, nodeVersion) {
 const main = "const args: readonly string[] = process.argv.slice(2); console.log(args.join()); process.exitCode = 5;";
 const compiled = main.replace(": readonly string[]", "");
 
-test("a checkout runs its sources, and passes on the arguments and the exit code", () => {
+test("in a checkout, bin/quorate runs the sources, passes them its arguments and exits with their exit code", () => {
   const result = quorate(createLayout({ "src/cli/main.ts": main }), ["put", "a b"]);
   assert.deepEqual(result, { status: 5, stdout: "put,a b\n", stderr: "" });
 });
 
-test("a package runs its compiled files", () => {
+test("in an installed package, bin/quorate runs the compiled files", () => {
   const result = quorate(createLayout({ "dist/cli/main.js": compiled }), ["get", "k"], "22.12.0");
   assert.deepEqual(result, { status: 5, stdout: "get,k\n", stderr: "" });
 });

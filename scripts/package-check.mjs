@@ -73,7 +73,7 @@ test("the documented sizes are current", (t) => {
   compareWithDocs(sizes);
 });
 
-test("import and require return the same module, with the same exports and names as the sources", async () => {
+test("import and require() return the same module, whose exports and their class and function names match the sources", async () => {
   const require = createRequire(app.path("package.json"));
   const names = (module) => Object.entries(module).map(([key, value]) => [key, value?.name]);
   for (const [index, entry] of libraryEntries.entries()) {
@@ -84,7 +84,7 @@ test("import and require return the same module, with the same exports and names
 });
 
 test("requiring the library loads none of the built-in Node modules that are slow to load", () => {
-  // Printing loads node:net, so the list is read first.
+  // console.log() loads node:net, so the list of loaded modules is read before anything is printed.
   app.write("loaded.cjs", 'require("quorate"); const text = process.moduleLoadList.join(); console.log(text);');
   const loaded = app.run(node, ["loaded.cjs"]).split(",");
   const isLoaded = (name) => loaded.includes(`NativeModule ${name}`);

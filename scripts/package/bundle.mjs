@@ -32,7 +32,10 @@ const USE_CASES = {
   server: ["server/member/member"],
 };
 
-/** The client reaches these only through the library's index and never calls them, so they get a separate chunk. */
+/**
+ * Protobuf's JSON modules. The client imports them through the protobuf library's index but never calls them, so they
+ * get a separate chunk.
+ */
 const PROTOBUF_JSON = ["from-json", "to-json"].map((name) =>
   realpathSync(join(root, "node_modules/@bufbuild/protobuf/dist/esm", `${name}.js`)),
 );

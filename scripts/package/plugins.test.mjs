@@ -6,14 +6,14 @@ import { cliFileUrls, inlineDashboard, inlineWorker, usesBuiltVersion } from "./
 import { lazyBuiltins, lazyDescriptors } from "./lazy-loading.mjs";
 import { root } from "./project.mjs";
 
-test("every plugin fails the build if it matched nothing", () => {
+test("each bundler plugin fails the build if it did not find the code that it applies to", () => {
   for (const create of [cliFileUrls, inlineDashboard, inlineWorker, usesBuiltVersion, lazyBuiltins, lazyDescriptors]) {
     const plugin = create();
     assert.throws(() => plugin.buildEnd(), new RegExp(`the ${plugin.name} plugin did not find`));
   }
 });
 
-test("a plugin with several targets names only the missing ones", () => {
+test("the error of a plugin that rewrites several files names only the files that it did not find", () => {
   const plugin = cliFileUrls();
   plugin.transform.handler("import.meta.url", join(root, "src/cli/dev/command.ts"));
   assert.throws(() => plugin.buildEnd(), /did not find import\.meta\.url in src\/cli\/simulate\/pool\.ts:/);

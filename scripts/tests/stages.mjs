@@ -74,7 +74,7 @@ export function findStages(root, engines, env) {
  * @returns {Stage[]}
  */
 export function withPackage(stages, directory) {
-  // bin/quorate prefers src/ to dist/.
+  // Reject a directory that contains src/, because bin/quorate would run those sources instead of dist/.
   if (!existsSync(join(directory, "dist", "index.js")) || existsSync(join(directory, "src"))) {
     throw new Error(`--package ${directory} is not an installed package: give a project's node_modules/quorate`);
   }

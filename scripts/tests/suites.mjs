@@ -9,7 +9,7 @@ export const SUITES = { quick: "npm test", integration: "npm run test:integratio
  * in the quick suite.
  */
 export const RULES = [
-  // Seeds that change with the sources, long searches, and repeats on the other engines.
+  // Tests whose seeds change with the source code, long-running searches, and repeated runs on the non-default engines.
   ["soak", "properties"],
   ["soak", "test/**/*.soak.test.ts"],
   ["soak", "test/simulation/source-seeds.test.ts"],
@@ -18,7 +18,7 @@ export const RULES = [
   ["soak", "test/mutation/sample.test.ts"],
   ["soak", "{chaos,conformance,interop}-*"],
 
-  // Cheap, self-contained parts of the stages below.
+  // Fast, self-contained tests that the rules below would otherwise assign to the integration suite.
   ["quick", "behaviour-embedded"],
   ["quick", "test/interop/etcd3-npm.test.ts"],
   ["quick", "test/simulation/partition-latency.test.ts"],

@@ -48,7 +48,7 @@ test("a new file that no rule matches is in the quick suite", (t) => {
   assert.deepEqual(new Set(jobsOf(quick, checkout).map(({ path }) => path)), new Set(paths));
 });
 
-test("every name in a rule still matches a test of that suite", () => {
+test("every pattern in a suite rule matches at least one test file of that suite", () => {
   for (const [suite, glob] of RULES) {
     const jobs = jobsOf(suites[suite]);
     for (const name of /{(.*)}/.exec(glob)?.[1].split(",") ?? [""]) {
@@ -70,13 +70,13 @@ test("no test in the quick suite requires an external program", () => {
   }
 });
 
-test("only the soak suite derives seeds from the sources", () => {
+test("no test in the quick or integration suite uses a seed that changes with the source code", () => {
   for (const { stage, path } of jobsOf([...suites.quick, ...suites.integration])) {
     assert.ok(!/seedOfSources\(/.test(source(path)) && stage.env.QUORATE_PROPERTY_SEED === undefined, path);
   }
 });
 
-test("a stage or path selects tests from every suite", () => {
+test("selecting tests by stage name or path also finds tests outside the quick suite", () => {
   const path = join("test", "chaos", "kill.test.ts");
   assert.equal(list(path).stdout, `chaos: ${path}\nchaos-paxos: ${path}\nchaos-zab: ${path}\n`);
   assert.ok(list("--suite=integration", "chaos-zab").stdout.includes(`chaos-zab: ${path}\n`));
@@ -111,7 +111,7 @@ test("with --package, a behaviour test imports the package instead of the source
   assert.match(stdout, /does not provide an export named/);
 });
 
-test("--package refuses a checkout, and a selection without behaviour tests", (t) => {
+test("--package fails if its directory is a source checkout, or if no behaviour stage is selected", (t) => {
   const directory = emptyPackage(t);
   assert.match(list("--package", directory, "chaos").stderr, /only to the behaviour stages/);
   mkdirSync(join(directory, "src"));
