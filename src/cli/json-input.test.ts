@@ -9,7 +9,7 @@ test("everything that JSON.stringify writes is accepted", () => {
   );
 });
 
-test("other spellings of a double, and equal keys in different objects, are accepted", () => {
+test("accepts alternative number notations such as 1.50 and 1E3, and the same key in different objects, without a warning", () => {
   const text = '[1.50, 1E3, 0.0, 0.10000000000000001, 1000000000000000000000, "\\"1e999", {"a":{"a":1,"b":1},"b":"a"}]';
   assert.deepEqual(parseExactJson(text, "input", assert.fail), JSON.parse(text));
 });

@@ -54,7 +54,7 @@ async function* readHidden(prompt: () => void): AsyncGenerator<Uint8Array, void,
   try {
     prompt();
     for await (const chunk of process.stdin.iterator({ destroyOnReturn: false }) as AsyncIterable<Uint8Array>) {
-      // Raw mode turns off the terminal's own signal keys.
+      // In raw mode the terminal does not turn Ctrl-C into SIGINT, so handle that key here.
       if (chunk.includes(CTRL_C)) throw new ExitWith(exitCodeOfSignal("SIGINT"));
       yield chunk;
     }

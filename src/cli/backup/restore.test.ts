@@ -36,7 +36,7 @@ async function* keysOf(...keys: (Partial<SavedKey> & { key: string })[]): AsyncG
   for (const one of keys) yield { value: "", version: 1, createRevision: 2, lease: 0n, ...one };
 }
 
-test("restored waiters keep their order and expire, and their old sessions cannot renew them", async () => {
+test("a restored lock keeps its holder until the lease expires, and the old lease ID cannot be renewed", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const lock = new Quorate(store).lock("job");
@@ -74,7 +74,7 @@ test("keys whose lease expires during the backup or the restore are skipped", as
   assert.deepEqual([keys, skipped, await world.runUntil(Kv.on(store).count({ prefix: "" }))], [101, 2, 1]);
 });
 
-test("a prepared transaction commits its leased write after a restore", async () => {
+test("a restored prepared transaction can be committed, and the key that it writes expires with the restored lease", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const name = "prepared" as TransactionName;

@@ -25,7 +25,7 @@ test("any sequence of backups and restores raises the revision, and keeps it wit
   }
 });
 
-test("if a file's revision is ahead of the clock, later restores get higher revisions that stay within 14 digits", () => {
+test("if a backup's revision exceeds the clock-based revision, each later restore gets a higher revision of at most 14 digits", () => {
   const revision = defaultRevision({ revision: 1, savedAt: NOW }, NOW) + 1e12;
   for (const file of [{ revision, savedAt: NOW }, { revision }]) {
     // The clock passes the file's revision after 116 days.
@@ -34,7 +34,7 @@ test("if a file's revision is ahead of the clock, later restores get higher revi
   }
 });
 
-test("a cluster with 16-digit revisions continues with the time in microseconds", () => {
+test("a backup with a 16-digit revision is restored with the current time in microseconds as its revision", () => {
   assert.equal(defaultRevision({ revision: microseconds(NOW) + 5 }, NOW + 1), microseconds(NOW + 1));
 });
 

@@ -84,7 +84,7 @@ export async function raiseRevision({ client, warn }: Admin, revision: number, r
     await bump(client, revision);
   } catch (error) {
     if (hasStatus(error, GrpcStatus.unimplemented)) {
-      // etcdutl adds its number to the current revision.
+      // etcdutl's --bump-revision is relative to the current revision, so read that revision for the warning below.
       const { header } = await client
         .call(range, rangeRequest("\0", { countOnly: true }))
         .catch(() => ({ header: { revision: 0 } }));

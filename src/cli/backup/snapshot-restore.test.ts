@@ -35,7 +35,7 @@ function restore(content: Uint8Array | string, options: Partial<SnapshotRestoreO
   });
 }
 
-test("format 1 restores with its revisions, history, leases and users", async () => {
+test("restoring a format 1 snapshot preserves its revisions, history, leases and users", async () => {
   const dataDir = newPath();
   await restore(fixture, { dataDir, bumpRevision: 0 });
   const { keyspace, findings } = await readDataDirectory(nodeEnvironment(), dataDir);
@@ -51,7 +51,7 @@ test("format 1 restores with its revisions, history, leases and users", async ()
   assert.deepEqual([keyspace.auth.isEnabled, keyspace.auth.users()], [true, ["root"]]);
 });
 
-test("a single member's revision is derived from the clock; the members of a larger cluster all get the same revision", async (t) => {
+test("a restored single-member cluster gets a clock-based revision; separately restored members of one cluster get the same revision", async (t) => {
   let now = Date.UTC(2040, 0);
   t.mock.method(Date, "now", () => ++now);
   const [first, second] = [await restore(fixture), await restore(fixture)];
@@ -109,7 +109,7 @@ test("the members of one restore share a token secret, and other restores of the
   assert.equal(new Set([first, ...others]).size, 4);
 });
 
-test("an interrupted restore cannot be served but can be repeated, and a finished one is never overwritten", async () => {
+test("a member refuses the directory of an interrupted restore; the restore can be repeated, but does not overwrite a finished one", async () => {
   const dataDir = newPath();
   for (const name of ["lost+found", "quorate-restore.tmp/snapshots"])
     mkdirSync(join(dataDir, name), { recursive: true });

@@ -84,7 +84,7 @@ function automaticRevision(file: SnapshotFile, { initialCluster, warn }: Snapsho
   const current = defaultRevision(file, now, flag);
   if (file.writer === undefined && current < LONG_REVISION) warn(olderRestoreWarning(remedy(microseconds(now))));
   if (initialCluster.length === 1) return current;
-  // Members are restored separately, so their clocks would give different revisions.
+  // Use the file's save time, not the clock: members are restored separately, and must all get the same revision.
   const revision = defaultRevision(file, file.savedAt, flag);
   warn(
     `if the cluster was already restored after ${new Date(file.savedAt).toISOString()}, or has had over ${revision - file.revision} writes since, fencing tokens can repeat: in that case ${remedy(current)}`,

@@ -155,7 +155,7 @@ test("exchange() fails over from a member without a leader, and returns the next
   assert.deepEqual([leaderless.requests, good.requests], [["lease"], ["lease"]]);
 });
 
-test("a write has an unknown outcome after etcd's NOSPACE or a timeout", async () => {
+test("a write fails with OUTCOME_UNKNOWN if the server responds with etcd's NOSPACE error or with DEADLINE_EXCEEDED", async () => {
   const full = await serve(() => ({
     code: status.RESOURCE_EXHAUSTED,
     details: "etcdserver: mvcc: database space exceeded",

@@ -31,7 +31,7 @@ describe("JSON output has etcdctl's fields", () => {
     assert.match(stringify(putJson({}, { prevKv: foo })), /^\{"header":\{\},"prev_kv":\{"key":"Zm9v",/);
   });
 
-  test("a nested transaction", () => {
+  test("a transaction includes the responses of its nested transaction", () => {
     const inner: TxnResult = { succeeded: false, responses: [{ type: "put", revision: 7, result: { prevKv: null } }] };
     const outer: TxnResult = {
       succeeded: true,
@@ -47,7 +47,7 @@ describe("JSON output has etcdctl's fields", () => {
     );
   });
 
-  test("watch events", () => {
+  test("a watch batch includes its revision and its put and delete events", () => {
     const batch: WatchBatch = {
       revision: 5,
       events: [
@@ -72,7 +72,7 @@ describe("JSON output has etcdctl's fields", () => {
 });
 
 describe("plain output writes raw bytes", () => {
-  test("keys and values", () => {
+  test("a range prints keys and values, or only keys, only values, the count or hex escapes if requested", () => {
     const result = { kvs: [foo, leased], more: false, count: 9, keysOnly: false };
     assert.equal(rangePlain(result, plainDefaults), "foo\nbar\xff\nx\n\n");
     assert.equal(rangePlain(result, { ...plainDefaults, valuesOnly: true }), "bar\xff\n\n");
@@ -84,7 +84,7 @@ describe("plain output writes raw bytes", () => {
     );
   });
 
-  test("writes, transactions and events", () => {
+  test("puts, deletes, transactions and watch events print their result, followed by any keys and values", () => {
     assert.equal(putPlain({ prevKv: foo }, plainDefaults), "OK\nfoo\nbar\xff\n");
     assert.equal(deletePlain({ deleted: 2, prevKvs: [leased] }, plainDefaults), "2\nx\n\n");
     const txn: TxnResult = {

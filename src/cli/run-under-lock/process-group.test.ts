@@ -13,7 +13,7 @@ async function shell(script: string): Promise<ProcessGroup> {
   return group;
 }
 
-test("reports the leader's exit code, but hasExited stays false until the group's last process exits", async () => {
+test("reports the group leader's exit code, but hasExited stays false until the last process in the group exits", async () => {
   const group = await shell("(trap '' HUP; exec sleep 1000) & exit 3");
   assert.equal(await group.ended, 3);
   assert.equal(group.hasExited, false);

@@ -122,7 +122,8 @@ function autoCompaction(read: SettingReader): AutoCompaction {
   if (read.text("auto-compaction-mode") === "periodic")
     return { mode: "periodic", retentionMs: Math.min(Math.ceil(retentionMs), MAX_RETENTION_MS) };
   if (count !== null) return { mode: "revision", retention: Math.min(count, Number.MAX_SAFE_INTEGER) };
-  // etcd would retain one revision per nanosecond of the duration, so in practice it does not compact either.
+  // The retention is a duration, but the mode is "revision". etcd would retain one revision per nanosecond of the
+  // duration, so in practice it does not compact either.
   read.warn(flag, "is ignored: --auto-compaction-mode revision needs a number of revisions, such as 1000");
   return { mode: "off" };
 }

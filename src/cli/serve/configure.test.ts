@@ -87,7 +87,7 @@ const commandLines: readonly Case[] = [
   ["--initial-cluster default=http://127.0.0.1:2380", { initialAdvertisePeerUrls: ["http://127.0.0.1:2380"] }],
 ];
 for (const [line, expected, warning] of commandLines) {
-  test(`command line: ${line}`, async () => assertAccepted(await read(line), expected, warning));
+  test(`accepts the command line ${line}`, async () => assertAccepted(await read(line), expected, warning));
 }
 
 const files: readonly Case[] = [
@@ -109,7 +109,7 @@ const files: readonly Case[] = [
   ],
 ];
 for (const [text, expected, warning] of files) {
-  test(`file: ${JSON.stringify(text)}`, async () => {
+  test(`accepts the config file ${JSON.stringify(text)}`, async () => {
     write("f", text);
     assertAccepted(await read("--config-file f"), expected, warning);
   });
@@ -149,7 +149,7 @@ test("problems from all sources are reported at once, without follow-on errors",
   );
 });
 
-test("a member with data starts with outdated bootstrap flags, and skips discovery", async () => {
+test("a member that already has data accepts outdated bootstrap flags with a warning, and skips discovery", async () => {
   write(`d/${identityName}`);
   for (const line of [
     "--initial-cluster-state existing",
@@ -171,7 +171,7 @@ test("existing etcd data is an error in --data-dir or when invoked as etcd, and 
   assertAccepted(await read("--"), { dataDir: "default.quorate" }, /holds etcd's data/);
 });
 
-test("serve is implied by server flags without a subcommand", () => {
+test("a command line with server flags and no subcommand is treated as the serve subcommand", () => {
   const first = (line: string): string | undefined => withImpliedServe(line.split(" "), ["get", "serve"])[0];
   for (const line of ["--name get", "-data-dir d", "--config-file=f", "--enable-v2 --nmae a"])
     assert.equal(first(line), "serve", line);

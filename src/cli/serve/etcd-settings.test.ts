@@ -52,7 +52,7 @@ async function bootstrap(env: Values, flags: Values = {}): Promise<ServeConfig> 
   return config;
 }
 
-test("flags, QUORATE_* variables and the config file take precedence", async () => {
+test("flags, QUORATE_* variables and the config file take precedence over ETCD_* variables", async () => {
   const env = { ETCD_NAME: "etcd" };
   assert.equal((await configure(env)).config.name, "etcd");
   for (const { config, log } of [
@@ -97,7 +97,7 @@ test("etcd's spellings and ETCD_CONFIG_FILE are read, and a bad value names its 
   await assert.rejects(configure({ ETCD_ELECTION_TIMEOUT: "soon" }), { message: /^ETCD_ELECTION_TIMEOUT "soon"/ });
 });
 
-test("unsupported discovery and access restrictions stop a new member, but not an existing one", async () => {
+test("ETCD_* variables for unsupported discovery, proxy and CA settings are errors for a new member, and warnings for an existing one", async () => {
   const names = ["ETCD_DISCOVERY", "ETCD_PROXY", "ETCD_CA_FILE", "ETCD_PEER_CA_FILE"];
   for (const name of names) await assert.rejects(configure({ [name]: "x" }), { message: new RegExp(`^${name}: `) });
   await bootstrap({});
@@ -105,14 +105,14 @@ test("unsupported discovery and access restrictions stop a new member, but not a
 });
 
 for (const flags of [{}, { "data-dir": "own" }, { name: "a" }]) {
-  test(`a member created without the variables keeps its data directory and addresses: ${JSON.stringify(flags)}`, async () => {
+  test(`a member created without ETCD_* variables keeps its data directory and addresses when they are set later: ${JSON.stringify(flags)}`, async () => {
     const before = await bootstrap({}, flags);
     const { config, log } = await configure({ ...COMPOSE, ETCD_PEER_CERT_FILE: "a.pem", ETCD_MAX_TXN_OPS: "7" }, flags);
     assert.deepEqual(config, { ...before, maxTxnOps: 7 });
     assert.match(log, /warn ETCD_INITIAL_CLUSTER is ignored: .*member list/);
   });
 
-  test(`a member created from the variables restarts with them: ${JSON.stringify(flags)}`, async () => {
+  test(`a member created from ETCD_* variables restarts with the same configuration: ${JSON.stringify(flags)}`, async () => {
     const before = await bootstrap(COMPOSE, flags);
     assert.deepEqual((await configure(COMPOSE, flags)).config, before);
     const { config } = await configure({ ...COMPOSE, ETCD_INITIAL_CLUSTER: "other=http://o:1" }, flags);
@@ -120,7 +120,7 @@ for (const flags of [{}, { "data-dir": "own" }, { name: "a" }]) {
   });
 }
 
-test("data in both directories is an error", async () => {
+test("it is a usage error if both the default data directory and ETCD_DATA_DIR contain a member's data", async () => {
   await bootstrap(COMPOSE);
   await bootstrap({});
   await assert.rejects(configure(COMPOSE), { code: "USAGE", message: /both default\.quorate and data .*--data-dir/ });

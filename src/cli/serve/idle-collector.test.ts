@@ -8,7 +8,7 @@ function collections(policy: IdlePolicy, utilizations: readonly number[], heapMi
 
 const IDLE: readonly number[] = Array.from({ length: 20 }, () => 0.01);
 
-test("an idle member collects twice, and again only after its heap has grown", () => {
+test("an idle member runs two garbage collections, and runs more only after its heap has grown enough", () => {
   const policy = new IdlePolicy();
   assert.deepEqual(
     [70, 90, 110].map((mib) => collections(policy, IDLE, mib)),

@@ -49,7 +49,7 @@ test("rotation keeps the newest files, compressed", async (t) => {
   );
 });
 
-test("maxage removes old rotated files and nothing else", async (t) => {
+test("the maxage setting removes rotated logs that are older than the limit, and keeps all other files", async (t) => {
   const dir = directory(t);
   const kept = ["etcd-2999-01-01T00-00-00.000.log", "etcd-notes.log", "etcd.log", "mail-2001-01-01T00-00-00.000.log"];
   for (const name of [...kept, "etcd-2001-01-01T00-00-00.000.log.gz"]) writeFileSync(join(dir, name), "x");

@@ -86,7 +86,8 @@ export function journalOutput(socketPath: string, stderr: LogOutput): LogOutput 
   const socket = connect({ path: socketPath, allowHalfOpen: true }).unref();
   // Errors are handled per write, by falling back to `stderr`.
   socket.on("error", () => {});
-  // Identifier, unit, default priority, parse "<N>" prefixes, and no forwarding to syslog, kmsg or the console.
+  // The stream header has one field per line: identifier, unit, default priority, whether to parse "<N>" prefixes, and
+  // whether to forward to syslog, kmsg and the console.
   socket.write("quorate\n\n6\n1\n0\n0\n0\n");
   return (line, level) => {
     if (socket.destroyed || socket.writableLength > MAX_WAITING_BYTES) return stderr(line, level);

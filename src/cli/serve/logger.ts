@@ -9,7 +9,7 @@ import { descriptorOutput, type LogOutput } from "./log-outputs.ts";
 export interface LoggerOptions {
   readonly level: LogLevel;
   readonly format: LogFormat;
-  /** Default: standard error. */
+  /** Receives each log line. By default, lines are written to standard error. */
   readonly write?: LogOutput;
 }
 

@@ -85,7 +85,7 @@ export class SettingReader {
 
   boolean(name: string): boolean {
     const { text, inFile } = this.setting(name);
-    // etcd reads YAML 1.1.
+    // etcd reads its config file as YAML 1.1, in which y, yes, on, n, no and off are also booleans.
     const value = goBoolean(
       inFile ? text.replace(/^(?:y|yes|on)$/i, "true").replace(/^(?:n|no|off)$/i, "false") : text,
     );
@@ -135,7 +135,7 @@ export class SettingReader {
       if (goInteger(text) !== Number(text)) this.warn(name, "is read as decimal; etcd reads a leading 0 as octal");
       return Number(text);
     }
-    // Helm renders large integers as 8.589934592e+09.
+    // Accept exponent notation in a config file, because Helm renders large integers as 8.589934592e+09.
     const isFloat = inFile && /^[+-]?\d+(?:\.\d*)?(?:e[+-]?\d+)?$/i.test(text) && Number.isInteger(Number(text));
     return goInteger(text) ?? (isFloat ? Number(text) : null);
   }
