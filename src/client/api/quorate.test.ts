@@ -64,7 +64,7 @@ test("a guarded transaction whose own condition fails runs its else branch inste
   await assert.rejects(q.guard(lock).commit(transaction), { code: "RELEASED" });
 });
 
-test("a client's recipes share two sessions; close releases everything held and revokes the leases", async () => {
+test("a client's lock, semaphore, group and counter share two sessions, and close() releases what they hold and revokes both leases", async () => {
   const { world, client } = setUp();
   const { q, store } = client();
   const lock = await world.runUntil(q.lock("a").acquire());
