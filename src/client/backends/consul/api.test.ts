@@ -21,7 +21,7 @@ async function serve(t: TestContext, listener: RequestListener): Promise<ConsulA
   return api;
 }
 
-test("a token that was accepted counts as revoked only after 30 s of rejections", async (t) => {
+test("a previously accepted ACL token that is rejected causes UNAVAILABLE at first, and AUTH_FAILED after 30 s", async (t) => {
   let now = 0;
   t.mock.method(nodeClock, "now", () => now);
   const api = await serve(t, (_request, response) =>

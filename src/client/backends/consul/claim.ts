@@ -83,7 +83,7 @@ export class ConsulClaim implements Claim {
       const entry = this.#layout.heldBy(await read(this.#api, this.#layout.key, ctx), Session);
       if (entry === undefined) return false;
       const { Key, Flags, ModifyIndex: Index } = entry;
-      // The index keeps a delayed request from overwriting a later value.
+      // Checking the key's ModifyIndex keeps a delayed request from overwriting a later value.
       const operations: Operation[] = [
         { Verb: "check-index", Key, Index },
         { Verb: "lock", Key, Flags, Session, Value },

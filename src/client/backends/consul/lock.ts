@@ -58,7 +58,8 @@ function lockLayout(api: ConsulApi, Key: string, description: string): Layout {
     take({ entries }, Session, Value) {
       const Index = entries.get(Key)?.ModifyIndex;
       return transact(api, description, [
-        // A key that a native client left behind is replaced, so that its CreateIndex is new.
+        // If one of Consul's own clients left the key behind, recreate it, so that it gets a new CreateIndex (the
+        // fencing token).
         Index === undefined ? { Verb: "check-not-exists", Key } : { Verb: "delete-cas", Key, Index },
         { Verb: "lock", Key, Session, Value, Flags: LOCK_FLAGS },
       ]);

@@ -66,7 +66,8 @@ export async function ensureTopic(cluster: Cluster, spec: TopicSpec): Promise<nu
 
 async function createTopic(cluster: Cluster, spec: TopicSpec): Promise<void> {
   const { controller } = await cluster.describe();
-  // Metadata omits stopped brokers. Asking for three replicas first avoids under-replicating during an outage.
+  // Try three replicas first instead of counting brokers: metadata omits stopped brokers, so a topic created during an
+  // outage would get too few replicas.
   for (let replicas = spec.replicationFactor ?? SAFE_REPLICAS; ; replicas--) {
     const config = {
       "min.insync.replicas": Math.min(2, replicas),

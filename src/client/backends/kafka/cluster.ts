@@ -106,7 +106,10 @@ export class Cluster {
     return { brokers, controller };
   }
 
-  /** Checks that an advertised address is reachable, not only a seed. */
+  /**
+   * Checks that at least one broker is reachable at its advertised address, which may differ from the bootstrap
+   * address.
+   */
   async probe(): Promise<void> {
     const { brokers } = await this.describe();
     await Promise.any(brokers.map((broker) => this.control.connect(broker))).catch(({ errors }: AggregateError) => {

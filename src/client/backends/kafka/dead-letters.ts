@@ -105,7 +105,7 @@ export class DeadLetters<T> implements DeadLetterQueue<TopicDeadLetter<T>> {
     const [end = 0] = await listOffsets(cluster, deadTopic.name, LATEST, ctx);
     index.start = start;
     for await (const record of this.#scan(Math.max(start, index.end), end, ctx)) {
-      // A concurrent refresh may be ahead.
+      // Skip records that a concurrent refresh has already indexed.
       if (record.offset < index.end) continue;
       index.end = record.offset + 1;
       const key = String(record.key);

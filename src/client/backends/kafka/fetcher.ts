@@ -77,7 +77,8 @@ export class Fetcher {
       const readers = all.filter((reader) => !this.#busy.has(reader) && reader.bufferedBytes < this.#shareBytes);
       const address = leader === undefined ? "" : addressOf(leader);
       if (readers.length === 0 || this.#busy.has(address)) continue;
-      // A long poll of idle partitions must not delay an active one that is only briefly full.
+      // If a partition was skipped because its buffer is full, shorten the long poll, so that idle partitions do not
+      // delay that partition's next fetch.
       const waitMs = readers.length < all.length ? Math.ceil((nodeClock.now() - this.#recordsAt) / 2) : LONG_POLL_MS;
       void this.#occupy([address, ...readers], this.#fetch(leader, readers, Math.min(waitMs, LONG_POLL_MS)));
     }

@@ -98,6 +98,6 @@ export class PartitionReader {
  * accumulate before a full collection.
  */
 function free({ buffer, length }: Buffer): void {
-  // A smaller view shares its memory with other data.
+  // Free the memory only if the buffer covers all of it. A smaller view shares its memory with other data.
   if (length === buffer.byteLength) (buffer as ArrayBuffer & { transfer(length: number): unknown }).transfer(0);
 }

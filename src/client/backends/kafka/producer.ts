@@ -176,7 +176,7 @@ export class Producer {
     await cluster.producing.connect(leader);
     const batches = new Map<number, { partition: number; bytes: Buffer; writer: PartitionWriter; isResent: boolean }>();
     let free = REQUEST_BYTES;
-    // A random start keeps the size limit from starving the last partitions.
+    // Start at a random partition, so that the request size limit does not always exclude the same partitions.
     const start = randomInt(writers.length);
     for (const writer of [...writers.slice(start), ...writers.slice(0, start)]) {
       const bytes = free > 0 ? writer.batch(cluster.peer, this.#batchBytes) : null;

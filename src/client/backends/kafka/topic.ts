@@ -18,7 +18,10 @@ import type { Producer } from "./producer.ts";
 import { type Header, type KafkaRecord, NO_HEADERS } from "./records.ts";
 import type { KafkaGroup, KafkaTopic } from "./types.ts";
 
-/** A dead letter is not compressed, so it can be much larger than its topic's limit. */
+/**
+ * The size limit for a dead letter. Dead letters are not compressed, so they can be much larger than the original
+ * topic's limit.
+ */
 const MAX_LETTER_BYTES = 64 * 2 ** 20;
 
 export class Topic<In, Out> implements KafkaTopic<In, Out> {

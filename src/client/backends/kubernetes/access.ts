@@ -34,7 +34,7 @@ export async function checkAccess(api: Api, namespace: string, source: string): 
     throw permissionDenied(`${denied}: check the namespace, and grant the missing verbs with an RBAC Role`);
   }
   try {
-    // Only a write reports a missing namespace.
+    // Create a Lease as a dry run, because the server reports a missing namespace only for writes.
     await api.request("POST", `${leasesPath(namespace)}?dryRun=All`, { metadata: { generateName: "quorate-" } });
   } catch (error) {
     // A quota or admission policy may refuse this Lease and still allow the application's.

@@ -46,7 +46,10 @@ interface Pools {
 export class Api {
   readonly #config: ClusterConfig;
   readonly #credentials: Credentials;
-  /** The pools for the current certificates, then those that may still have requests with the previous ones. */
+  /**
+   * The connection pools for the current certificates come first. Pools for previous certificates follow, because they
+   * may still have requests in flight.
+   */
   readonly #pools: Pools[] = [];
   #isClosed = false;
   #wasAuthorized = false;
@@ -101,7 +104,8 @@ export class Api {
       using ctx = new OperationContext(nodeClock, { timeoutMs: CREDENTIALS_TIMEOUT_MS });
       const credentials = await ctx.race(this.#credentials.get()).catch((error: Error) => {
         if (hasCode(error, "TIMEOUT")) throw unavailable(`the exec plugin of ${this.#config.source} did not finish`);
-        // A plugin that has worked before can fail while its identity provider is unreachable.
+        // If the credentials have worked before, treat the failure as an outage: the exec plugin's identity provider
+        // may be unreachable.
         throw this.#wasAuthorized ? unavailable(error.message, error) : error;
       });
       if (this.#isClosed) throw clientClosed();

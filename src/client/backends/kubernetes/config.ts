@@ -35,7 +35,10 @@ interface ExecPlugin {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The entries as written, with the fields that some or all versions of the library drop. */
+/**
+ * The kubeconfig's entries as written in the file, including fields that some or all versions of the client library
+ * drop.
+ */
 interface RawConfig {
   readonly clusters?: readonly { readonly name: string; readonly cluster?: Fields }[] | null;
   readonly users?: readonly { readonly name: string; readonly user?: Fields }[] | null;
@@ -97,7 +100,7 @@ function parse(library: ClientLibrary, path: string): ConfigFile {
     parsed.makePathsAbsolute(dirname(path));
     return { path, parsed, raw: library.loadYaml<RawConfig>(text) };
   } catch (error) {
-    // A YAML error quotes the surrounding lines, which may contain a token.
+    // Omit the original message, because a YAML error quotes the surrounding lines, which may contain a token.
     const { mark, code } = error as { mark?: { line: number }; code?: string };
     const why = mark ? `invalid YAML near line ${mark.line + 1}` : (code ?? "not a kubeconfig");
     throw badConfig(`cannot read the kubeconfig ${path} (${why}): check it with kubectl config view`);

@@ -52,7 +52,8 @@ export class Credentials {
       if (tokenFile !== undefined) headers["Authorization"] = `Bearer ${readFileSync(tokenFile, "utf8")}`;
     } catch (error) {
       this.#provider = null;
-      // A JSON error quotes the plugin's output, and a spawn error carries its arguments.
+      // Do not expose the original error, which may contain secrets: a JSON error quotes the plugin's output, and a
+      // spawn error carries its arguments.
       const isMalformed = user.exec && (error instanceof SyntaxError || error instanceof TypeError);
       const why = isMalformed ? "the exec plugin did not print an ExecCredential" : (error as Error).message.trim();
       throw authFailed(`cannot load the credentials of ${source}: ${why || "the exec plugin failed"}`);

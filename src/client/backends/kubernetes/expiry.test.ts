@@ -4,7 +4,7 @@ import { ExpiryTracker } from "./expiry.ts";
 
 const record = { holderIdentity: "a", leaseDurationSeconds: 10, acquireTime: "t0", renewTime: "t0", value: "" };
 
-test("a holder expires one duration after its record was first seen", () => {
+test("a Lease holder expires one lease duration after this client first saw its latest renewal", () => {
   const tracker = new ExpiryTracker();
   const seen = { record, serverAgeMs: Number.NaN, localAgeMs: 0 };
   assert.equal(tracker.observe("a", { ...seen, now: 1_000 }), 11_000);
@@ -13,7 +13,7 @@ test("a holder expires one duration after its record was first seen", () => {
   assert.equal(tracker.observe("a", { ...seen, record: { ...record, renewTime: "t1" }, now: 9_500 }), 19_500);
 });
 
-test("the wait is shortened only as far as both wall clocks agree", () => {
+test("a holder expires early only if its record is old by both the server's clock and the local clock", () => {
   const remaining = (serverAgeMs: number, localAgeMs: number): number =>
     new ExpiryTracker().observe("a", { record, now: 0, serverAgeMs, localAgeMs });
   assert.equal(remaining(13_000, 13_000), 0);

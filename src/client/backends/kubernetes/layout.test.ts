@@ -8,7 +8,7 @@ function storedAt(resourceVersion: string, lease: LeaseObject): LeaseObject {
   return { ...lease, metadata: { ...lease.metadata, resourceVersion } };
 }
 
-test("a new leader keeps its token when a contender for the lock writes", () => {
+test("a new leader keeps its fencing token when a contender for the lock of the same name updates their shared Lease", () => {
   const elected = storedAt("7", withHolder(absentLease("job", "election"), "election", record));
   for (const changed of [
     withCancellation(elected, "b"),

@@ -9,7 +9,7 @@ const MAX_MESSAGES = 1_024;
 const MAX_BYTES = 8 * 2 ** 20;
 
 export interface Bodies {
-  /** The messages to publish, in order. A retry has a subset. */
+  /** The indexes of the messages to publish, in order. A retry lists only the messages that must be sent again. */
   readonly indexes: readonly number[];
   readonly body: (index: number) => Buffer;
 }

@@ -48,7 +48,7 @@ export function handshakeError(address: string, vhost: string, error: unknown): 
   if (why.includes("ACCESS-REFUSED")) {
     return authFailed(`${server} refused the login: check the username and password`, error);
   }
-  // amqplib drops the server's explanation.
+  // The broker refused the virtual host. amqplib drops the broker's explanation, so list the possible causes.
   if (why.includes("Expected ConnectionOpenOk")) {
     const remedy = "check that it exists, the user's permissions on it, and its connection limit";
     return permissionDenied(`${server} refused the virtual host ${JSON.stringify(vhost)}: ${remedy}`, error);

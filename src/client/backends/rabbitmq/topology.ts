@@ -94,7 +94,7 @@ export class Topology {
     try {
       return (await this.#run((channel) => channel.checkQueue(queue))).messageCount;
     } catch (error) {
-      // A queue whose node is down has the same reply code.
+      // Check the error text too, because the broker also returns NOT_FOUND for a queue whose node is down.
       if (replyCode(error) === NOT_FOUND && messageOf(error).includes("no queue")) return null;
       throw error;
     }

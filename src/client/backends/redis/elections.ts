@@ -54,7 +54,8 @@ export class Elections {
       for (;;) {
         using listener = new Listener(shared.channel, this.#context.newId());
         const reply = await this.#read(key, ctx);
-        // Expiry is not announced until a script notices it.
+        // Redis announces a leader's expiry only when a script detects it, so read the election again by the time the
+        // leader is due to expire.
         const checkAt = nodeClock.now() + Math.min((reply?.[2] ?? ttlMs) + 1, ttlMs / 3);
         yield leaderOf(reply);
         await listener.next(Math.max(0, checkAt - nodeClock.now()), ctx);

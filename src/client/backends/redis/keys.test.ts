@@ -10,7 +10,7 @@ test("keys follow the documented layout", () => {
   assert.equal(keyOf("", "counter", "a"), "quorate:counter:a");
 });
 
-test("for any arrangement of braces, keys are distinct and a queue shares its lock's slot", () => {
+test("names with any arrangement of braces map to distinct keys, and a lock's wait queue is in the same hash slot as the lock", () => {
   const parts = ["{", "}", "é", ":", "quorate:"];
   let names = parts;
   for (let length = 1; length < 5; length++)

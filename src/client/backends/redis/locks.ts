@@ -92,7 +92,10 @@ class Batch {
   #grant: Grant | null = null;
   #confirmedAt = Number.NEGATIVE_INFINITY;
 
-  /** @param collecting delays the request; an uncontended acquisition has no delay */
+  /**
+   * @param collecting delays the batch's request so that more contenders can join; undefined for an uncontended
+   * acquisition
+   */
   constructor(
     label: string,
     collecting: Promise<void> | undefined,

@@ -7,7 +7,7 @@ import type { Script } from "./connection/connection.ts";
 import type { Context } from "./context.ts";
 import { Listener } from "./notifications.ts";
 
-/** The scripts and keys of a lock, semaphore or election. `renew` gets only the last key. */
+/** The scripts and keys of a lock, semaphore or election. The `renew` script is passed only the last of `keys`. */
 export interface Resource {
   readonly keys: readonly string[];
   readonly acquire: Script;
@@ -51,7 +51,8 @@ export class QueueEntry implements Claim {
         const [fence, detail] = reply;
         if (typeof detail === "string") throw mismatch(this.#description, `${detail} permits`, `${this.#args.at(-1)}`);
         const granted = await listener.next(Math.min(detail + 1, ttlMs / 3), ctx);
-        // A grant lasts until the deadline that this request set. If that is near, the next request extends it.
+        // A grant expires one TTL after this request was sent. If a third of the TTL has already passed, send another
+        // request to extend it first.
         if (granted === fence && nodeClock.now() - sentAt < ttlMs / 3) return this.#grant(fence, sentAt);
       } finally {
         listener[Symbol.dispose]();

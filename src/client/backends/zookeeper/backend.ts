@@ -122,7 +122,8 @@ export class ZooKeeperBackend implements Backend, Context {
         ({ perms, id }) => id.scheme === "digest" && id.id.split(":")[0] === username && perms & Permission.create,
       );
       if (!mayCreate) return;
-      // The second operation always fails, so nothing is stored.
+      // Creating the same znode twice always fails the transaction, so this tests the permission without storing
+      // anything.
       const probe = protocol.create(`${chroot}/~probe`, CreateMode.ephemeral);
       await connection.send(protocol.transaction(root, [probe, probe]), Status.nodeExists, Status.quotaExceeded);
     } catch (error) {

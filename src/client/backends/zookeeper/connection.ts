@@ -73,7 +73,10 @@ export class Connection implements EndSignal {
     }, timeoutMs / TICKS_PER_TIMEOUT).unref();
   }
 
-  /** Creates or resumes a session. The server refuses if it lags behind what the `previous` connection has seen. */
+  /**
+   * Creates or resumes a session. The server refuses if it has not reached the last zxid that the `previous` connection
+   * saw.
+   */
   handshake(session: Decoded["ConnectResponse"], previous: Connection | null): Promise<Decoded["ConnectResponse"]> {
     if (previous !== null) this.#lastZxid = previous.#lastZxid;
     this.#handshake = Promise.withResolvers();

@@ -13,7 +13,10 @@ import { createPath, listChildren, readNode, Watch } from "./znodes.ts";
 
 /** The server drops the connection on a request above `jute.maxbuffer`, by default 1 MiB. */
 const MAX_VALUE_BYTES = 1_000_000;
-/** The delay before a holder starts to watch for eviction. A shorter hold avoids that request. */
+/**
+ * The delay before a holder sets a watch to detect the deletion of its znode. A lock released sooner saves that
+ * request.
+ */
 const EVICTION_WATCH_DELAY_MS = 20;
 const LAST_SEQUENCE = 2 ** 31 - 1;
 

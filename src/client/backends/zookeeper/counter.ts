@@ -116,7 +116,8 @@ export class ZooKeeperCounter implements CounterDriver {
       } else if (pinned || (node.data ?? NO_DATA).length > 0) {
         return { value: this.#decode(node.data), version: node.stat.version };
       } else {
-        // An empty znode may be a lock's container, which the server deletes unless it has a child.
+        // An empty znode may be a lock's container, which the server deletes when it has no children. Add a child to
+        // keep it.
         const pin = `${this.#path}/~counter`;
         await create(pin, NO_DATA);
         pinned = (await readNode(connection, pin)) !== null;

@@ -25,7 +25,7 @@ test("znode names have the native format and carry the role and semaphore size",
   assert.match(newNodeName("kazoo", "permit", 10), /^71756f72000af6[0-9a-f]{18}$/);
 });
 
-test("a queue lists the contenders of both dialects in order, and excludes other roles and nested names", () => {
+test("entriesOf() lists kazoo and Curator lock znodes in sequence order, and excludes znodes of other roles and nested names", () => {
   const queue = ["b__lock__0000000001", `${newNodeName("kazoo", "lock", 0)}0000000002`, "_c_a-lock-0000000010"];
   const others = ["42", "_c_a-latch-0000000003", `${newNodeName("kazoo", "candidate", 0)}0000000000`];
   const names = entriesOf([...others, ...queue.toReversed()], ["lock"]).map(({ name }) => name);

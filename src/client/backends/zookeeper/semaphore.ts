@@ -13,7 +13,10 @@ import { type Entry, entriesOf, semaphorePaths, storedLimit, type ZooKeeperDiale
 import type { Session } from "./session.ts";
 import { listChildren, readNode, Watch } from "./znodes.ts";
 
-/** While permits are free, even `tryAcquire` waits in the queue, unless the client ahead stalls for this long. */
+/**
+ * The time after which `tryAcquire` gives up on a stalled predecessor. While permits are free, it waits in the queue
+ * like `acquire`.
+ */
 const STALLED_QUEUE_MS = 4_000;
 
 export class SemaphoreClaim implements Claim {
@@ -59,7 +62,8 @@ export class SemaphoreClaim implements Claim {
       if (taken >= this.#limit && !blocking) return false;
       if (predecessor === null && taken < this.#limit) {
         if (this.#permit.created) return true;
-        // Count again afterwards: a client of the other dialect does not share the queue.
+        // Take a permit, then count the holders again, because clients of the other dialect use a different queue and
+        // may have taken one too.
         await this.#permit.join(connection);
       } else if (predecessor === null || (await readNode(connection, predecessor, watch)) !== null) {
         using progressCtx = new OperationContext(nodeClock, blocking ? {} : { timeoutMs: STALLED_QUEUE_MS }, ctx);
@@ -102,7 +106,8 @@ export class SemaphoreClaim implements Claim {
       entries.map(async ({ name, sequence, limit }) => {
         if (!Number.isNaN(sequence)) return dialect === "curator";
         if (dialect === "curator" || limit !== null) return dialect === "kazoo";
-        // 32 hexadecimal digits are either a permit of kazoo, or the last segment of a nested name.
+        // A name of 32 hexadecimal digits is either a kazoo permit or part of a nested name's path. Only a permit is
+        // ephemeral.
         const node = await readNode(connection, `${permits}/${name}`);
         return node !== null && node.stat.ephemeralOwner.readBigInt64BE() !== 0n;
       }),

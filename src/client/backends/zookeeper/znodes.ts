@@ -55,7 +55,8 @@ export async function createPath(connection: Connection, path: string, mode: Cre
   const results = await Promise.allSettled(
     paths.map((each) => connection.send(connection.protocol.create(each, mode), Status.nodeExists, Status.noNode)),
   );
-  // The server checks permissions first, so it also denies the creation of ancestors that exist.
+  // The server checks permissions before existence, so creating an existing ancestor may be denied too. Report the
+  // deepest failure, and only if that znode is missing.
   const last = results.findLastIndex((result) => result.status === "rejected");
   const failure = results[last];
   if (failure?.status !== "rejected") return;

@@ -114,7 +114,7 @@ class MultipartUpload {
     const PartNumber = this.#parts.length + 1;
     this.#parts.push({ PartNumber });
     const input = { ...this.#id, PartNumber, Body: buffer.subarray(0, this.#filled) };
-    // The parts in flight share the bandwidth.
+    // Scale the timeout with the amount of buffered data, because the parts in flight share the bandwidth.
     const timeoutMs = this.#bucket.requestTimeoutMs * Math.ceil(Math.max(buffer.length, BUFFERED_BYTES) / PART_BYTES);
     const sent = this.#bucket.send("UploadPart", input, this.#ctx, timeoutMs).then(({ ETag }) => {
       this.#parts[PartNumber - 1] = { PartNumber, ETag };

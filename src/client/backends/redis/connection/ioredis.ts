@@ -68,7 +68,7 @@ function transport(client: IoredisClient): Transport {
       await client.connect();
       client.stream?.unref();
     },
-    // A cluster finds the keys only if the command's name is in lower case.
+    // The ioredis cluster client recognizes a command's key arguments only if the command name is in lower case.
     send: ([name = "", ...args]) => client.call(name.toLowerCase(), args),
     subscribe: (channel) => client.subscribe(channel),
     unsubscribe: (channel) => client.unsubscribe(channel),

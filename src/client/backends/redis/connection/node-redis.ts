@@ -72,7 +72,8 @@ async function selectedDatabase(client: NodeRedisClient): Promise<object> {
   if (!client.isReady) return {};
   const info = await Promise.resolve(client.sendCommand(["CLIENT", "INFO"])).catch(() => "");
   const database = / db=(\d+)/.exec(String(info))?.[1];
-  // The client has copied the parts of its URL into its options.
+  // Clear `url` so that it cannot override `database`. The client has already copied the URL's other parts into its
+  // options.
   return database === undefined ? {} : { database: Number(database), url: undefined };
 }
 

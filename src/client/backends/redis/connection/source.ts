@@ -15,7 +15,7 @@ import { modeOf, readInfo, type ServerInfo } from "./settings.ts";
 import { firstResponse, type LinkPool, singleAddress, splitAddress, type Topology } from "./topology.ts";
 import { type Credentials, parseRedisUrl, type RedisUrl } from "./url.ts";
 
-/** Creates a pool that is closed if connecting fails. */
+/** Creates a link pool, which is closed automatically if the connection attempt fails. */
 export type NewPool = (dial: (address: string) => Link) => LinkPool;
 
 export interface Source {

@@ -90,7 +90,7 @@ export function splitAddress(address: string): { readonly host: string; readonly
   return { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) };
 }
 
-/** Returns a function that starts `lookUp` unless it is running. A failure leaves the last result in place. */
+/** Returns a function that runs `lookUp` in the background, unless a lookup is already running. Errors are ignored. */
 export function inBackground(lookUp: () => Promise<void>): () => void {
   let running = false;
   const finish = (): void => {

@@ -57,8 +57,9 @@ end
 `;
 
 /**
- * Fast paths for a request for one token, if the token can come from the clock and the hash needs no new expiry. They
- * run before the helper functions, which Lua would define again on each run.
+ * Fast paths of the acquire script. They apply if the caller reserves one fencing token, the server's time can serve as
+ * that token, and the hash's expiry need not be extended. They come before the helper functions, to save the cost of
+ * defining those on every run.
  */
 const FAST_PATHS = `
 do
