@@ -23,7 +23,7 @@ describe("an error response from a member", () => {
     assert.deepEqual(remoteError(99, "x"), { code: "UNKNOWN", status: 2, retryable: false });
   });
 
-  test("leaves a write's outcome unknown for exactly the listed etcd errors", () => {
+  test("leaves a write's outcome unknown only for the expected etcd errors, such as timeouts, a leader change and NOSPACE", () => {
     const unknownOutcome = Object.entries(etcdErrors)
       .filter(([, make]) => classifyFailure(CallFailure.answered(make().status, make().message)).mayTakeEffect)
       .map(([name]) => name);

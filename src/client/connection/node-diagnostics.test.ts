@@ -12,7 +12,7 @@ test("docs/diagnostics.md lists exactly the channels of a store", () => {
   assert.deepEqual(rows, Object.keys(nodeDiagnostics));
 });
 
-test("a message reaches the node:diagnostics_channel subscribers of the same name, only while they are subscribed", () => {
+test("a diagnostic message is delivered on the node:diagnostics_channel of the same name, only while a listener is subscribed", () => {
   const store = { diagnostics: nodeDiagnostics } as unknown as Store;
   const received: unknown[] = [];
   const listen = (message: unknown): void => void received.push(message);

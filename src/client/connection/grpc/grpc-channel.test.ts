@@ -80,7 +80,7 @@ test("GOAWAY reports the channel as lost immediately, but accepted calls get the
   assert.ok(t.server.wire.isClosed);
 });
 
-test("after GOAWAY, close ends an accepted stream so that it does not keep the connection open", async () => {
+test("after GOAWAY, close() ends a stream that the server had accepted, so that the stream does not keep the connection open", async () => {
   const { t, createChannel: channel } = createChannel();
   const watch = new RecordedStream(channel);
   watch.stream.send("w");
@@ -95,7 +95,7 @@ test("after GOAWAY, close ends an accepted stream so that it does not keep the c
   assert.ok(t.server.wire.isClosed);
 });
 
-test("close fails all calls and streams without calling the onLost handler", async () => {
+test("close() fails all calls and streams without calling the onLost handler", async () => {
   const { t, createChannel: channel, lost } = createChannel();
   const sent = channel.call(method, "a", CALL_OPTIONS);
   t.clock.runImmediates();

@@ -36,7 +36,7 @@ interface DialConfig {
   /** The TLS settings, or null for plaintext. */
   readonly encryption: Encryption | null;
   readonly holdsProcess: boolean;
-  /** The `:authority` header, if the endpoint's name is not valid as one. */
+  /** Overrides the `:authority` header. Set for Unix sockets, whose path is not a valid authority. */
   readonly hostHeader?: string;
 }
 

@@ -137,7 +137,8 @@ export class Calls {
       }
       const wasTried = tried.has(connected.member);
       tried.add(connected.member);
-      // Try the remaining members without a delay. Getting the same member twice means that the others are unreachable.
+      // Try the remaining members without a delay. If the same member was selected twice, the others are unreachable,
+      // so back off.
       if (!wasTried && tried.size < members.size) continue;
       tried.clear();
       await ctx.sleep(backoff.next(), { background: true }).catch((error: unknown) => {

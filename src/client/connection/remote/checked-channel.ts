@@ -6,7 +6,7 @@ import { unavailable } from "../no-response.ts";
 import { type ClusterIdentity, evidenceOfChange } from "./cluster-identity.ts";
 import type { Credentials } from "./credentials.ts";
 
-/** Calls whose header is linearizable when they are sent with `hasleader`. */
+/** The methods whose response header has a linearizable revision if the request carries the `hasleader` metadata. */
 const LINEARIZABLE: ReadonlySet<string> = new Set(
   [methods.range, methods.txn, methods.put, methods.deleteRange, methods.leaseGrant].map(({ path }) => path),
 );
@@ -72,7 +72,8 @@ export class CheckedChannel implements Channel {
       this.#acceptedToken = token;
       identity.readableKey = keyReadBy(method.path, request) ?? identity.readableKey;
     } else if (method.path === methods.range.path && identity.isOther(header.clusterId)) {
-      // etcd's gRPC proxy may have cached this response before the change. A linearizable read replaces its entry.
+      // etcd's gRPC proxy may have cached this response before the cluster was replaced. Repeat the read as
+      // linearizable, which refreshes the cache.
       const metadata = { ...call.metadata, hasleader: "true" };
       return await this.call(method, { ...request, serializable: false }, { ...call, metadata });
     }

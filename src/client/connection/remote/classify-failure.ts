@@ -2,7 +2,7 @@
  * Classifies a failed call: whether the request may have taken effect, and whether another member might succeed.
  *
  * An error counts as having no effect only if etcd's source shows that it is returned before the proposal, or instead
- * of applying it. All other errors leave a write's outcome unknown: the four timeouts, a stopping member, a cancelled
+ * of applying it. All other errors leave a write's outcome unknown: etcd's four timeout errors, a stopping member, a cancelled
  * call, a leader change, and any status that a closed connection or a proxy may have generated.
  */
 import { GrpcStatus } from "../../../errors.ts";

@@ -31,7 +31,7 @@ function stop(...members: readonly AddressedMember[]): void {
   }
 }
 
-describe("endpoints of two clusters", () => {
+describe("endpoints that belong to two different clusters", () => {
   for (const [description, other] of [
     ["different IDs", { clusterId: 2n }],
     ["equal IDs and different revisions", { memberId: 1n, revision: 11 }],
@@ -74,7 +74,7 @@ describe("endpoints of two clusters", () => {
   }
 });
 
-describe("a new generation", () => {
+describe("a new cluster generation", () => {
   for (const [description, change, generation] of [
     ["another cluster ID", { clusterId: 2n, revision: 50 }, 1],
     ["a lower revision", { revision: 5 }, 1],
@@ -98,7 +98,7 @@ describe("a new generation", () => {
       );
     });
 
-    test(`${expectation}, before a renewal on the same connection returns`, async () => {
+    test(`${expectation}, by the time a lease renewal on the existing connection returns`, async () => {
       const world = new ThreeMemberWorld();
       const store = await world.storeOnA();
       Object.assign(world.a, change);
@@ -106,7 +106,7 @@ describe("a new generation", () => {
       assert.equal(store.clusterGeneration, generation);
     });
 
-    test(`${expectation}, and concurrent writes to that cluster succeed`, async () => {
+    test(`${expectation}, and concurrent writes during the change succeed`, async () => {
       const world = new ThreeMemberWorld();
       const store = world.store([world.a]);
       await world.runUntil(store.range(GET));

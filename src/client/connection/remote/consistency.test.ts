@@ -165,7 +165,7 @@ test("Freshness never returns a revision older than the one that was current at 
     const revision = freshness.revisionAt(time);
     assert.ok(revision !== null && revision >= 10 * time, `${revision} at ${time}`);
   }
-  // A late response counts for the time at which its request was sent.
+  // A sample that arrives out of order is placed by the time at which its request was sent.
   freshness.observeLinearizable(500.5, 5_007);
   assert.equal(freshness.revisionAt(500.2), 5_007);
   assert.equal(freshness.seen, 10_000);

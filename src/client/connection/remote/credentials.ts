@@ -65,8 +65,9 @@ export class Credentials {
   }
 
   /**
-   * Whether the call was denied because authentication was enabled after the last login attempt. Without a token, the cluster
-   * takes the client certificate's common name as the user instead of asking for a login.
+   * Returns true if the call may have been denied because authentication was enabled after the last login attempt. For
+   * a request without a token, the cluster uses the client certificate's common name as the user instead of asking for
+   * a login.
    */
   mayNeedLogin(token: string | null, { code }: QuorateError): boolean {
     return this.#user !== null && token === "" && (code === "PERMISSION_DENIED" || code === "USER_NOT_FOUND");

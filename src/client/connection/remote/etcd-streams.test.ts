@@ -74,7 +74,7 @@ test("a denied renewal does not fail other renewals on the same stream", async (
   );
 });
 
-test("an overdue lease is not reported as gone before it is revoked", async () => {
+test("leaseState() reports a TTL of 0 for a lease that has expired but is not yet revoked, and -1 for a missing lease", async () => {
   const world = new StoreFixture();
   const member = new AddressedMember(1, world.clock);
   const store = world.store([member]);

@@ -8,8 +8,8 @@
  */
 
 /**
- * Above this number, every second sample is dropped. Staleness bounds still hold, but slightly fewer responses can be
- * shown to meet them.
+ * The maximum number of samples. When it is exceeded, every second sample is dropped. Staleness bounds still hold, but
+ * slightly fewer responses can be shown to meet them.
  */
 const MAX_SAMPLES = 128;
 

@@ -8,7 +8,7 @@ import { InFlightCalls } from "./in-flight-calls.ts";
 
 const never = new Promise<never>(() => undefined);
 
-test("a call's timeout reports its last failure", async () => {
+test("a TIMEOUT error includes the call's last failure in its message and as its cause", async () => {
   const time = virtualTime();
   const ctx = new InFlightCalls(time.clock).begin("get", 100);
   ctx.lastFailure = storeErrors.permissionDenied("denied");
@@ -22,7 +22,7 @@ test("a call's timeout reports its last failure", async () => {
   assert.equal(ctx.signal.reason, ctx.reason);
 });
 
-test("a call past its deadline accepts a response until its timer fires", async () => {
+test("a call that is past its deadline still accepts a response if its timeout timer has not fired yet", async () => {
   const time = virtualTime();
   const ctx = new InFlightCalls(time.clock).begin("get", 100);
   time.process.pause();
@@ -33,7 +33,7 @@ test("a call past its deadline accepts a response until its timer fires", async 
   await assert.rejects(time.runUntil(ctx.race(never)), (error) => error === ctx.reason);
 });
 
-test("a call times out when its timer fires, even if that is early", async () => {
+test("a call times out when its timer fires, even if the timer fires before the deadline", async () => {
   const time = virtualTime();
   const early: Clock = {
     now: () => time.clock.now(),
@@ -58,7 +58,7 @@ test("an aborted call fails with ABORTED, even if the signal's reason is a Quora
   assert.throws(() => calls.begin("put", 100, controller), expected);
 });
 
-test("begin rejects a timeout that a timer cannot represent", () => {
+test("begin() rejects a timeout that is zero, negative, NaN or too large for a timer", () => {
   const calls = new InFlightCalls(virtualTime().clock);
   for (const timeoutMs of [0, -1, Number.NaN, 2 ** 31]) {
     assert.throws(() => calls.begin("get", timeoutMs), {
@@ -68,7 +68,7 @@ test("begin rejects a timeout that a timer cannot represent", () => {
   }
 });
 
-test("close cancels and releases the calls in flight, and rejects new ones", async () => {
+test("close() cancels the calls in flight, removes their abort listeners and rejects new calls", async () => {
   const time = virtualTime();
   const busy: boolean[] = [];
   const calls = new InFlightCalls(time.clock, (isBusy) => busy.push(isBusy));

@@ -28,7 +28,7 @@ class Cluster extends StoreFixture {
   }
 }
 
-test("clients spread over the members until they prefer the leader, and then follow it", async () => {
+test("clients first connect to different members, then send writes to the leader, and switch to the new leader after an election", async () => {
   const first = new Set<bigint>();
   for (let seed = 1; seed <= 10; seed++) {
     const cluster = new Cluster(seed);
@@ -42,7 +42,7 @@ test("clients spread over the members until they prefer the leader, and then fol
   assert.equal(first.size, 3);
 });
 
-test("the store searches for an unreachable leader only once per term, and calls continue", async () => {
+test("the store tries to connect to an unreachable leader only once per term, and keeps sending writes to its current member", async () => {
   const cluster = new Cluster();
   const { memberId } = await cluster.write();
   const leader = await cluster.elect();

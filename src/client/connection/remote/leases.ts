@@ -48,8 +48,8 @@ export class Leases {
     const { response, sentAt } = await this.#calls
       .call(methods.leaseGrant, request, WRITE, ctx)
       .catch((error: unknown) => {
-        // If the server chose the ID, no client can attach keys to the lease and it just expires. It therefore does not
-        // matter whether it was granted.
+        // Report NO_SPACE instead of an unknown outcome if the server was to choose the lease ID. Even if the lease was
+        // granted, no client knows its ID, so it expires unused.
         throw (id === 0n ? noSpaceOf(error) : null) ?? error;
       });
     return { id: response.ID, ttlSeconds: Number(response.TTL), sentAt };

@@ -333,7 +333,8 @@ export class WatchStream {
     if (watch === undefined) return;
     if (this.#reportsProgress()) return this.#requestProgress();
     if (this.#creating.length === 0) this.#outbound.send(watchProbe(this.#expectCreation(null)));
-    // The proxy keeps this stream open while the cluster behind it is replaced.
+    // The proxy keeps this stream open even if the cluster behind it is replaced, so check the cluster's revision
+    // separately.
     if (this.#server === "proxy") this.#ports.checkRevision(watch);
   }
 

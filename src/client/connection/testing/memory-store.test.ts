@@ -27,7 +27,7 @@ test("clients share one keyspace", async () => {
   assert.equal(read.kvs[0]?.modRevision, put.header.revision);
 });
 
-test("a write with an unknown outcome is lost, applied, or applied later", async () => {
+test("a write with an injected fault fails with OUTCOME_UNKNOWN whether it is dropped, applied immediately or applied later", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const code = (value: string): Promise<unknown> =>

@@ -282,7 +282,7 @@ export class MemoryStore implements Store {
           try {
             run();
           } catch {
-            // A rejected write has no effect, and the caller sees only `OUTCOME_UNKNOWN`.
+            // Ignore the server's error: the write had no effect, and the caller gets `OUTCOME_UNKNOWN` either way.
           }
         };
         const { clock } = this.#server;
