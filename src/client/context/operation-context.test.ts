@@ -30,7 +30,7 @@ test("a context ends on its timeout or its signal, whichever comes first", async
   });
 });
 
-test("race returns a timely result; after a process pause the deadline applies before the timer fires", async () => {
+test("race() returns a result before the deadline, and rejects with TIMEOUT after it even if a process pause has delayed the timer", async () => {
   const time = virtualTime();
   const { clock, process } = time;
   using ctx = new OperationContext(clock, { timeoutMs: 1_000 });
@@ -83,7 +83,7 @@ test("raceWrite reports OUTCOME_UNKNOWN once the write is sent, and sends nothin
   );
 });
 
-test("with a timeout of 0, beforeBlocking in a child context ends the whole operation", () => {
+test("with a timeout of 0, beforeBlocking() on a child context throws TIMEOUT and also ends the parent context", () => {
   const { clock } = virtualTime();
   using parent = new OperationContext(clock, tryOnceIfZeroTimeout({ timeoutMs: 0, label: "lock" }));
   using child = new OperationContext(clock, {}, parent);
@@ -93,7 +93,7 @@ test("with a timeout of 0, beforeBlocking in a child context ends the whole oper
   assert.ok(parent.isDone);
 });
 
-test("release detaches a context from its timer, signal and parent", async () => {
+test("release() detaches a context from its timer, signal and parent", async () => {
   const time = virtualTime();
   const { signal } = new AbortController();
   using parent = new OperationContext(time.clock, { timeoutMs: 50 });
