@@ -48,7 +48,7 @@ test("concurrent updates are each applied exactly once, even if responses are lo
   assert.deepEqual(value?.toSorted(), [1, 2, 3, 4]);
 });
 
-test("update rejects only if the callback throws for the current value, not for a stale cached one", async () => {
+test("update() rejects if the callback throws for the current value, but not if it throws for a stale cached value", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const [mine, theirs] = [one, two].map(({ source }) => new AtomicValue(source, "account", json<number>())) as [

@@ -93,7 +93,7 @@ test("an addition whose response is lost counts once, even if the same session w
   assert.equal(await world.runUntil(slow.get()), 11n);
 });
 
-test("an addition fails with OUTCOME_UNKNOWN if it times out in flight or outlives its session", async () => {
+test("an addition fails with OUTCOME_UNKNOWN if it times out in flight, or if its session expires before its outcome is known", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const counter = new Counter(source, "a");

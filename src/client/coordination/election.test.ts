@@ -38,7 +38,7 @@ test("candidates lead in order of arrival, and an observer sees each change", as
   controller.abort();
 });
 
-test("a delayed proclaim whose response was lost does not overwrite a later one", async () => {
+test("a proclaim() whose write arrives late does not overwrite the value of a later proclaim()", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const election = new Election(source, "a");
@@ -173,7 +173,7 @@ test("mixing ranked and unranked candidates under one name fails with MISMATCH",
   }
 });
 
-test("proclaim reports an expired lease as a lost session, not as an eviction", async () => {
+test("proclaim() rejects with SESSION_LOST, not EVICTED, if the leader's lease was revoked", async () => {
   const world = new Participants(1);
   const { source, store } = world.join(600_000);
   const leadership = await world.runUntil(new Election(source, "e").campaign("a"));

@@ -28,7 +28,7 @@ test("no client starves when several clients update the same key continuously", 
   assert.ok(maxLatencyMs < STARVED_MS, `an add took ${maxLatencyMs} ms`);
 });
 
-test("a value cached before a cluster restore is not used, although its revision matches", async () => {
+test("a value cached before a cluster restore is not used, even if the key has the same revision in the restored cluster", async () => {
   const [old, restored] = [new Participants(1), new Participants(1)];
   const [before, after] = [old.join(600_000), restored.join(600_000)];
   let { source } = before;

@@ -31,7 +31,7 @@ test("a write that etcd did not apply is rejected with NO_SPACE", async () => {
   assert.equal(await value(), 1);
 });
 
-test("the outcome stays unknown if the marker key has expired with the session", async () => {
+test("a write that returns NOSPACE fails with OUTCOME_UNKNOWN if its session ends before the client can check whether it was applied", async () => {
   const { world, source, store, counter, value } = await counterAtOne();
   const { id } = await world.runUntil(source.current());
   const txn = store.txn.bind(store);

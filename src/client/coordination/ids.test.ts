@@ -25,7 +25,7 @@ test("block IDs are unique across generators and increase within each", async ()
   assert.ok(issued.every((id) => id >= 1n && id <= 36n));
 });
 
-test("snowflake IDs are unique when successive processes reuse a worker ID with earlier clocks", async () => {
+test("snowflake IDs stay unique when successive processes reuse a worker ID and each one's clock is behind the previous one's", async () => {
   const world = new Participants();
   const issued: bigint[] = [];
   for (let incarnation = 0; incarnation < 5; incarnation++) {

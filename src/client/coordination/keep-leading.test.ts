@@ -7,7 +7,7 @@ import { Participants } from "./testing/participants.ts";
 
 const untilAborted = (_: unknown, signal: AbortSignal): Promise<unknown> => once(signal, "abort");
 
-test("keepLeading campaigns again after a loss, and on abort resigns after the work has stopped", async () => {
+test("keepLeading() campaigns again after losing leadership; when aborted, it resigns only after the callback has finished", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const stop = new AbortController();
@@ -27,7 +27,7 @@ test("keepLeading campaigns again after a loss, and on abort resigns after the w
   assert.deepEqual(world.keys("election/"), []);
 });
 
-test("keepLeading ends when the work returns or throws, or the client closes", async () => {
+test("keepLeading() ends when the callback returns or throws, or when the client closes", async () => {
   const world = new Participants();
   const { source } = world.join();
   const election = new Election(source, "a");

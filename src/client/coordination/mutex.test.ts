@@ -127,7 +127,7 @@ test("a holder that is paused beyond its TTL is replaced, and its next assertHel
   assert.ok(second.value.fence > first.fence);
 });
 
-test("the holder's signal is aborted before the next holder acquires the lock", async () => {
+test("a disconnected holder's signal is aborted before the next client acquires the lock", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   const first = await world.runUntil(new Mutex(one.source, "a").acquire());
@@ -302,7 +302,7 @@ test("a waiter still acquires the lock after its watches are interrupted and the
   assert.ok(second.value?.held);
 });
 
-test("run releases the lock when the callback returns or throws, and rejects if the lock was lost meanwhile", async () => {
+test("run() releases the lock when the callback returns or throws, and rejects if the lock was lost while the callback ran", async () => {
   const world = new Participants();
   const { source, store } = world.join();
   const mutex = new Mutex(source, "a");

@@ -74,7 +74,8 @@ export class Reentry<Resource> {
   #addEntry(resource: Resource): Entry<Resource> {
     this.#entryCount += 1;
     const drop = async (): Promise<void> => {
-      // This resource was lost with its session, and the count belongs to a later acquisition.
+      // If this resource was lost and a new one has been acquired since, the entry count belongs to the new one, so
+      // leave it unchanged.
       if (this.#resource !== resource) return;
       this.#entryCount -= 1;
       assert(this.#entryCount >= 0, "a resource was released more often than it was acquired");

@@ -74,7 +74,7 @@ export class SnowflakeIds {
     if (first !== null) return first;
     using ctx = new OperationContext(this.#source.store.clock, { ...options, label: this.#description });
     for (;;) {
-      // Concurrent callers share one preparation. It continues even if a caller times out or aborts.
+      // Concurrent callers share one `#prepare` call, which continues even if a caller times out or aborts.
       this.#preparing ??= this.#prepare().finally(() => {
         this.#preparing = null;
       });
