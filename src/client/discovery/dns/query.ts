@@ -33,7 +33,8 @@ export function readQuery(bytes: Buffer): Query {
   const labels: string[] = [];
   let offset = HEADER_BYTES;
   for (let length = bytes[offset++] ?? 0; length > 0; length = bytes[offset++] ?? 0) {
-    // A compression pointer in the first name could only point into the header.
+    // This also rejects compression pointers, which are invalid in the first name because there is no earlier name to
+    // point to.
     if (length > MAX_LABEL_BYTES) return malformed;
     labels.push(labelText(bytes.subarray(offset, offset + length)));
     offset += length;

@@ -61,7 +61,7 @@ export function filterInstances(instances: readonly Instance[] = [], filter: Ins
   return instances.filter((instance) => matchesFilter(instance, filter));
 }
 
-/** Returns a function that reports whether its argument differs from that of the previous call. */
+/** Returns a function that reports whether a list of instances differs from the list passed to its previous call. */
 export function changeDetector(): (instances: readonly Instance[]) => boolean {
   let last: string | null = null;
   return (instances) => {
