@@ -35,7 +35,8 @@ export async function contend<C extends Claim>(
   ctx: OperationContext,
 ): Promise<Granted<C> | null> {
   const { description, blocking } = demand;
-  // An "untilAcquired" queue can be busy while permits are free, so a non-blocking call bypasses it.
+  // With "untilAcquired", the local queue can be occupied even though permits are free, so a non-blocking call bypasses
+  // it.
   const queueing = blocking || driver.localQueue === "untilReleased" ? driver.localQueue : undefined;
   let backoff: Backoff | undefined;
   for (;;) {
@@ -158,7 +159,8 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
     const ctx = new OperationContext(runtime.clock, {}, runtime.connected);
     let lastAlive = runtime.clock.now();
     const mayExist = (): boolean => {
-      // Without a grant, the claim may be attached to a session that only the driver knows.
+      // A claim that was never granted has no lease to check. Assume that it still exists, because the driver may have
+      // attached it to its own session.
       if (this.#lease?.check() !== false) lastAlive = runtime.clock.now();
       return runtime.clock.now() - lastAlive < runtime.backend.capabilities.takeoverMs;
     };

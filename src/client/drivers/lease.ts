@@ -9,7 +9,10 @@ export interface LeaseTerms {
   readonly ttlMs: number;
   /** The monotonic time just before sending the request that started the TTL. */
   readonly sentAt: number;
-  /** How long before the end of the TTL another client may take over. Added to the usual safety margin. */
+  /**
+   * How much earlier than the TTL the backend may let another client take over, in ms. Added to the usual safety
+   * margin.
+   */
   readonly marginMs?: number;
   /** Restarts the TTL with a new request. Returns false if the lease is gone. Any rejection is retried. */
   renew(ctx: OperationContext): Promise<boolean>;
@@ -33,7 +36,7 @@ export class Lease implements EndSignal {
     });
   }
 
-  /** The TTL without the backend's own margin. */
+  /** The lease's TTL minus `LeaseTerms.marginMs`. */
   get ttlMs(): number {
     return this.#renewal.ttlMs;
   }

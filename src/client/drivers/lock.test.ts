@@ -38,7 +38,7 @@ for (const options of [{}, { marginMs: 1_200 }, { sharedSession: true }, { local
     assert.equal((await world.runUntil(next)).held, true);
   });
 
-  test(`a paused holder sees the loss before any timer fires ${variant}`, async () => {
+  test(`a lock holder that was paused for the whole TTL sees SESSION_LOST on its signal before any timer fires ${variant}`, async () => {
     const world = new FakeWorld();
     const { q, process } = world.connect(options);
     const held = await world.runUntil(q.lock("a").acquire());
@@ -47,7 +47,7 @@ for (const options of [{}, { marginMs: 1_200 }, { sharedSession: true }, { local
     assert.throws(() => held.signal.throwIfAborted(), { code: "SESSION_LOST" });
   });
 
-  test(`a grant that arrives after the caller's timeout is released ${variant}`, async () => {
+  test(`a lock that is granted after acquire() has timed out is released automatically ${variant}`, async () => {
     const world = new FakeWorld();
     const { q, backend } = world.connect(options);
     backend.delayMs = script([500], 1);
@@ -56,7 +56,7 @@ for (const options of [{}, { marginMs: 1_200 }, { sharedSession: true }, { local
     assert.deepEqual([world.fence, world.holder("a")], [1n, null]);
   });
 
-  test(`close cancels waiters and releases holds and late grants ${variant}`, async () => {
+  test(`close() rejects pending acquire() calls and releases all locks, including those granted while it is closing ${variant}`, async () => {
     const world = new FakeWorld();
     const { q, backend } = world.connect(options);
     const held = await world.runUntil(q.lock("a").acquire());
@@ -70,7 +70,7 @@ for (const options of [{}, { marginMs: 1_200 }, { sharedSession: true }, { local
   });
 }
 
-test("a lock is acquired again if the grant arrives after its lease has expired", async () => {
+test("acquire() requests the lock again if the first grant arrives after its lease has expired", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   backend.delayMs = script([1, TTL_MS], 1);
@@ -87,14 +87,14 @@ test("renewals that take longer than the renewal interval keep the lock", async 
   assert.deepEqual([held.held, world.holder("a")?.fence], [true, held.fence]);
 });
 
-test("a lost response does not make a claim wait for itself", async () => {
+test("tryAcquire() gets a free lock even if the response to its first request is lost", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   backend.fault = script(["loseResponse"], undefined);
   assert.notEqual(await world.runUntil(q.lock("a").tryAcquire()), null);
 });
 
-test("PERMISSION_DENIED reaches the caller, and a timeout reports the last failure", async () => {
+test("acquiring a lock rejects with PERMISSION_DENIED if access is denied, or with a TIMEOUT that names the last connection error", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   backend.fault = () => permissionDenied("no access");
@@ -114,7 +114,7 @@ test("a release that times out continues in the background", async () => {
   assert.equal(world.entries.size, 0);
 });
 
-test("in an outage, release resolves once the lease has expired, and close stops all requests", async () => {
+test("during an outage, release() resolves once the lease has expired, and no requests are sent after close()", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
   const [held] = await world.runUntil(Promise.all([q.lock("a").acquire(), q.lock("b").acquire()]));

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { InFlightMap } from "./in-flight-map.ts";
 
-test("keeps its entries and their order through many deletions", () => {
+test("InFlightMap keeps its remaining entries in insertion order after many deletions", () => {
   const map = new InFlightMap<number, string>();
   for (let key = 0; key < 1_000; key++) map.set(key, `value ${key}`);
   for (const key of map.keys()) if (key % 400 !== 1) assert.equal(map.delete(key), true);

@@ -17,7 +17,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
   readonly value: T;
   readonly attempt: number;
   #state: "held" | "settling" | "over" = "held";
-  /** Errors and signals are expensive, so both are created on demand. */
+  /** The error and the abort controller are created on demand, because creating them is expensive. */
   #reason: QuorateError | undefined;
   #controller: AbortController | undefined;
   #onOver: (() => Promise<void> | undefined) | undefined;

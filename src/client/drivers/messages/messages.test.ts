@@ -45,7 +45,7 @@ class Consumer extends BrokerConsumer<Message> {
   }
 }
 
-test("close returns prefetched messages, and frees the consumer's resources after the last received message is settled", async () => {
+test("close() gives prefetched messages back to the broker, and frees the consumer's resources only after all received messages are settled", async () => {
   const consumer = new Consumer();
   const [a] = [consumer.add("a"), consumer.add("b"), consumer.add("c")];
   await consumer.receive({ max: 2 });
@@ -57,7 +57,7 @@ test("close returns prefetched messages, and frees the consumer's resources afte
   assert.deepEqual(await consumer.receive(), []);
 });
 
-test("a message that arrives as its receiver is aborted goes to the next receiver", async () => {
+test("a message that arrives just after a receive() call is aborted goes to the next waiting call", async () => {
   const consumer = new Consumer();
   const abort = new AbortController();
   const [first, second] = [consumer.receive({ signal: abort.signal }), consumer.receive()];
@@ -67,7 +67,7 @@ test("a message that arrives as its receiver is aborted goes to the next receive
   assert.deepEqual(await second, [message]);
 });
 
-test("lost messages are aborted and never received, and a failure reaches waiting receivers", async () => {
+test("a disconnect aborts a prefetched message and removes it from the buffer, and a consumer failure rejects waiting receivers", async () => {
   const consumer = new Consumer();
   const message = consumer.add("a");
   const { signal } = message;
@@ -79,7 +79,7 @@ test("lost messages are aborted and never received, and a failure reaches waitin
   await Promise.all(waiting.map((one) => assert.rejects(one, { code: "PERMISSION_DENIED" })));
 });
 
-test("a message stays held if its settlement fails", async () => {
+test("the consumer still holds a message after ack() or reject() fails, and can call retry() on it", async () => {
   const message = new Message("a", 1);
   await assert.rejects(message.ack([{} as never]), /cannot commit operations/);
   message.error = permissionDenied("no access");
@@ -102,7 +102,7 @@ test("bodies are copied and limited in size, and decoding an invalid body return
   assert.ok("reason" in decodeBody(json(), body));
 });
 
-test("header values become text", () => {
+test("header values are converted to strings when they are encoded and decoded", () => {
   assert.deepEqual(encodeHeaders({ a: "x", b: 1, c: [true], d: undefined }), { a: "x", b: "1", c: "[true]" });
   const headers = decodeHeaders(
     [
@@ -115,7 +115,7 @@ test("header values become text", () => {
   assert.equal(JSON.stringify(headers), '{"__proto__":"é","n":"1"}');
 });
 
-test("options of the built-in queue are rejected with advice", () => {
+test("options that only the built-in queue supports are rejected for a broker, with an error that suggests an alternative", () => {
   assert.throws(() => checkOptions<object>("send", { key: "k" }, BROKER_SEND), /use a topic/);
   assert.throws(() => checkOptions<object>("process", { visibilityMs: 1 }, BROKER_PROCESS), /built-in store/);
 });
