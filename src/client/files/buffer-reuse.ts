@@ -1,8 +1,10 @@
 /**
- * The storages that no longer use chunk n once they request chunk n + 2, so that an upload can alternate between two
- * buffers. Allocating a new buffer for each block causes a full garbage collection every few blocks.
+ * Tracks the storages that have finished with chunk n by the time they request chunk n + 2. An upload to such a storage
+ * can alternate between two buffers, whereas allocating a buffer for each block causes a full garbage collection every
+ * few blocks.
  *
- * Membership is by identity, because a wrapper around such a storage may keep its chunks, as `FileStorage` allows.
+ * The set holds the storage objects themselves, so a wrapper around one is not included: it may keep its chunks, as
+ * `FileStorage` allows.
  */
 import type { FileStorage } from "./storage.ts";
 

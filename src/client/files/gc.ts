@@ -141,7 +141,8 @@ export class Collector {
   #isDue(state: KeyValue | undefined): boolean {
     const { graceMs = DEFAULT_GRACE_MS } = this.#options;
     if (state === undefined) return graceMs === 0;
-    // After a backup is merged, a second path may refer to the contents. Only the next run's scan would find that path.
+    // Skip contents whose state changed during this run. A merged backup may have added a second path that refers to
+    // them, which only the next run's scan would find.
     if (state.modRevision > this.#startRevision) return false;
     const since = unreferencedSince(state.value);
     return since !== null && (graceMs === 0 || since + graceMs <= this.#startedAt);

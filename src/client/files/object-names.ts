@@ -1,4 +1,7 @@
-/** Storages check object names, because they come from metadata that any client of the store can write. */
+/**
+ * Validates object names. Storages must check them, because they come from metadata that any client of the store can
+ * write.
+ */
 import { badValue } from "../../shared/arguments/check.ts";
 
 const SEGMENT = /^[0-9a-z][0-9a-z.-]*$/;

@@ -19,7 +19,10 @@ interface NodeStream extends AsyncIterable<unknown> {
 
 const CALL = "files.put";
 
-/** Streams that have already been read. A retry with one would replace the file with an empty or truncated file. */
+/**
+ * Streams that have already been read. They are rejected, because retrying a put with one would store an empty or
+ * truncated file.
+ */
 const used = new WeakSet<object>();
 
 export function sourceOf(contents: FileContents): Source {
@@ -60,7 +63,8 @@ function ofWebStream(stream: ReadableStream<unknown>): Source {
 
 function ofIterable(stream: NodeStream): Source {
   if ("next" in stream || "pipe" in stream) claim(stream, stream.readableEnded === true);
-  // A Node stream can fail before the upload starts to read it. Its iterator then throws the error.
+  // Prevents an unhandled `error` event if the stream fails before the upload starts to read it. The iterator throws
+  // that error later.
   stream.on?.("error", () => undefined);
   async function* chunks(): AsyncGenerator<Uint8Array> {
     for await (const chunk of stream) yield chunkOf(chunk);

@@ -126,7 +126,8 @@ async function abandon({ catalog, storages, session }: Upload, object: string): 
   // that key exists.
   await ctx.race(session.writes.deleteIf(layout.state(object), isUploading(catalog, object)));
   const [state] = await catalog.states([object], ctx);
-  // The session also ends when the cluster is replaced, and then a missing key proves nothing.
+  // If the state key is missing, the upload can no longer be committed. That holds only while the session is alive: the
+  // session also ends when the cluster is replaced, and the new cluster lacks the key in any case.
   if (state !== undefined || !session.check()) return;
   await Promise.allSettled(
     storages.flatMap((storage) => [object, sumsOf(object)].map((name) => deleteObject(storage, name, ctx))),

@@ -13,7 +13,7 @@ import type { FileProblem, FileVerifyOptions, FileVerifyReport } from "./types.t
 interface BadCopy {
   readonly storage: FileStorage;
   readonly error: unknown;
-  /** False if only the list of digests is bad. */
+  /** True if the copy's contents are bad; false if only its list of digests is bad. */
   readonly inContents: boolean;
 }
 

@@ -116,7 +116,7 @@ test("a write is rejected if the root is a file", async () => {
   await assert.rejects(directory(join(base, "file")).write("f/a", source("x")), /use the path of a directory/);
 });
 
-test("with the mount check, a write to a local disk fails with UNAVAILABLE and creates nothing", {
+test("if a GlusterFS mount is required but the directory is on a local disk, a write fails with UNAVAILABLE and creates nothing", {
   skip: process.platform !== "linux",
 }, async () => {
   const storage = directory(join(base, "volume"), { mount: "glusterfs" });

@@ -25,7 +25,9 @@ export interface DirectoryOptions {
 const DIRECTORY: Spec<DirectoryOptions> = { mount: is.oneOf("glusterfs"), [STRICT]: true };
 
 const READ_BYTES = 1024 * 1024;
-/** Flushing in the background after this many bytes leaves little for the final fsync. */
+/**
+ * A background flush starts after this many bytes have been written, so that the final fsync has little left to write.
+ */
 const FLUSH_BYTES = 16 * 1024 * 1024;
 
 /**
@@ -82,7 +84,7 @@ class DirectoryStorage implements FileStorage {
     const path = usesTempFile ? `${target}.${randomUUID()}.tmp` : target;
     signal?.throwIfAborted();
     await this.#run(() => this.#createFolder(folder));
-    // O_EXCL does not follow a symbolic link.
+    // The "wx" flag (O_EXCL) makes the open fail on an existing symbolic link instead of following it.
     const file = await this.#run(() => open(path, "wx"));
     try {
       await this.#fill(file, chunks, signal);
