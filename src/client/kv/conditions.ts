@@ -38,7 +38,7 @@ const leaseId: Rule = rule("a session, or a 64-bit lease ID as a bigint", (lease
 const EXPIRY = "a key expires with its lease; use { lease: await q.session({ ttlMs }) } or q.store.grantLease()";
 
 export const LEASE: Spec<{ lease: unknown }> = {
-  // `null` is rejected, not ignored: a key that was meant to expire would stay for ever.
+  // `lease: null` is rejected instead of ignored, because a key that was meant to expire would otherwise never expire.
   lease: Object.assign(leaseId, { keepsNull: true as const }),
   [MISPLACED]: { ttl: EXPIRY, ex: EXPIRY, px: EXPIRY, expire: EXPIRY, expires: EXPIRY, expiresin: EXPIRY },
   [NO_INDEX]: true,

@@ -62,7 +62,8 @@ export async function* listAndWatch(
         const { revision } = header;
         const events = reconcile(kvs, found, revision);
         yield { revision, generation, kvs, events };
-        // No watch was open to report a change of cluster while the consumer ran.
+        // The cluster may have been replaced during the `yield`, when no watch was open to report that. If so, list the
+        // range again.
         if (generation !== clusterGeneration(store)) continue;
         const request = { ...range, startRevision: revision + 1, prevKv: false, without: [], progress: false };
         for await (const batch of store.watch(request, { signal: watching.signal, background })) {

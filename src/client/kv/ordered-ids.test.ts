@@ -17,7 +17,7 @@ function createGenerator(randomValue: bigint) {
   return { orderedIds: new OrderedIds({ clock, random }), randomCalls: () => randomCalls };
 }
 
-test("IDs from two generators in the same millisecond differ in a 64-bit random suffix, which is generated once", () => {
+test("two generators produce different IDs in the same millisecond, and each generates its random suffix only once", () => {
   const [one, two] = [createGenerator(7n), createGenerator(7n + 2n ** 40n)];
   for (let i = 0; i < 1_000; i++) {
     const [a, b] = [one.orderedIds.next(), two.orderedIds.next()];

@@ -71,7 +71,7 @@ test("concurrent reads in a transaction see the same revision", async () => {
   assert.equal(await world.runUntil(reading), "11");
 });
 
-test("adding a key to a range that was read concurrently with another key causes a conflict", async () => {
+test("a transaction that reads a range and a key concurrently is retried if another client adds a key to the range between the two reads", async () => {
   const world = new MemoryWorld();
   const [kv, other] = [Kv.on(world.client().store), world.client()];
   // The range is read first, but its response arrives last.
