@@ -82,7 +82,7 @@ describe("every policy", () => {
 });
 
 describe("round robin", () => {
-  test("picks instances in ID order, and keeps its position when instances change", () => {
+  test("picks instances in ID order, and continues after the last picked ID when the instance list changes", () => {
     const calls = createBalancer(makeNodes("c", "a", "b"), { policy: "roundRobin" });
     assert.deepEqual(pickSequence(calls, 4), ["a", "b", "c", "a"]);
     calls.update(makeNodes("a", "c", "d"), 9);
