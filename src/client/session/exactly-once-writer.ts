@@ -170,7 +170,8 @@ export class ExactlyOnceWriter {
    */
   async #resolveOutcome(cause: unknown, marker: Mark, before: number, ctx: OperationContext): Promise<number | null> {
     const backoff = new Backoff(this.#session.store.random);
-    // A transaction that received a NOSPACE response is not in flight, so the generation need not advance.
+    // A transaction that received a NOSPACE response is no longer in flight, so the generation key need not be written
+    // to block it.
     const hasResponse = noSpaceOf(cause) !== null;
     try {
       for (;;) {

@@ -18,8 +18,8 @@ import {
 import { rangeRequest } from "../kv/requests.ts";
 
 /**
- * The maximum number of keys to read from a range that had to be empty. One key that predates the transaction disproves
- * the condition.
+ * The maximum number of keys to read when checking a condition that a range was empty. Finding one key that predates
+ * the transaction is enough to show that the condition failed.
  */
 const MAX_KEYS_READ = 16;
 
@@ -62,7 +62,8 @@ async function inferCondition(
 ): Promise<boolean | null> {
   const revisionOf = (kv: Pick<KeyValue, "createRevision" | "modRevision">): number =>
     target === CompareTarget.create ? kv.createRevision : kv.modRevision;
-  // A key whose compared revision is older than the transaction had that same revision when the transaction ran.
+  // If a key's create or modification revision (whichever is compared) is older than the transaction, it has not
+  // changed since, so the transaction saw the same value.
   const kvs = await read(rangeRequest(key, { rangeEnd, limit: MAX_KEYS_READ, keysOnly: true }));
   const olderKey = kvs.find((kv) => revisionOf(kv) < revision);
   return olderKey === undefined ? null : revisionOf(olderKey) === revisionOf(expected);

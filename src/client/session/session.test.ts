@@ -77,7 +77,7 @@ test("a session is lost at the next renewal after the store expires its lease", 
   assert.equal(session.check(), false);
 });
 
-test("a session still ends before its lease when the client's clock is almost 2% slow", async () => {
+test("a session ends on the client before its lease expires in the store, even if the client's clock is almost 2% slow", async () => {
   const { world, store, rate, session, leaseExists } = await openSession();
   rate.rate = 0.981;
   await world.advance(2_500);
@@ -175,7 +175,7 @@ test("closing a shared session while it is opening waits no longer than the revo
   assert.equal(world.server.keyspace.leases.size, 0);
 });
 
-test("a write with an unknown outcome is applied exactly once, whether it was applied, lost or delayed", async () => {
+test("a write with an unknown outcome takes effect exactly once, whether its first attempt was applied, lost or delayed", async () => {
   const { world, store, session } = await openSession();
   const outcomes = ["applied", "lost", { lateMs: 0.6 }, { lateMs: 3 }, { lateMs: 1_000 }] as const;
   for (const [count, outcome] of outcomes.entries()) {
@@ -189,7 +189,7 @@ test("a write with an unknown outcome is applied exactly once, whether it was ap
   }
 });
 
-test("writes are applied exactly once when the put of the generation key also has an unknown outcome", async () => {
+test("a write takes effect exactly once even if the session generation key update that fences its first attempt has an unknown outcome", async () => {
   const { world, store, session } = await openSession();
   store.faults.nextWrites("lost", { lateMs: 300 }, "applied", { lateMs: 50 }, { lateMs: 40 });
   for (const value of ["1", "2", "3"]) {
@@ -201,7 +201,7 @@ test("writes are applied exactly once when the put of the generation key also ha
   assert.equal(world.server.keyspace.range(rangeRequest("k")).kvs[0]?.version, 3);
 });
 
-test("discard() deletes a key despite lost responses, but not a later key with the same name", async () => {
+test("discard() deletes a key even if requests or responses are lost, but does not delete a newer key with the same name", async () => {
   const { world, store, session } = await openSession();
   const first = await world.runUntil(store.put(putRequest("mine", "", session.id)));
   store.faults.nextWrites("lost", "applied");

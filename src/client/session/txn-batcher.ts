@@ -97,7 +97,9 @@ const MAX_TXN_OPS = 128;
 export const MAX_OPS_PER_WRITE = 64;
 /** Larger batches are nested in groups of this size, because the limit counts only the largest group. */
 const GROUP_SIZE = 32;
-/** Bounds the size of a response, in which each write may return a message. */
+/**
+ * The maximum number of writes per batch. It bounds the size of the response, in which each write may return a message.
+ */
 export const MAX_BATCH_WRITES = 256;
 const MAX_BATCH_BYTES = 1_000_000;
 const OVERHEAD_BYTES = 64;
