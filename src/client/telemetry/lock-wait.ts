@@ -6,7 +6,7 @@ import { guarded, registry, SCOPE } from "./registry.ts";
 
 export interface TimedLock {
   readonly clock: Clock;
-  /** Default: "quorate", which includes etcd. */
+  /** The name of the lock's backend. The default, "quorate", is also used for etcd. */
   readonly backend?: string;
   readonly kind: "lock" | "readWriteLock" | "semaphore" | "multiLock";
   readonly name?: string;

@@ -38,14 +38,14 @@ const SEND_OPERATIONS = { queue: "send", topic: "publish", task: "submit" } as c
 
 const CARRIER: TextMapGetter<Carrier> & TextMapSetter<Record<string, string>> = {
   keys: Object.keys,
-  // Stored headers can be any JSON.
+  // Stored headers can hold any JSON value, so values that are not strings are ignored.
   get: (carrier, key) => (typeof carrier[key] === "string" ? carrier[key] : undefined),
   set: (carrier, key, value) => {
     carrier[key] = value;
   },
 };
 
-/** The destinations of the `traceSend` calls on the stack. */
+/** The destinations of the `traceSend` calls that are currently on the call stack. */
 const sending = new Set<Destination>();
 
 /**
