@@ -32,13 +32,13 @@ function assertLacksProbes(handle: Handle): void {
   for (const key of PROBES) assert.deepEqual([handle[key], key in handle], [undefined, false], String(key));
 }
 
-// None of these participants connects before its first call.
+// The URLs need no server, because these participants do not connect before their first call.
 for (const [participant, method] of [
   [postgres("postgres", "postgres://127.0.0.1/unused"), "query"],
   [mariadb("mariadb", "mysql://127.0.0.1/unused"), "query"],
   [httpParticipant("http", "http://127.0.0.1/unused", { secret: "s".repeat(32) }), "call"],
 ] as const) {
-  it(`${participant.name}: the handle has only ${method}, even before the branch has begun`, async () => {
+  it(`${participant.name}: the transaction handle exposes only ${method}(), both before and after its branch has begun`, async () => {
     const { handle, begin } = pendingHandle(participant);
     assertLacksProbes(handle);
     assert.deepEqual([Object.keys(handle), method in handle], [[method], true]);
@@ -50,7 +50,7 @@ for (const [participant, method] of [
   });
 }
 
-it("a handle without declared methods accepts any call until its branch has begun, then only existing methods", async () => {
+it("a handle with no declared methods accepts any method name before its branch begins, and only the participant's methods afterwards", async () => {
   class Seats {
     readonly count = 3;
     take(): number {
@@ -73,7 +73,7 @@ it("a handle can be awaited, printed and serialized, and is not mistaken for an 
   assert.notEqual(handle.constructor.name, "Object");
 });
 
-it("an early call to a missing method rejects and warns, without an unhandled rejection if its promise is discarded", async () => {
+it("calling a nonexistent method before the branch begins rejects and emits a warning, but causes no unhandled rejection", async () => {
   const { handle, begin } = pendingHandle(CUSTOM);
   const warned = once(process, "warning");
   void handle["promise"]?.();
@@ -100,7 +100,7 @@ for (const participant of [postgres("pg", "postgres://127.0.0.1/unused"), mariad
   });
 }
 
-it("a custom participant's query can take a function", async () => {
+it("query() on a custom participant's handle accepts a function as its argument", async () => {
   const { handle, begin } = pendingHandle({ ...CUSTOM, handleMethods: ["query"] });
   await begin({ query: (select: () => number) => select() });
   assert.equal(await handle["query"]?.(() => 7), 7);

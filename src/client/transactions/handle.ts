@@ -42,7 +42,7 @@ export function handleOf(
     ({ handle }) => {
       actual = Object(handle) as object;
     },
-    // The handle's calls report the failure.
+    // Ignore a failure to begin the branch here, because every call on the handle reports it.
     () => undefined,
   );
 

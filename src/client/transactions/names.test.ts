@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseTransactionName, slotName, transactionName } from "./names.ts";
 
-test("names stay within 60 characters and parse correctly with very large leases, slot numbers and epochs", () => {
+test("transaction names have at most 60 characters and parse correctly, even with very large lease IDs, slot numbers and epochs", () => {
   const realm = "0123456789abcdef";
   // The largest slot number is reached by opening a thousand slots a second for thirty years.
   for (const number of [1, 36 ** 5, 1_000 * 86_400 * 365 * 30]) {

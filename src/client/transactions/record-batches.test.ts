@@ -30,7 +30,7 @@ test("queued writes share a request, but two writes to the same record are sent 
   assert.deepEqual(await Promise.all(results), [true, false, true, true]);
 });
 
-test("a request is cancelled only when all of its callers have cancelled", async () => {
+test("a batched request is aborted only if every write in the batch has been cancelled", async () => {
   const { writes, replace } = setUp();
   const [early, late] = [new AbortController(), new AbortController()];
   const cancelled = [replace("sent", early.signal), replace("queued", early.signal), replace("b", late.signal)].map(

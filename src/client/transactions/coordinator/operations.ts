@@ -192,7 +192,7 @@ export class Operations {
     const known = conclusiveEntry(audited);
     const record = slots[0] === undefined ? null : slotRecordOf(slots[0]);
     const isDecided = record !== null && isCommitted(record, parts);
-    // A coordinator's "unknown" must not hide an outcome that is recorded.
+    // Use an audit entry with an unknown outcome only if neither the slot nor an outcome record has the actual outcome.
     const entry = known ?? (isDecided || outcomes.length > 0 ? undefined : audited.at(-1));
     if (entry !== undefined) return auditView(entry);
     if (outcomes[0] !== undefined) {

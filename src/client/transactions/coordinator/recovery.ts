@@ -419,7 +419,10 @@ const CONCURRENCY = 5;
 
 /** Initial backoff between the attempts of `#retry`, in ms. */
 const POLL_MS = 200;
-/** Allows about seven seconds of retries on a full store before the outcome is reported as unknown. */
+/**
+ * The maximum number of attempts while the store is out of space, which take about seven seconds. After that, the
+ * outcome is reported as unknown.
+ */
 const NO_SPACE_ATTEMPTS = 12;
 /** Average delay between the deletion of an owner key and the next recovery pass, in ms. */
 const TAKEOVER_DELAY_MS = 200;

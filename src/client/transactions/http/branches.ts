@@ -199,7 +199,7 @@ export class Branches<Handle> {
   ): Promise<T> {
     const cached = entry.responses.get(key);
     if (cached !== undefined) return (await cached) as T;
-    // Start the idle timer first, because the sender may be gone by the time the request finishes.
+    // Start the idle timer before running the request, because the sender may be gone by the time the request finishes.
     this.#resetIdleTimer(transaction, entry, timeoutMs);
     const previous = entry.tail;
     const response = (async () => {

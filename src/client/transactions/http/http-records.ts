@@ -59,7 +59,8 @@ export class HttpRecords implements TransactionRecords {
     const all = new Map<TransactionName, string>();
     for (let after = ""; ; ) {
       const { records, more } = await this.#send("list", { after }, call).catch((error: unknown) => {
-        // Recovery also asks services that support only two-phase commit.
+        // Recovery also lists the records of services that support only two-phase commit. Treat their `NOT_FOUND` as an
+        // empty list.
         if (after === "" && hasCode(error, "NOT_FOUND")) return { records: [], more: false };
         throw error;
       });

@@ -153,7 +153,8 @@ class Service<Handle> {
     this.#maxBytes = maxBytes;
     this.#now = now;
     this.#startedAt = now();
-    // A request can be accepted for two windows: one for its age, and one for clock skew.
+    // A request's timestamp may be up to `windowMs` ahead of or behind this clock, so the request can be accepted for
+    // twice that long.
     this.#branches = new Branches(participant, { idleMs, maxBranches, rememberMs: 2 * windowMs + idleMs });
   }
 

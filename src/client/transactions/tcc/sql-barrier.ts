@@ -102,7 +102,8 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
       return await transaction(async (tx): Promise<BarrierResult<T>> => {
         const insert = async (rowOperation: string): Promise<boolean> =>
           (await change(tx, statements.insert, [branch, rowOperation, operation, at])) === 1;
-        // Insert the undone operation's row first, so that a concurrent try and cancel serialize on that row.
+        // A cancel or compensation first inserts the row of the operation that it undoes, so that a concurrent try and
+        // cancel serialize on that row.
         const isEmpty = undoes !== null && (await insert(undoes));
         const isFirst = await insert(operation);
         if (isEmpty) return { did: "empty" };
@@ -121,8 +122,8 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
         }
         const result = await work(tx);
         const text = stringifyResult(result, `sqlBarrier ${table}: the result`);
-        // This update runs for every result, because it reveals whether the work caught an error that had ended the
-        // transaction.
+        // Run the update even if there is no result to store. If the row is gone, `work` caught an error that had
+        // rolled back the transaction.
         if (
           (await change(tx, statements.update, [text === undefined ? null : asciiJson(text), branch, operation])) !== 1
         ) {

@@ -104,7 +104,7 @@ export class MemoryDatabase {
     this.#branches.delete(name);
   }
 
-  /** Discards a branch, but only if its prepared state equals `prepared`. */
+  /** Discards a branch if it is in the expected state: prepared if `prepared` is true, and unprepared otherwise. */
   undo(name: TransactionName, prepared: boolean): void {
     if (this.#branches.get(name)?.prepared === prepared) this.#branches.delete(name);
   }

@@ -13,7 +13,7 @@ import { supportsThreePhase } from "./records.ts";
 export interface RecoveryContext extends Ports {
   readonly participants: ReadonlyMap<string, Participant<object>>;
   readonly callTimeoutMs: number;
-  /** Whether the participant's name means a different resource in this transaction. */
+  /** Whether the transaction uses this participant name for a different resource than this client does. */
   isForeign?(participant: string, name: TransactionName, call: CallOptions): Promise<boolean>;
   /** Whether this process is still coordinating the transaction. */
   isInFlight?(name: TransactionName): boolean;

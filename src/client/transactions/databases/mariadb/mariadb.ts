@@ -239,7 +239,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
       });
       await this.#withSession(ctx, (session) => this.#kill(session, xid)).finally(() => ctx.release());
     } catch {
-      // The session then ends through its own lock wait or idle timeout.
+      // If the kill fails, the session still ends through its own lock wait timeout or idle timeout.
     }
   }
 

@@ -19,7 +19,7 @@ export interface OwnerLock {
   readonly isHeld: string;
   /** Returns a row if the owner is connected and runs no statement. */
   readonly isIdle: string;
-  /** Fails with "unknown thread" if there is no owner. Follow it with `afterKill`. */
+  /** Kills the owner's session, or fails with "unknown thread" if there is no owner. Run `afterKill` afterwards. */
   readonly kill: string;
   readonly afterKill: string;
 }
@@ -33,7 +33,7 @@ export function ownerLock(xid: Xid): OwnerLock {
     release: `SELECT RELEASE_LOCK(${owner}) AS released, IS_FREE_LOCK(${killer}) AS reusable`,
     isHeld: `SELECT 1 FROM DUAL WHERE IS_USED_LOCK(${owner}) IS NOT NULL`,
     isIdle: `SELECT 1 FROM information_schema.processlist WHERE id = IS_USED_LOCK(${owner}) AND command = 'Sleep'`,
-    // The second lock prevents an owner that finishes concurrently from returning its connection to the pool.
+    // Holding the `killer` lock prevents an owner that finishes concurrently from returning its connection to the pool.
     kill: `KILL CONNECTION IF(GET_LOCK(${killer}, 0), COALESCE(IS_USED_LOCK(${owner}), 0), 0)`,
     afterKill: `DO RELEASE_LOCK(${killer})`,
   };

@@ -52,7 +52,8 @@ export function recordSession(session: MariadbSession, canBatch: boolean): Recor
       // The lock prevents a dirty read under READ UNCOMMITTED.
       const [row] = await session.rows(`SELECT record FROM ${TABLE} WHERE ${condition} LOCK IN SHARE MODE`);
       if (row === undefined) return null;
-      // InnoDB makes a commit visible before it syncs the log. A later write syncs everything before it.
+      // InnoDB makes a commit visible before it syncs the log. This update forces a log sync, which makes the record
+      // that was just read durable.
       await session.query(`UPDATE ${TABLE} SET syncs = syncs + 1 WHERE ${condition}`);
       return String(row["record"]);
     },

@@ -83,7 +83,8 @@ export class RollbackGuard {
 
   /** Records whether the server reported a rollback as complete. The report covers the whole branch so far. */
   observe(isComplete: boolean): void {
-    // The server gives the same warning for temporary tables, which no other session sees.
+    // The server also warns of an incomplete rollback for temporary tables. Those changes are harmless, because no
+    // other session sees them.
     this.#state = isComplete || (this.#hasTemporaryTable && !this.#hadSuspect) ? "clean" : "written";
   }
 }

@@ -91,7 +91,8 @@ export class MariadbSession {
 
   /** Runs one of Quorate's own queries. Returns rows as strings by column name, regardless of the pool's row format. */
   async rows(sql: string): Promise<readonly Readonly<Record<string, string | null>>[]> {
-    // A wrapper that implements only `MariadbConnection` takes no query options.
+    // Pass query options only if the pool's row format requires them, because a wrapper that implements only
+    // `MariadbConnection` does not accept them.
     const { config } = keyOf(this.#connection) as {
       readonly config?: Partial<Record<keyof typeof PLAIN_ROWS, unknown>>;
     };
@@ -116,7 +117,7 @@ export class MariadbSession {
     const sql = query as string;
     try {
       if (!values) return await this.#connection.query(sql);
-      // Named placeholders take an object.
+      // Values for named placeholders are an object, which is passed on unchanged.
       return await this.#connection.query(sql, Symbol.iterator in values ? [...values] : values);
     } catch (error) {
       if (isConnectionLoss(error)) this.#isLost = true;

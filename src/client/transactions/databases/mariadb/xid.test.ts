@@ -16,7 +16,7 @@ describe("names of XA branches", () => {
     { transaction: "1", participant: "a/b_c.d-e", thread: 0 },
   ];
   for (const xid of xids) {
-    test(`the XID of ${xid.transaction} at ${xid.participant} is parsed back from text and from bytes`, () => {
+    test(`the XID of transaction ${xid.transaction} and participant ${xid.participant} is parsed from an XA RECOVER row with text or binary data`, () => {
       const row = recoverRowOf(xidText(xid));
       assert.deepEqual(xidOf(row), xid);
       assert.deepEqual(xidOf({ ...row, data: Buffer.from(row.data) }), xid);

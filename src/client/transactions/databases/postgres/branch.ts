@@ -279,7 +279,8 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   #translateFinalError(description: string, error: unknown): Error {
     if (isConflict(sqlState(error) ?? "")) return conflict(description, error);
     if (sqlState(error) === SqlState.queryCanceled) return statementTimedOut(description, error);
-    // The codes below mean something else when a statement of the application caused them.
+    // The SQLSTATE codes below are interpreted only for the final statement. They mean something else if one of the
+    // application's statements caused the error.
     if (error === this.#firstError) return refused(description, error);
     switch (sqlState(error)) {
       case SqlState.duplicateObject:

@@ -135,7 +135,7 @@ export function postgres(
   checkParticipantName(name, MAX_NAME_LENGTH);
   const poolOrOptions =
     typeof source === "string" ? { connectionString: is.nonEmptyText(source, "postgres", "source") } : source;
-  // A single `pg.Client` has `connect` too.
+  // A `pg.Client` also has a `connect` method, so `connectionParameters` is used to tell it from a pool.
   const isPool = "connect" in Object(poolOrOptions) && !("connectionParameters" in poolOrOptions);
   if (!isPool) checkPoolOptions("postgres", poolOrOptions as PostgresOptions, POOL_OPTIONS);
   return new PostgresDatabase(name, poolOrOptions, isolationOf("postgres", options));
@@ -227,7 +227,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
         session.query(TERMINATE, identityOf(backend)),
       );
     } catch {
-      // The backend then stops through its own statement or idle timeout.
+      // If the termination fails, the backend still stops through its own statement timeout or idle timeout.
     }
   }
 
@@ -386,7 +386,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
     }
   }
 
-  /** Releases the context of a call that prepared transactions depend on, and warns if it timed out behind a pooler. */
+  /** Releases the call's context. If the call timed out behind a pooler, warns that the pooler's pool may be full. */
   #release(ctx: OperationContext): void {
     if (this.#isBehindPooler && ctx.reason?.code === "TIMEOUT") warnOfFullPool(this.name);
     ctx.release();

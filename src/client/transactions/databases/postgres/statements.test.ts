@@ -38,7 +38,7 @@ test("the statement timeout is rounded up to whole milliseconds, and an infinite
   assert.match(beginStatement(Number.POSITIVE_INFINITY), /statement_timeout = 0;/);
 });
 
-test("large and unterminated text is scanned without recursion", () => {
+test("isControl() handles very long SQL, including unterminated comments, without overflowing the stack", () => {
   for (const piece of ["/*", "''", "$a", "-- x\n"]) assert.ok(!isControl(`select ${piece.repeat(200_000)}`));
   assert.ok(isControl(`select '${"x".repeat(2_000_000)}'; commit`));
 });

@@ -41,7 +41,10 @@ interface Actor {
   wakesAt: number;
 }
 
-/** A round trip plus one write at each end takes well under `resourceTimeoutMs`. */
+/**
+ * The timer durations. They are chosen so that a round trip plus one write at each end takes well under
+ * `resourceTimeoutMs`.
+ */
 const times: ModelTimes = { resourceTimeoutMs: 100, voteTimeoutMs: 1_000, resendMs: 50 };
 const maxDelayMs = 15;
 const maxWriteMs = 10;

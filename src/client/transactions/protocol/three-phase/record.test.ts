@@ -19,7 +19,7 @@ it("rejects malformed records, and records that compare-and-set could never matc
     assert.equal(decodeRecord(text), null, text);
 });
 
-it("writes nothing for a repeated request", () => {
+it("a repeated request leaves the transaction record unchanged", () => {
   let record = decodeRecord(STORED);
   for (const request of [
     { type: "create", header },
@@ -33,6 +33,6 @@ it("writes nothing for a repeated request", () => {
   assert.equal(record?.state, "aborted");
 });
 
-it("leaves no record when the coordinator's pre-commit arrives after the deletion", () => {
+it("a coordinator's pre-commit that arrives after the transaction record was deleted does not recreate the record", () => {
   assert.equal(nextRecord(null, { type: "attempt", header, round: 1, outcome: "committed" }), null);
 });

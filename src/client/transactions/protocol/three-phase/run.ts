@@ -137,7 +137,8 @@ function onRecord(run: Run, record: ThreePhaseRecord): Run {
   if (run.participants.length < participants.length) return elect({ ...run, participants, recipients: participants });
   const outcome = recordedOutcome(record);
   if (outcome !== null) return finish({ ...run, outcome }, outcome);
-  // Either voting can never succeed, or the record was deleted and no branch is left to abort.
+  // A `fenced` record means that voting can never succeed, or that the original record was deleted and no branch is
+  // left. Aborting is safe in both cases.
   if (record.state === "fenced") return finish(run, "aborted");
 
   if (run.phase === "attempting" && lastAttempt === run.round) {

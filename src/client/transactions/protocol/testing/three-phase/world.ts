@@ -178,7 +178,8 @@ export class World {
       if (type === "inspect") return true;
       if (type === "prepare") return branch !== "working";
       if (type === "finish") return branch !== "working" && branch !== "prepared";
-      // Without deletion, a record's rounds only increase.
+      // If the check stops at the decision, records are never deleted and their rounds only increase. An operation that
+      // has no effect now will then never have one.
       return this.#bounds.to === "decision" && this.#execute(site, number).every(([next]) => next === site);
     };
     const { values } = this.#operations;
