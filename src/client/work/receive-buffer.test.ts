@@ -53,14 +53,14 @@ test("a receiver that times out stops waiting, and the others keep their order",
   assert.deepEqual([names(await first), names(await last)], ["a", "b"]);
 });
 
-test("timeoutMs 0 waits for a fetch on the first receive only", async () => {
+test("with timeoutMs: 0, the first receive() waits for the initial fetch, and later calls time out immediately", async () => {
   const { world, clock, buffer, push } = setUp();
   clock.after(500, () => push("a"));
   assert.equal(names(await world.runUntil(buffer.receive({ timeoutMs: 0 }))), "a");
   await assert.rejects(world.runUntil(buffer.receive({ timeoutMs: 0 })), { code: "TIMEOUT", message: /after 0 ms/ });
 });
 
-test("a receiver that is aborted as a message arrives leaves the message to the next one", async () => {
+test("a message that arrives just after a receive() call is aborted goes to the next waiting call", async () => {
   const { buffer, push } = setUp();
   const abort = new AbortController();
   const [first, second] = [buffer.receive({ signal: abort.signal }), buffer.receive()];
@@ -70,7 +70,7 @@ test("a receiver that is aborted as a message arrives leaves the message to the 
   assert.equal(names(await second), "a");
 });
 
-test("the callbacks report the first request, each request, each wait and each message taken", async () => {
+test("receive() calls the start, onPoll, onWait and onTake callbacks in order, and calls none if its options are invalid", async () => {
   const log: string[] = [];
   const { buffer, push } = setUp({
     start: () => log.push("start"),
@@ -86,7 +86,7 @@ test("the callbacks report the first request, each request, each wait and each m
   assert.deepEqual(log, ["start", "poll", "wait", "poll", "take a"]);
 });
 
-test("close ends waiting and later receivers, and leaves buffered messages for the consumer", async () => {
+test("after close(), pending and later receive() calls return no messages, and buffered messages stay available to remove()", async () => {
   const { buffer, push } = setUp();
   const [batch, next] = [buffer.receive(), buffer[Symbol.asyncIterator]().next()];
   push("a");
@@ -96,7 +96,7 @@ test("close ends waiting and later receivers, and leaves buffered messages for t
   assert.equal(names(buffer.remove()), "a");
 });
 
-test("a failure reaches every receiver that finds no message", async () => {
+test("after fail(), receive() still returns buffered messages, and rejects with the error when the buffer is empty", async () => {
   const { buffer, push } = setUp();
   const waiting = [buffer.receive(), buffer[Symbol.asyncIterator]().next()];
   buffer.fail(new Error("denied"));
@@ -108,7 +108,7 @@ test("a failure reaches every receiver that finds no message", async () => {
   await assert.rejects(buffer.receive(), /denied/);
 });
 
-test("a reported error is thrown once, before buffered messages", async () => {
+test("an error passed to report() rejects only the next receive() call, even if a message is buffered", async () => {
   const { buffer, push } = setUp();
   const [first, second] = [buffer.receive(), buffer.receive()];
   push("a");
@@ -117,7 +117,7 @@ test("a reported error is thrown once, before buffered messages", async () => {
   assert.equal(names(await second), "a");
 });
 
-test("shutDown closes at once, and wakes waiting receivers after the clean-up", async () => {
+test("shutDown() closes the buffer immediately, but rejects waiting receivers only after the clean-up callback has finished", async () => {
   const { buffer } = setUp();
   const waiting = assert.rejects(buffer.receive(), /denied/);
   const cleanUp = Promise.withResolvers<void>();
@@ -128,7 +128,7 @@ test("shutDown closes at once, and wakes waiting receivers after the clean-up", 
   await Promise.all([done, waiting]);
 });
 
-test("remove and removeNewest take out only matching messages", () => {
+test("remove() and removeNewest() remove only the messages that match the filter", () => {
   const { buffer, push } = setUp();
   push("a", "B", "c", "d", "E");
   const isLowerCase = ({ name }: Message): boolean => name >= "a";

@@ -39,7 +39,7 @@ export class Consumer<T> implements AsyncDisposable {
   readonly #window: PrefetchWindow;
   readonly #deliverer: Deliverer<T>;
   readonly #fetcher: Fetcher;
-  /** Null until the application first asks for a message. */
+  /** The promise of the running fetch loop. Null until the application first asks for a message. */
   #running: Promise<void> | null = null;
 
   /**

@@ -264,7 +264,8 @@ export class Delivery<T = unknown> {
     const request = { compare, success: inGroup ? success : [claim.releaseOp, ...success], failure: [] };
     try {
       const { succeeded } = await claim.write({ request, wakeKeys });
-      // In a group, only the message may be gone. If the group's claim is lost too, the next write detects that.
+      // For a grouped message, the failure may mean only that the message is gone, so the claim is kept. If the group's
+      // claim is lost too, the next write detects that.
       if (!succeeded) throw inGroup ? fenced(this.#description) : claim.markLost();
     } catch (error) {
       const isRefused = claim.held && !hasCode(error, "FENCED", "OUTCOME_UNKNOWN");

@@ -43,7 +43,7 @@ export class Dispatcher {
       else if (claimed.isSuspect && this.#isLastAttempt(claimed.priorAttempts)) void this.#startMessage(claimed, true);
       else starting.push(this.#startMessage(claimed, false));
     }
-    // A direct handoff can coincide with a claim for the last free slot.
+    // A direct handoff and a claim can both take the last free slot, so release any messages beyond the capacity.
     window.releaseSurplus();
     await Promise.all(starting);
   }

@@ -37,7 +37,7 @@ export class Fetcher {
   readonly #options: FetcherOptions;
   readonly #clock: Clock;
   readonly #polling: Polling;
-  /** Set while the loop sleeps. */
+  /** Wakes the fetch loop. Null unless the loop is sleeping. */
   #wakeUp: (() => void) | null = null;
   /** Counts watch notifications, so that the loop does not sleep after one that arrived during a scan. */
   #notifications = 0;

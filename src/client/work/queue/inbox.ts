@@ -19,9 +19,9 @@ export class Inbox {
   readonly #offerKey: ByteString;
   readonly #accept: (message: ClaimedMessage) => void;
   readonly #streak = new Streak();
-  /** Offers and withdrawals run one at a time. Never rejects. */
+  /** The promise chain that runs offers and withdrawals one at a time. Never rejects. */
   #writes: Promise<unknown> = Promise.resolve();
-  /** Null while no offer is stored or in flight. */
+  /** Stops the inbox watch. Null while no offer is stored or in flight. */
   #stopWatching: (() => void) | null = null;
   #needsOffer = false;
   #isDisabled = false;

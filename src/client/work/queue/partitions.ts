@@ -115,7 +115,7 @@ export class Partitions {
     if (names !== "" && partition.own && partition.dirtySince === null && this.#isIdleExceptAt(revision)) {
       for (const name of names.split(" ")) this.#arrivals.push({ partition: index, name, revision });
     }
-    // Not the maximum: revisions can go back after a restore.
+    // Overwrite the revision instead of keeping the maximum, because revisions can decrease after a restore.
     partition.revision = revision;
     if (partition.dirtySince !== null) return;
     partition.dirtySince = now;

@@ -92,7 +92,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   async #run(): Promise<void> {
     const { promise: finished, resolve, reject } = Promise.withResolvers<void>();
     finished.catch(() => undefined);
-    // Counts this loop plus the settlements in flight.
+    // The number of settlements in flight, plus one until this loop ends.
     let pending = 1;
     const onDone = (): void => {
       if (--pending === 0) resolve();
@@ -113,7 +113,8 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
         }
         onHandlerDone?.();
         if (!message.held) continue;
-        // The next handler does not wait, so settlements are batched. The consumer's prefetch count bounds them.
+        // The next handler starts without waiting for this settlement, so settlements are batched. The consumer's
+        // prefetch count limits how many are in flight.
         pending++;
         (failure === undefined ? message.ack() : this.#retryOrReject(message, failure.error)).then(onDone, onError);
       }

@@ -104,7 +104,7 @@ export class Scanner {
     this.#claimedSinceScan += claimed.length;
     const lost = chosen.length - claimed.length;
     if (this.#isStealing) this.#stealing.record(claimed.length, lost);
-    // Another consumer is working through the same messages.
+    // Most claims were lost to another consumer that is working through the same messages, so discard the listing.
     if (lost > claimed.length) this.#listing = null;
     return { claimed, nextDue: this.#nextDue };
   }
@@ -213,7 +213,8 @@ export class Scanner {
     const messages: MessageCandidate[] = [];
     const groups: Candidate[] = [];
     let needsDeeperScan = false;
-    // Unlisted messages may have this priority, so lower priorities have to wait for the next scan.
+    // The priority at which a partition's listing was cut off. Unlisted messages may have this priority, so lower
+    // priorities have to wait for the next scan.
     let priorityCutoff = "\xff";
     const progress = partitions.map((partition, index) => {
       // The read showed that the partition now belongs to a new consumer.

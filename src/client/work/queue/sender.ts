@@ -76,7 +76,10 @@ export interface Sent {
 export interface ExtraOps {
   readonly compare?: readonly Compare[];
   readonly success: readonly RequestOp[];
-  /** Prevents a direct handoff, which could spend the only attempt on a consumer that has just crashed. */
+  /**
+   * Set if the message has only one attempt. Prevents a direct handoff, which could spend that attempt on a consumer
+   * that has just crashed.
+   */
   readonly hasOneAttempt?: boolean;
   /** Stores the message at `key` instead of enqueuing it, and puts `wakeKeys`. The queue's owner enqueues it later. */
   readonly deferred?: { readonly key: ByteString; readonly wakeKeys: readonly ByteString[] };
@@ -108,7 +111,7 @@ export const DEFAULT_PRIORITY = 5;
  */
 const DEDUPE_MARGIN_MS = 900_000;
 
-/** Limits the payloads and headers of a batch from `sendInOrder`. */
+/** Maximum total size of the payloads and headers in one batch of `sendInOrder`. */
 const BATCH_BYTES = 700_000;
 
 /** The send state that all of a client's handles of one queue share, regardless of their options. */

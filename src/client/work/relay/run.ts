@@ -42,7 +42,9 @@ const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 5_000;
 const EMPTY_POLL_MS = 200;
 const DELAYED_POLL_MS = 1_000;
-/** Replaces `DELAYED_POLL_MS` while the source has delayed messages that the target refuses. */
+/**
+ * The polling interval used instead of `DELAYED_POLL_MS` while the source has delayed messages that the target refuses.
+ */
 const REFUSED_POLL_MS = 60_000;
 
 export class RelayRun implements Relay {
@@ -119,7 +121,7 @@ export class RelayRun implements Relay {
     this.#stop.abort();
   };
 
-  /** Never rejects. */
+  /** Sends a message to the target and acknowledges it, or dead-letters it if the target refuses it. Never rejects. */
   async #move(message: SourceMessage): Promise<void> {
     try {
       const refusal = await this.#deliver(message, { signal: message.signal });
@@ -128,7 +130,7 @@ export class RelayRun implements Relay {
       this.rejected += 1;
     } catch (error) {
       if (message.held || !endsDelivery(error)) this.#fail(error);
-      // If this fails too, the message is released with the session.
+      // If releasing the message fails, it is released when the session ends.
       if (message.held) await message.unused()?.catch(() => undefined);
     }
   }

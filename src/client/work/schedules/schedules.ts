@@ -71,7 +71,7 @@ const PREFIX = "schedule//s/";
 const MAX_NAME_LENGTH = 480;
 /** A run that is overdue by more than this counts as missed. */
 const GRACE_MS = 60_000;
-/** Keeps the schedulers from all firing at the same moment. */
+/** Maximum random delay that keeps the schedulers from all firing at the same moment. */
 const JITTER_MS = 25;
 const MAX_SLEEP_MS = 30_000;
 const MAX_CATCH_UP_RUNS = 1_000;
@@ -277,8 +277,8 @@ export class Schedules {
         const { duplicate } = await outsideTrace(() => taskType.submitWith(stored.input ?? null, { id }, extraOps));
         if (!duplicate) return;
       }
-      // The run is skipped, or was submitted before the schedule was replaced. If another scheduler was first, this
-      // writes nothing.
+      // Advance the schedule without submitting a task: the run is skipped, or was submitted before the schedule was
+      // replaced. If another scheduler has already advanced it, this writes nothing.
       await store.txn({ compare: [isUnchanged], success: [putSchedule], failure: [] });
     } catch (error) {
       // A retry would be rejected too. Ignore this schedule until it is replaced, so that it does not block the others.

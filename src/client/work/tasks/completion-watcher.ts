@@ -22,7 +22,7 @@ import { decodeRecord, type OpenRecord, type TaskKeys, type TaskRecord } from ".
 export type FinishedRecord = Exclude<TaskRecord, OpenRecord>;
 
 interface Waiter {
-  /** The revision of the first read that began after this wait; null until then. */
+  /** The revision of the first read that began after this waiter was added, or null if no such read has completed. */
   readAt: number | null;
   readonly id: string;
   readonly resolve: (record: FinishedRecord) => void;

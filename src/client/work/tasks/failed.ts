@@ -21,7 +21,7 @@ export interface FailedTasksOptions extends CallOptions {
   readonly limit?: number;
 }
 
-// Ignoring a misspelled filter would select every failed task.
+// Unknown options are rejected, because ignoring a misspelled filter would select every failed task.
 const FAILED: Spec<FailedTasksOptions> = {
   ...is.CALL,
   prefix: is.text,
@@ -81,7 +81,7 @@ export async function retryFailed(typeContext: TaskTypeContext, options?: Failed
     cursor = page.cursor;
     if (cursor === null) break;
   }
-  // A task retried before its failed dependency would fail again at once.
+  // Retry dependencies first. A task that is retried before its failed dependency would fail again at once.
   const retryInOrder = async (id: string): Promise<void> => {
     if (retried === limit || !dependents.delete(id)) return;
     const task = await readFailed(typeContext, id, ctx);

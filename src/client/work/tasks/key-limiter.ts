@@ -54,7 +54,7 @@ export class KeyLimiter {
   readonly #closing = new AbortController();
   /** The keys that are being checked. The value is true if the key needs another check. */
   readonly #checking = new Map<ByteString, boolean>();
-  /** Shared by all keys that wait for the type to be resumed. */
+  /** Resolves when the paused task type is resumed. Shared by all keys that wait for that. */
   #resumed: Promise<void> | null = null;
 
   constructor(typeContext: TaskTypeContext, limits: KeyLimits) {

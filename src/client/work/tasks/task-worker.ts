@@ -144,7 +144,7 @@ export class TaskWorker implements AsyncDisposable {
     const { consumer } = this.#parts;
     const { promise: finished, resolve, reject } = Promise.withResolvers<void>();
     finished.catch(() => undefined);
-    // Counts this loop plus the tasks whose outcome is not committed yet.
+    // The number of tasks whose outcome is not committed yet, plus one until this loop ends.
     let pending = 1;
     const onDone = (): void => {
       if (--pending === 0) resolve();
@@ -157,7 +157,8 @@ export class TaskWorker implements AsyncDisposable {
       for (let next: Delivery<Job> | undefined = first; next !== undefined; next = consumer.poll()) {
         const delivery = next;
         pending++;
-        // The next handler does not wait for the commit, so outcomes are batched. The prefetch count bounds them.
+        // The next handler does not wait for the commit, so outcomes are batched. The prefetch count limits how many
+        // are uncommitted.
         await new Promise<void>((onHandled) => void this.#process(delivery, onHandled).then(onDone, onError));
       }
     }
@@ -237,7 +238,8 @@ export class TaskWorker implements AsyncDisposable {
     // The claim may have been lost, for example if another handler blocked the event loop for longer than the session's
     // TTL.
     if (!delivery.held) return;
-    // drain() began during the reads above. It would neither count nor abort a handler that starts now.
+    // Release the task if drain() began during the reads above: drain() would neither count nor abort a handler that
+    // starts now.
     if (this.#parts.consumer.closing) return await delivery.unused();
     const dependencies = (): Promise<readonly TaskOutcome[]> => this.#dependencies(task);
     const { clock } = store;

@@ -105,7 +105,8 @@ export class TaskType<In, Out, Parsed = In> {
     this.#destination = { system: "quorate", kind: "task", name };
     this.#options = options;
     const keys = new TaskKeys(namePrefix("task", name));
-    // The worker counts attempts: a task that fails too often leaves a record, not a dead letter.
+    // The queue has no attempt limit, because the worker enforces it: a task that fails too often leaves a record, not
+    // a dead letter.
     const limits = { attempts: Number.POSITIVE_INFINITY, maxLength };
     const owner = { kind: "task", lastAttempt: attempts, backlogPrefixes: [keys.blockedMessages, keys.allKeyed] };
     this.#queue = new Queue<Job>(sessions, writers, name, JOB, limits, owner);
