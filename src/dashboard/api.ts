@@ -81,7 +81,7 @@ export class Api {
     const { signal } = controller;
     setMaxListeners(0, signal);
     const timer = setTimeout(() => controller.abort(new Error(`${name} timed out after ${timeoutMs} ms`)), timeoutMs);
-    // An action continues if the user closes the page.
+    // Only a query is aborted when the browser disconnects. An action continues if the user closes the page.
     if (route.kind === "query") response.once("close", () => controller.abort());
     try {
       return await route.run(input, { q, call: { signal, timeoutMs }, connection: identity.connection });

@@ -7,7 +7,9 @@ const MIN_PROBE_MS = 5_000;
 
 /** One set of credentials (possibly none), its lazily connected client, and whether the cluster accepts it. */
 export class Identity {
-  /** Undefined if the application supplied the client, and therefore closes it. */
+  /**
+   * The connection settings. Undefined if the application supplied the client, which the application must then close.
+   */
   readonly connection: Connection | undefined;
   readonly #open: () => Promise<Quorate>;
   readonly #closing = new AbortController();
@@ -69,7 +71,8 @@ export class Identity {
         this.markRefused();
         return false;
       }
-      // The cluster checks permissions only for users that it has authenticated.
+      // PERMISSION_DENIED means that the credentials were accepted, because the cluster checks permissions only for
+      // authenticated users.
       if (!(error instanceof QuorateError && error.code === "PERMISSION_DENIED")) throw error;
     }
     this.#acceptedAt = performance.now();

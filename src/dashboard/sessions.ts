@@ -55,7 +55,7 @@ export function sessionCookie(request: IncomingMessage, token: string): string {
   return `${cookieName(request)}=${token}; Max-Age=${seconds}; HttpOnly; SameSite=Strict${secure}`;
 }
 
-/** Cookies are shared by all ports of a host, so two dashboards need different names. */
+/** Returns the session cookie's name. It includes the port, because all ports of a host share their cookies. */
 function cookieName(request: IncomingMessage): string {
   return `quorate_session${parseHost(hostOf(request))?.port ?? ""}`;
 }
