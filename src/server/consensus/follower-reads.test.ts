@@ -26,7 +26,7 @@ for (const [name, kind] of engines) {
 describe("a read request", () => {
   const senders = { "in another epoch": { epoch: 9 }, untrusted: { untrusted: true }, restarted: { incarnation: 8 } };
   for (const [state, envelope] of Object.entries(senders)) {
-    it(`needs a heartbeat round if its sender is ${state}`, () => {
+    it(`is confirmed with a heartbeat round if the follower that sent it is ${state}`, () => {
       const harness = new RaftHarness();
       harness.settle();
       const { sent } = harness.receive(2n, { type: "readRequest", token: 1 }, envelope);
@@ -34,14 +34,14 @@ describe("a read request", () => {
     });
   }
 
-  it("waits for the leader's first commit", () => {
+  it("gets no response until the leader has committed an entry of its epoch", () => {
     const harness = new RaftHarness();
     harness.lead();
     harness.ack(2n, 1);
     assert.deepEqual(ofType(harness.receive(2n, { type: "readRequest", token: 1 }).sent, "readResponse"), []);
   });
 
-  it("does not confirm the leader's own reads, which may have arrived after it was sent", () => {
+  it("from a follower does not confirm the leader's own pending reads, which may be newer than the request", () => {
     const harness = new RaftHarness();
     harness.settle();
     harness.step({ type: "read", id: 1 });

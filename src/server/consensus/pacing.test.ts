@@ -60,7 +60,7 @@ for (const [name, kind] of engines) {
       ["to large entries", {}, 8_192],
     ] as const;
     for (const [where, setup, bytes] of exceptions) {
-      it(`does not apply ${where}`, () => {
+      it(`is not applied ${where}, so both followers receive the entry without delay`, () => {
         const { cluster, leader, fast, slow, lag } = start(setup);
         cluster.propose(leader, new Uint8Array(bytes));
         cluster.run(5);

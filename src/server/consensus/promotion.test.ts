@@ -8,7 +8,7 @@ const MESSAGE_BYTES = 1_000;
 
 describe("a learner that keeps up with writes larger than a message", () => {
   for (const [name, kind] of engines) {
-    it(`is promoted with one write in flight, but not while it lags by more than maxInflightBytes (${name})`, () => {
+    it(`can be promoted while one write is in flight, but not while it lags by more than maxInflightBytes (${name})`, () => {
       const cluster = new Cluster(kind, {
         seed: 1,
         voters: [1n, 2n, 3n],

@@ -8,7 +8,7 @@ function entry(index: number, size: number): Entry {
   return { epoch: 1 + (index >> 4), index, kind: EntryKind.command, data: new Uint8Array(size).fill(index) };
 }
 
-test("packing preserves all entries, including those read before their block was released", () => {
+test("a log that packs its entries into the arena returns the same entries as an unpacked log, even after their memory is reused", () => {
   const steps = fc.array(fc.tuple(fc.nat(20), fc.nat(30), fc.nat(30)), { minLength: 200, maxLength: 250 });
   fc.assert(
     fc.property(steps, (drawn) => {
@@ -31,7 +31,7 @@ test("packing preserves all entries, including those read before their block was
   );
 });
 
-test("packing copies an entry into the arena, and reuses a released block", () => {
+test("pack() copies entry data into an arena block, and reuses a block that compaction has freed", () => {
   const log = new EntryLog({ epoch: 0, index: 0 }, [], 64);
   for (let index = 1; index <= 5; index++) log.append(entry(index, 16));
   log.pack(4);

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { ForwardedReads, maxForwardedReads } from "./forwarded-reads.ts";
 
 describe("reads forwarded to the leader", () => {
-  it("share one request per batch, which can be completed only once", () => {
+  it("are batched into one request, whose token returns the reads only once", () => {
     const reads = new ForwardedReads(5);
     assert.ok(reads.add(1) && reads.add(2) && reads.hasUnsent);
     const token = reads.startRequest(100);

@@ -5,7 +5,7 @@ import { LeaderReads, type ReadOrigin } from "./leader-reads.ts";
 const local = (id: number): ReadOrigin => ({ from: "owner", id });
 
 describe("reads at a leader", () => {
-  it("are counted as waiting while parked or queued, and as one once batched", () => {
+  it("count individually towards the waiting total until they are batched, after which the whole batch counts as one", () => {
     const reads = new LeaderReads();
     reads.park(local(1));
     reads.add(local(2));
@@ -30,7 +30,7 @@ describe("reads at a leader", () => {
     assert.equal(reads.waiting, 0);
   });
 
-  it("form no batch if none are queued when a round starts", () => {
+  it("are not batched when the queue is empty, so no empty batch is left waiting", () => {
     const reads = new LeaderReads();
     reads.batch(7, 41);
     assert.equal(reads.waiting, 0);

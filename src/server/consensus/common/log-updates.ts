@@ -55,7 +55,7 @@ export function onCompact(s: EngineState, snapshot: SnapshotMeta, upTo: number):
   if (upTo > index) throw new InvariantViolation(`cannot discard entries up to ${upTo}: the snapshot covers ${index}`);
   if (index <= s.snapshotIndex) return;
   s.snapshotIndex = index;
-  // The log was trimmed further while the snapshot was being written.
+  // There is nothing to discard if the log was trimmed past this index while the snapshot was being written.
   if (index < s.log.base.index) return;
   const epoch = s.log.epochAt(index);
   if (epoch !== snapshot.epoch)

@@ -117,7 +117,8 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     }
     this.writes = new Writes(this.log.lastIndex);
     this.epoch = saved.epoch;
-    // A snapshot can reach the disk while the write with its epoch is still in flight.
+    // The log's epoch can exceed the saved one, because a snapshot can reach the disk before the write that persists
+    // its epoch.
     if (this.log.lastEpoch > this.epoch) {
       this.epoch = this.log.lastEpoch;
       this.saveState();
@@ -125,7 +126,8 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     this.snapshotIndex = base.index;
     this.emitted = base.index;
     this.applied = base.index;
-    // If the storage lost its last writes, a committed index may hold an entry that had been overwritten.
+    // Ignore the saved commit index of an untrusted log: if the storage lost its last writes, a committed index may
+    // still hold an old entry that those writes had replaced.
     this.commit = start.untrusted ? base.index : Math.max(base.index, Math.min(saved.commit, this.log.lastIndex));
     this.untrusted = saved.untrusted || start.untrusted;
     if (this.untrusted && !saved.untrusted) this.saveState();

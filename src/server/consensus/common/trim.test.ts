@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { createMembership } from "../membership.ts";
 import { RaftHarness } from "../testing/raft-harness.ts";
 
-test("trimming stops at the applied index, and may overtake a snapshot that is being written", () => {
+test("trimming the log stops at the applied index, and a snapshot that later completes at a lower index does not change the first index", () => {
   const harness = new RaftHarness({ epochs: [1, 1, 1, 1, 1, 1, 1, 1] });
   harness.settle([2n]);
   harness.step({ type: "applied", index: 7 });

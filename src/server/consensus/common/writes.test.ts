@@ -43,7 +43,7 @@ describe("Writes", () => {
   });
 
   // Scenario 33 [etcd-io/raft testdata/async_storage_writes_append_aba_race.txt].
-  it("scenario 33: an entry written, overwritten and written again is durable only with its last write", () => {
+  it("scenario 33: an index that is overwritten twice counts as durable only when the last of its three writes completes", () => {
     const { log, writes, issue } = setup();
     const replace = (epoch: number): void => {
       log.truncateFrom(3);

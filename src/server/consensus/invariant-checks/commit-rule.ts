@@ -81,7 +81,7 @@ export class CommitRule implements Property {
     const member = this.#group.members.get(id);
     if (member === undefined) return false;
     if (member.snapshot.index >= index || member.durable.contains(index, epoch)) return true;
-    // The member had the entry when it acknowledged it, and lost it to a fault later.
+    // Also count a member that had the entry when it acknowledged it, but later lost it to a fault.
     return member.lostLogs.some((log) => log.contains(index, epoch));
   }
 }

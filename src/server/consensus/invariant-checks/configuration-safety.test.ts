@@ -31,7 +31,7 @@ describe("quorumsIntersect", () => {
     );
   });
 
-  it("is exact for non-joint memberships", () => {
+  it("agrees with a search for disjoint quorums for non-joint memberships", () => {
     fc.assert(fc.property(simple, simple, (a, b) => assert.equal(quorumsIntersect(a, b), !hasDisjointQuorums(a, b))));
   });
 

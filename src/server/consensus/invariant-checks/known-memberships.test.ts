@@ -5,7 +5,7 @@ import { FakeCluster, initialMembership } from "../testing/fake-engines.ts";
 import { command, membershipEntry } from "../testing/raft-harness.ts";
 import { knownMemberships } from "./known-memberships.ts";
 
-it("knownMemberships returns the active membership and the uncommitted ones", () => {
+it("knownMemberships() returns the active membership and any uncommitted memberships in the log", () => {
   const engine = new FakeCluster().engine(1n);
   const next = createMembership([1n, 2n]);
   engine.log.push(command(1, 2), membershipEntry(1, 3, next), command(1, 4));

@@ -45,7 +45,7 @@ describe("persist before send", () => {
     );
   });
 
-  it("allows a vote request that advertises an entry truncated during a crash, but only if the entry had been durable", () => {
+  it("allows a vote request to advertise an entry that is missing after a crash only if that entry was durable before the crash", () => {
     const state = hardState({ epoch: 2, vote: 2n });
     const voteRequest = { type: "vote", lastIndex: 3, lastEpoch: 1, transfer: false } as const;
     // The member crashes either while entry 3 is being truncated, or before it became durable.
@@ -87,7 +87,7 @@ describe("persist before send", () => {
     assertViolation("persist before send", /waits for write 2/, () => u.properties.sent(2n, next));
   });
 
-  it("ignores forged messages", () => {
+  it("does not check messages that the test has marked as forged", () => {
     const t = new FakeCluster();
     const bytes = t.message(1n, 2, { type: "voteResponse", granted: true }).pieces[0] as Uint8Array;
     t.properties.forged(bytes);

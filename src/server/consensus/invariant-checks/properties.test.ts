@@ -20,7 +20,7 @@ describe("the properties", () => {
     assert.ok(all.every(({ name, source }) => name.length > 0 && source.length > 0));
   });
 
-  it("record the first violation even if it is caught, and then stop checking", () => {
+  it("record the first violation even if the caller catches the error, and report no further violations", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     assert.throws(() => t.lead(2n, 2));
@@ -307,7 +307,7 @@ describe("fresh reads", () => {
     assertViolation("fresh reads", /leader of 2; epoch 3 had one/, () => t.drain(1n, { reads: [{ id: 7, index: 1 }] }));
   });
 
-  it("allows a leader to serve a read requested before it was deposed, but only once", () => {
+  it("allows a deposed leader to serve a read that was requested while it still led, but not to serve that read twice", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.step(1n, {}, read);

@@ -181,7 +181,7 @@ describe("an acceptor", () => {
     );
   });
 
-  it("reports the end of a gap in its heartbeat response", () => {
+  it("reports the first accepted slot after a gap in its heartbeat response", () => {
     const harness = new PaxosHarness();
     harness.accept(2n, 5, [command(5, 4)]);
     const beat = { toIncarnation: 0, beat: 1, sentAt: 0, decided: 0, wantsResponse: true, trusted: false } as const;
@@ -190,7 +190,7 @@ describe("an acceptor", () => {
     assert.deepEqual([response?.message.held, response?.message.resumes], [1, 4]);
   });
 
-  it("drops values that contradict its current round or are too far ahead", () => {
+  it("drops a value that conflicts with one that it already has, is too far ahead of its log, or comes from a second leader of the round", () => {
     const harness = new PaxosHarness();
     harness.accept(2n, 5, [command(4, 2)]);
     const dropped = harness.engine.status.droppedMessages;

@@ -20,7 +20,7 @@ describe("ballots", () => {
     assert.equal(ballots.lastRound, 5);
   });
 
-  it("add no run while one leader's values arrive in order", () => {
+  it("store consecutive slots accepted in the same round as a single run", () => {
     const ballots = new Ballots();
     assert.equal(ballots.extend(1, 4), true);
     assert.equal(ballots.extend(2, 4), false);

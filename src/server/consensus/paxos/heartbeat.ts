@@ -67,7 +67,8 @@ function updatePeerProgress(s: PaxosState, p: Progress, { beat, held, resumes }:
     if (from < lossCheck.next)
       retransmit(s, p, from, Math.min(resumes > held ? resumes : lossCheck.next, lossCheck.next) - 1);
   }
-  // The previous response already reported these slots, but no acknowledgement has arrived. Request another one.
+  // The peer's previous heartbeat response reported slots that it has still not acknowledged. An empty accept requests
+  // the acknowledgement again.
   if (p.heldHint > p.match) sendEmptyAccept(s, p);
   p.heldHint = held;
 }

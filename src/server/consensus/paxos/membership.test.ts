@@ -53,7 +53,7 @@ describe("membership", () => {
     }
   });
 
-  it("values after an undecided change are assigned slots but not proposed until it is decided", () => {
+  it("values submitted during a membership change are assigned slots, but are not proposed until the change is decided", () => {
     const harness = new PaxosHarness();
     harness.settle();
     const reconfigured = harness.step({
@@ -104,7 +104,7 @@ describe("membership", () => {
     assert.deepEqual([decided.committed.at(-1)?.index, harness.slots], [2, ["+1/2", "=2/3"]]);
   });
 
-  it("a candidate that learns of a decided change restarts the election, because its promises may predate the change", () => {
+  it("a candidate that learns of a decided membership change restarts the election with the new voters", () => {
     const others = change(1, 2, createMembership([1n, 4n, 5n]));
     const harness = new PaxosHarness({ slots: [[1, 1]] });
     harness.campaign();
@@ -142,13 +142,13 @@ describe("membership", () => {
     assert.deepEqual([harness.engine.status.commit, decidedSentToRemoved()], [4, [4]]);
   });
 
-  it("a removed voter campaigns to update a new voter that has not learned of the change", () => {
+  it("a removed voter helps elect its replacement if the new voter was partitioned while the membership change was decided", () => {
     const c = cluster({ voters: [1n], joiners: [2n] });
     c.elect();
     c.isolate(2n);
     const call = c.reconfigure(1n, { set: [{ id: 2n, role: "voter" }], remove: [1n] });
     c.runUntil(() => c.isCommitted(call), 1_000, "decided by member 1 alone");
-    // Member 1 does not emit its removal as committed while it is still needed.
+    // Member 1 does not report its own removal as committed yet, because the new member still needs it to catch up.
     assert.deepEqual(c.member(1n).membership, createMembership([1n]));
     c.run(5_000);
     assert.equal(c.leader, 0n);

@@ -107,7 +107,7 @@ describe("a Paxos engine", () => {
     assert.equal(harness.step({ type: "reconfigure", id: 1, change: promote, context }).accepted.length, 1);
   });
 
-  it("sends a snapshot to a peer that needs compacted slots, then resumes replication after it", () => {
+  it("sends a snapshot to a peer that needs compacted slots, then resumes replication at the slot after the snapshot", () => {
     const harness = new PaxosHarness();
     harness.settle([2n]);
     for (let i = 0; i < 4; i++) harness.propose(`${i}`);
@@ -149,7 +149,7 @@ describe("a Paxos engine", () => {
     assert.deepEqual(harness.step({ type: "read", id: 9 }).reads, []);
   });
 
-  it("after a restart, rejects a prepare until its lease promise expires, unless it is a leadership transfer", () => {
+  it("after a restart, rejects prepare requests until its lease promise has expired, except for a leadership transfer", () => {
     const harness = new PaxosHarness({ options: { leaseReads: true }, state: { promiseMs: 1000 } });
     assert.equal(ofType(harness.prepare(2n, 9, 2).sent, "nack").length, 1);
     assert.equal(ofType(harness.prepare(2n, 9, 2, true).sent, "promise").length, 1);

@@ -144,7 +144,7 @@ describe("phase 1 (scenario 54)", () => {
     assert.equal(c.elect(30_000), lagging);
   });
 
-  it("merges promises by slot number, regardless of where their undecided slots start", () => {
+  it("a candidate recovers each value in a promise into its original slot, even if the acceptor has decided more slots than the candidate", () => {
     // OCons#21: member 2 has decided up to slot 3, so its first undecided value belongs in slot 4, not in an earlier
     // slot.
     const harness = new PaxosHarness({ slots: [[1, 1]] });
@@ -186,13 +186,13 @@ describe("phase 1 (scenario 54)", () => {
       start: { untrusted: true },
     });
     assert.deepEqual([harness.engine.status.commit, harness.take().committed], [0, []]);
-    // The leader's values and decided index are trusted instead.
+    // The member ignores its saved decided index, and takes the values and the decided index from the leader.
     harness.accept(2n, 2, [change(1, 1, createMembership([1n, 2n, 3n])), command(1, 2), command(2, 3)], 3);
     assert.deepEqual(harness.slots.slice(0, 2), ["1/2", "2/3"]);
     assert.equal(harness.engine.status.commit, 3);
   });
 
-  it("rejects a prepare for slots that it has compacted", () => {
+  it("an acceptor rejects a prepare request for slots that it has compacted", () => {
     const membership = createMembership([1n, 2n, 3n]);
     const snapshot = { index: 9, epoch: 1, membership };
     const harness = new PaxosHarness({ start: { snapshot, entries: [] } });
@@ -247,7 +247,7 @@ describe("dueling proposers (scenario 54)", () => {
     assert.equal(harness.engine.status.epoch, 10);
   });
 
-  it("a candidate that is rejected in its own round continues while a quorum is still possible", () => {
+  it("a candidate that receives nacks without a higher round keeps campaigning until it can no longer reach a quorum", () => {
     const harness = new PaxosHarness({ voters: [1n, 2n, 3n, 4n, 5n] });
     harness.campaign([2n, 3n]);
     harness.sync();
@@ -306,7 +306,7 @@ describe("slots", () => {
     assert.deepEqual(sent, [before + 1, before + 2, before + 3, before + 1]);
   });
 
-  it("a hole survives a restart and is filled afterwards", () => {
+  it("an empty slot before an accepted value is reported as a hole after a restart, and can be filled by the next leader", () => {
     const harness = new PaxosHarness();
     const { write } = harness.accept(2n, 5, [command(5, 3)]);
     const entries = [harness.engine.entryAt(1), ...(write?.entries ?? [])].filter((entry) => entry !== null);

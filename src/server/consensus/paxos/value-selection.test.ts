@@ -28,7 +28,7 @@ describe("a new leader's values", () => {
     assert.deepEqual(names(choose(5, 1, [[null, accepted(command(3, 6), 3), null]])), ["=1/5", "3/6"]);
   });
 
-  it("never decrease in epoch: of two conflicting values, the one from the lower round is dropped", () => {
+  it("have non-decreasing epochs: if two values would break that order, the one accepted in the lower round is dropped", () => {
     // Slot 5 was proposed in round 6 and slot 6 in round 4, so the leader of round 6 cannot have had slot 6's value.
     assert.deepEqual(names(choose(5, 1, [[accepted(command(6, 5), 6)], [null, accepted(command(4, 6), 4)]])), ["6/5"]);
     // Slot 6 was accepted again in round 7, whose leader had nothing of epoch 6 in slot 5.
@@ -37,7 +37,7 @@ describe("a new leader's values", () => {
     assert.deepEqual(names(choose(5, 3, [[accepted(command(2, 5), 8), accepted(command(3, 6), 4)]])), ["=3/5", "3/6"]);
   });
 
-  it("end at the first membership change", () => {
+  it("exclude all slots after the first membership change", () => {
     const three = change(4, 6, createMembership([1n, 2n, 3n]));
     const reports: Report[] = [[accepted(command(4, 5), 4), accepted(three, 4), accepted(command(4, 7), 4)]];
     assert.deepEqual(names(choose(5, 1, reports)), ["4/5", "4/6"]);

@@ -136,7 +136,7 @@ describe("link loss", () => {
     assert.equal(c.engine(follower).status.leader, leader);
   });
 
-  it("cancels the early election only after a second message from the leader, because the first may predate a crash", () => {
+  it("a follower cancels its early election only after two messages from the leader, because the first may have been sent before a crash", () => {
     const harness = new RaftHarness();
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
     harness.step({ type: "linkLost", peer: 2n });

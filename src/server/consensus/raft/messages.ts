@@ -73,7 +73,10 @@ export interface Heartbeat {
   /** The send time on the leader's clock. The response echoes it, so that the lease is measured from the send time. */
   readonly sentAt: number;
   readonly commitIndex: number;
-  /** The epoch of the entry at `commitIndex`. It makes the commit index safe to send to a peer whose log is unknown. */
+  /**
+   * The epoch of the entry at `commitIndex`. The peer commits only if its own entry at that index has this epoch, so
+   * the leader can send the commit index without knowing the peer's log.
+   */
   readonly commitEpoch: number;
   readonly wantsResponse: boolean;
   /** True if the receiver, in incarnation `toIncarnation`, has recovered everything that it ever acknowledged. */

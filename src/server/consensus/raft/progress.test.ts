@@ -15,7 +15,7 @@ describe("Progress", () => {
     assert.deepEqual([p.canSend, p.match, p.next], [true, 6, 7]);
   });
 
-  it("replicates within a window of messages and of bytes", () => {
+  it("limits both the number and the total size of in-flight messages while replicating", () => {
     const p = progress();
     p.acknowledged(4);
     p.becomeReplicate();
@@ -55,7 +55,7 @@ describe("Progress", () => {
     assert.throws(() => p.sent(5, 1), /while a snapshot is in flight/);
   });
 
-  it("a restart resets match, and the first probe starts after the previous match", () => {
+  it("a peer's restart resets its match index to 0, and probing resumes just after the previous match index", () => {
     const p = progress();
     p.incarnation = 3;
     p.promisedUntil = 99;

@@ -148,7 +148,7 @@ describe("reads on a follower", () => {
     );
   });
 
-  it("are limited by the number of pending reads on the follower, and of pending requests on the leader", () => {
+  it("are refused when the follower has too many pending reads, or the leader has too many pending read requests", () => {
     const follower = new RaftHarness();
     follower.append(2n, 2, { index: 1, epoch: 1 }, []);
     for (let id = 0; id <= maxForwardedReads; id++) follower.engine.step({ type: "read", id }, follower.now);

@@ -101,7 +101,7 @@ describe("a follower's log", () => {
 });
 
 describe("flow control", () => {
-  it("probes with one message, then sends a pipeline bounded in messages and in bytes", () => {
+  it("the leader sends one probe, then pipelines appends up to the limits on in-flight messages and bytes", () => {
     const harness = new RaftHarness({
       options: { maxInflightMessages: 3, maxMessageBytes: 50, maxInflightBytes: 100_000 },
     });
@@ -151,7 +151,7 @@ describe("flow control", () => {
     );
   });
 
-  it("drops a response with an index beyond the log or an unknown heartbeat round", () => {
+  it("the leader drops a response that acknowledges an index beyond its log or an unknown heartbeat round", () => {
     const harness = new RaftHarness();
     harness.settle();
     harness.ack(2n, 99);
@@ -190,7 +190,7 @@ describe("a peer that restarts", () => {
 });
 
 describe("an untrusted member (one that may have lost acknowledged entries)", () => {
-  it("does not count towards commits or elections until a quorum that excludes it is available and it has caught up", () => {
+  it("counts towards commits and elections only after the other members have formed a quorum and it has caught up", () => {
     const c = cluster({ checkDurable: false, voters: [1n, 2n, 3n] });
     const leader = c.elect();
     for (let i = 0; i < 10; i++) c.propose(leader, new Uint8Array([i]));

@@ -176,7 +176,7 @@ describe("compaction", () => {
     );
   });
 
-  it("throws if the snapshot covers unemitted entries, has the wrong epoch or membership, or ends before the compaction index", () => {
+  it("throws if the snapshot covers entries that were never emitted, has the wrong epoch or membership, or ends before the compaction index", () => {
     const at = (snapshot: SnapshotMeta, upTo = 1): (() => unknown) => {
       const harness = new RaftHarness({ epochs: [1, 1] });
       harness.settle();

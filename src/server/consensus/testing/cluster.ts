@@ -348,7 +348,7 @@ export class Cluster {
 
   #apply(member: SimMember, entry: Entry): void {
     const { index, epoch, kind, data } = entry;
-    // The state is a hash over all entries.
+    // The simulated state machine's only state is a running hash of the applied entries.
     const hash = (Math.imul(member.hash, 0x01000193) ^ fingerprint(entry)) >>> 0;
     member.noteApplied(index, epoch, kind, data, hash);
     this.properties.applied(member.id, index, hash);

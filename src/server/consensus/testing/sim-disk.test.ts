@@ -5,7 +5,7 @@ import { command } from "./raft-harness.ts";
 import { SimDisk } from "./sim-disk.ts";
 
 describe("a simulated disk", () => {
-  it("keeps the entries that a snapshot covers until in-flight writes that replace later entries have completed", () => {
+  it("after release(), keeps the entries that a snapshot covers until an in-flight write that overwrites the log's tail has completed", () => {
     const disk = new SimDisk();
     const wrong = [1, 2, 3].map((index) => command(1, index));
     disk.begin({ number: 1, snapshot: null, truncateFrom: null, entries: wrong, state: null });

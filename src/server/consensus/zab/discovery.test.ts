@@ -93,7 +93,7 @@ describe("a member that receives LEADERINFO", () => {
     assert.equal(again[0]?.message.counts, true);
   });
 
-  it("joins an established leader without counting towards its quorum", () => {
+  it("joins an established leader, and marks its ACKEPOCH as not counting towards the leader's quorum", () => {
     const harness = new ZabHarness({ state: { acceptedEpoch: 5, acceptedFrom: 2n, currentEpoch: 1 } });
     const [ack] = ofType(harness.invite(3n, 5, { leads: true }).sent, "ackEpoch");
     assert.equal(ack?.message.counts, false);
@@ -122,7 +122,7 @@ describe("a member that receives LEADERINFO", () => {
     assert.equal(ofType(harness.invite(2n, 4, { leads: true }).sent, "ackEpoch")[0]?.message.counts, false);
   });
 
-  it("honours its lease promise after a link loss and after a restart", () => {
+  it("refuses a new epoch while its promise not to replace the leader is in effect, even after a link loss or a restart", () => {
     const options = { leaseReads: true };
     const harness = new ZabHarness({ options, state: { promiseMs: 1000 } });
     harness.invite(2n, 2, { leads: true });

@@ -89,7 +89,7 @@ describe("a looking member", () => {
     assert.equal(harness.engine.status.role, "candidate");
   });
 
-  it("moves to a later round, and sends its round to a peer in an earlier one", () => {
+  it("adopts a peer's later election round, and replies with its own round to a peer that is in an earlier round", () => {
     const harness = new ZabHarness();
     harness.startElection();
     const [ahead] = notifications(harness.vote(2n, 2n, history(1, 1, 1), 7));
@@ -170,7 +170,7 @@ describe("a member that cannot become leader", () => {
     assert.equal(notifications(harness.vote(3n, 3n, history(1, 1, 1), 1))[0]?.[1].vote.leader, 3n);
   });
 
-  it("echoes a vote for an up-to-date candidate if it is not a voter in its own membership", () => {
+  it("as a learner, echoes a peer's vote for an up-to-date candidate, and ignores a vote for an outdated candidate", () => {
     const harness = new ZabHarness({ voters: [2n, 3n], learners: [1n] });
     assert.deepEqual(
       notifications(harness.vote(2n, 3n, history(1, 1, 1), 4)).map(([to, { round, vote }]) => [to, round, vote.leader]),

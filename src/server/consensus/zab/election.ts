@@ -120,7 +120,8 @@ function hasVotesFromQuorum(s: ZabState): boolean {
 }
 
 function enterRound(s: ZabState, round: number): void {
-  // Only a faulty peer can push the round to the maximum. Elections then continue without advancing it.
+  // Cap the round at the largest safe integer, which only a faulty peer can make it reach. Later elections then reuse
+  // that round.
   s.round = Math.min(round, Number.MAX_SAFE_INTEGER);
   s.ballots.clear();
   s.vote = ownVote(s);

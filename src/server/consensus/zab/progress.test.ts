@@ -39,7 +39,7 @@ describe("a peer's progress", () => {
     assert.deepEqual([p.state, p.canSend, p.next, p.match], ["replicate", true, 5, 4]);
   });
 
-  it("does not resend entries that this incarnation acknowledged, even from an earlier base", () => {
+  it("does not resend entries that the peer has acknowledged, even if a new session starts at an earlier index", () => {
     const p = progress();
     p.begin(4, true);
     p.sent(9, 1);

@@ -98,7 +98,7 @@ export class Progress extends BaseProgress<NumberedInflight> {
     if (!this.isStreaming) return 0;
     const oldest = this.oldestInflight;
     const hasUnacknowledged = oldest !== undefined && oldest.counter < before;
-    // An earlier acknowledgement of the same index must not hide the loss of NEWLEADER.
+    // Check NEWLEADER separately. An earlier acknowledgement of the same index would otherwise hide that it was lost.
     const unadopted = !this.synced && this.state === "replicate" && this.newLeaderAt === null;
     return hasUnacknowledged || unadopted ? before : 0;
   }

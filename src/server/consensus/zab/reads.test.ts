@@ -105,7 +105,7 @@ describe("a follower's read", () => {
 });
 
 describe("a lease", () => {
-  it("serves reads immediately until the ping's send time plus the promise, minus the clock drift", () => {
+  it("lets the leader serve reads immediately until the ping's send time plus the promised duration, minus the clock drift allowance", () => {
     const harness = new ZabHarness({ options: leaseOptions });
     harness.settle();
     const effects = harness.tick(100);

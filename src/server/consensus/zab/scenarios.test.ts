@@ -284,7 +284,7 @@ describe("epochs", () => {
     assertConverges(cluster);
   });
 
-  it("a member that accepted a higher epoch without a leader rejoins in a new epoch", () => {
+  it("a member that accepted a higher epoch, in which no leader was established, rejoins the cluster in an even higher epoch", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
     const [stuck = 0n] = others(three, leader);
@@ -313,7 +313,7 @@ describe("epochs", () => {
 });
 
 describe("elections", () => {
-  it("repeatedly elects a leader among equal histories, and each epoch adds one entry", () => {
+  it("repeated leader crashes among members with equal logs each lead to a new leader, and each epoch adds one log entry", () => {
     const cluster = createCluster();
     for (let round = 0; round < 6; round++) {
       const leader = cluster.elect();
@@ -374,7 +374,7 @@ describe("elections", () => {
     cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 20_000, "another member leads");
   });
 
-  it("notifications from a member that cannot receive from the leader do not count towards the leader's quorum", () => {
+  it("a leader is replaced if its only incoming messages are election notifications from a member that cannot hear it", () => {
     const cluster = createCluster({ reportLinks: false });
     const leader = cluster.elect();
     cluster.run(500);

@@ -109,7 +109,7 @@ class Pairing {
 }
 
 describe("the common point of two histories", () => {
-  it("is the last shared entry if `certain` is set, and otherwise is at or after that entry", () => {
+  it("is the last shared entry if the result is marked `certain`, and otherwise is at or after that entry", () => {
     fc.assert(
       fc.property(pairs, ({ common, leader, follower }) => {
         const start = { epoch: 0, index: 0 };
@@ -194,7 +194,7 @@ describe("synchronisation", () => {
     assert.deepEqual([counter, prevIndex, newLeader, entries.length, commit], [0, 3, true, 0, 0]);
   });
 
-  it("does not set NEWLEADER on proposals that follow a late joiner's history", () => {
+  it("sets the NEWLEADER flag for a late joiner only on the proposal that completes its history, not on later proposals", () => {
     const harness = new ZabHarness({ options: { maxMessageBytes: 1 } });
     harness.settle([2n]);
     for (let i = 0; i < 3; i++) harness.propose();

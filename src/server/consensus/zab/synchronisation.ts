@@ -49,7 +49,8 @@ export function commonPoint(log: EntryLog, hint: Position): CommonPoint | null {
   if (log.contains(hint)) return { index: hint.index, certain: true };
   const index = log.findConflictByEpoch(hint.index, hint.epoch);
   const epoch = log.epochAt(index) as number;
-  // No retained entry is old enough. That requires a snapshot, except at index 0, where all logs match.
+  // The peer's entry is from an earlier epoch than every entry that the leader retains. The peer then needs a snapshot,
+  // unless the leader's log starts at index 0, where all logs match.
   if (epoch > hint.epoch) return index === 0 ? { index, certain: true } : null;
   return { index, certain: epoch === hint.epoch || index === 0 };
 }

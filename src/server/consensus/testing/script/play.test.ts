@@ -12,7 +12,7 @@ const recorded = (...steps: string[]): string[] => {
 };
 
 describe("playing a scenario", () => {
-  it("records each engine's effects, and only the status changes for a quiet step", () => {
+  it("records every effect of a proposal or a read, but only the status changes of an election", () => {
     assert.deepEqual(recorded("cluster 1 voter", "elect 1", "propose x on 1", "read r on 1", "expect r returns x"), [
       "cluster 1 voter",
       "elect 1",
@@ -83,7 +83,7 @@ describe("playing a scenario", () => {
     assert.deepEqual(after("drop 1 -> 2"), []);
   });
 
-  it("keeps only as many in-flight writes after a crash as the script specifies", () => {
+  it("on a crash, persists only the number of in-flight writes that the script specifies, and none by default", () => {
     const steps = ["cluster 1 voter", "elect 1", "hold disk of 1", "propose x, y on 1"];
     assert.equal(run(...recorded(...steps, "crash 1 keeping 1 write", "start 1", "expect log of 1 ends 2/3")), null);
     assert.equal(run(...recorded(...steps, "crash 1", "start 1", "expect log of 1 ends 2/2")), null);

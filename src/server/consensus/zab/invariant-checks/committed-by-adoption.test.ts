@@ -67,7 +67,7 @@ describe("committed by adoption", () => {
     );
   });
 
-  it("accepts a commit by a quorum of adopters, even if one later loses its disk", () => {
+  it("accepts a commit by a quorum that adopted the epoch, even if one of those members later loses its disk", () => {
     const group = new Group(1n, 2n);
     group.commit();
     group.wipeDisk(2n);

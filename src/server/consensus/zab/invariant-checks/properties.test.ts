@@ -110,7 +110,7 @@ class FakeGroup {
 const noop = (epoch: number, index: number): Entry => ({ epoch, index, kind: EntryKind.noop, data: new Uint8Array(0) });
 
 describe("the ten properties of Zab's specification", () => {
-  it("each cite Zab.tla, and all hold for a correct run", () => {
+  it("all cite Zab.tla as their source, and all hold for a correct run", () => {
     const fakes = new FakeGroup();
     assert.equal(fakes.properties.length, 10);
     for (const { source } of fakes.properties) assert.match(source, /Zab\.tla/);
@@ -131,7 +131,7 @@ describe("the ten properties of Zab's specification", () => {
     fakes.deliver(2n, noop(3, 4));
   });
 
-  it("should not be triggered: reports a reused zxid, a gap, and a message sent in the wrong role", () => {
+  it('the "should not be triggered" property reports a reused zxid, a gap in the log, and a message sent in the wrong role', () => {
     const twice = new FakeGroup();
     twice.lead(1n, 2, [command(2, 2, "a")]);
     assertViolation("should not be triggered", /reuses a zxid/, () =>
