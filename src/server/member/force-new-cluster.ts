@@ -44,7 +44,7 @@ async function plan(
   const group = storage.group(GROUP);
   const { state, snapshot, entries } = group.recovered;
   const last = entries.at(-1) ?? snapshot;
-  // The bootstrap was interrupted. The normal startup completes it.
+  // An empty log means that the bootstrap was interrupted. The normal startup completes it.
   if (last === null && options.initialClusterState === "new") return null;
 
   const { keyspace, skipped } = await replayLog(clock, group, group.recovered);
@@ -59,7 +59,8 @@ async function plan(
     .map(({ id }) => id)
     .filter((id) => id !== memberId);
   const savedEpoch = state === null ? 0 : (choice.kind.inspector.state(state)?.epoch ?? 0);
-  // A lower saved epoch means that an earlier attempt crashed after it wrote its snapshot.
+  // Nothing needs to change if this is already the only member and no entries were skipped. The exception is a saved
+  // epoch below the log's, which means that an earlier attempt crashed after it wrote its snapshot.
   if (others.length === 0 && skipped === 0 && savedEpoch >= last.epoch) return null;
 
   if (skipped > 0) logger.warn({ skipped }, "--force-new-cluster discards the entries after a gap in the log");

@@ -137,7 +137,7 @@ test("errors keep their code and text", async () => {
   });
 });
 
-test("onCancel fires once per call: on a response, a deadline, a cancellation or a lost connection", async () => {
+test("the onCancel() handler runs once per call, whether the call ends with a response, a deadline, a cancellation or a lost connection", async () => {
   const calls: Call[] = [];
   const ended: string[] = [];
   let arrived = Promise.withResolvers<void>();

@@ -38,7 +38,7 @@ test("the size limit applies to the decompressed message, and invalid data fails
   assert.equal(client.response(1).headers[0]?.get("grpc-accept-encoding"), "identity,gzip");
 });
 
-test("a paused stream inflates nothing, then delivers its messages and its end in order", () => {
+test("a paused stream decompresses no messages, and after resume() it delivers all messages in order and then ends", () => {
   let inflated = 0;
   const server = new TestServer({}, LIMIT, {
     gunzip: (bytes, limit) => {

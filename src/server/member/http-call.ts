@@ -91,7 +91,8 @@ export class HttpCall implements BidiCall {
   get kvEncoder(): KvEncoder {
     const defer = (header: ResponseHeader, op: ResponseOp): Uint8Array => {
       this.#kvDocument = { parts: kvJsonParts(header, op), heldBytes: heldBytesOf(op) };
-      // The audit log reads a transaction's outcome from these bytes.
+      // Still encode a transaction's outcome, without its results, because the audit log reads it from the returned
+      // bytes.
       return op.type === "txn" ? encodeTxnResponse(header, { ...op.result, responses: [] }) : NO_BYTES;
     };
     return {

@@ -24,7 +24,7 @@ export class InterceptedStream implements BidiCall, Linked<InterceptedStream> {
   #cancelHandlers: (() => void)[] = [];
   #onMessage: ((message: Uint8Array) => void) | null = null;
   #onEnd: (() => void) | null = null;
-  /** Input that arrived before `release`. */
+  /** The client's input that is buffered between `hold` and `release`. Null while the stream is not held. */
   #held: (() => void)[] | null = null;
 
   constructor(call: BidiCall | StreamCall, meter: CallMeter, ended: (status: GrpcStatus) => void) {

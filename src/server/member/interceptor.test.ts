@@ -22,7 +22,7 @@ test("a learner serves serializable ranges and its status, and refuses lineariza
   });
 });
 
-test("without a leader, calls with hasleader are refused immediately and such streams end after three election timeouts", async () => {
+test('without a leader, calls with "hasleader" metadata are refused immediately, and streams with it end after three election timeouts', async () => {
   await withServer(
     async ({ client, replica, clock }) => {
       const noLeader = { code: 14, details: "etcdserver: no leader" };

@@ -77,7 +77,7 @@ test("polls until a member of its own cluster responds, then connects to the mem
   assert.deepEqual(links(), [1n, 2n]);
 });
 
-test("merges the replica's peers with the discovered ones, and uses only the replica's once the log contains this member", async () => {
+test("connects to both the replica's peers and the discovered peers until the log contains this member, then only to the replica's peers", async () => {
   const { timeline, joinTransport, links, stub } = setUp();
   stub.result = [description(99n, [1n, 2n, 3n])];
   joinTransport.setPeers([]);

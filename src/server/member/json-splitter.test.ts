@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { JsonSplitter } from "./json-splitter.ts";
 
-test("objects are found for every chunk size", () => {
+test("splits a stream into the same JSON objects regardless of the chunk size", () => {
   const objects = ["{}", '\n{"a":{"b":"}"}}', ' {"é\\"{":"\\\\"}', '{"c":[{},{}]}'];
   const bytes = Buffer.from(`${objects.join("")} {"d`);
   for (let size = 1; size <= bytes.length; size++) {

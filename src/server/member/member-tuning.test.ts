@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { defaultTuning, tuningForCapacity } from "./member-tuning.ts";
 
-test("on a small disk, the log leaves enough space for the snapshot that allows its truncation", () => {
+test("for any disk capacity from 64 MiB up, the log size limits leave enough space for the latest snapshot and the next snapshot", () => {
   for (let capacity = 64 * 2 ** 20; capacity < 2 ** 40; capacity *= 1.5) {
     const { segmentBytes, snapshotLogBytes, deferredLogBytes } = tuningForCapacity(capacity);
     const snapshot = capacity / 5;

@@ -19,7 +19,10 @@ export interface MemberTuning {
    * snapshot was larger.
    */
   readonly snapshotLogBytes: number;
-  /** With large values, the log may grow to this size before a snapshot. A restart reads it into memory. */
+  /**
+   * The size to which the log may grow before a snapshot when the stored values are large. A restart reads the whole
+   * log into memory.
+   */
   readonly deferredLogBytes: number;
   /** Bytes of entries that stay in memory after a snapshot, so that slow peers can catch up. */
   readonly catchUpBytes: number;

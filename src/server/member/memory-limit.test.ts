@@ -33,14 +33,14 @@ for (const [name, cgroup, files, expected] of [
   });
 }
 
-test("buffers shrink under a limit, never grow, and still hold the largest request", () => {
+test("a memory limit lowers buffer sizes but never raises them, and leaves enough space for the largest request", () => {
   assert.deepEqual(withinMemory(defaultTuning, NONE), defaultTuning);
   const small = withinMemory({ snapshotLogBytes: MIB }, 256 * MIB);
   assert.deepEqual([small.snapshotLogBytes, small.maxPendingBytes], [MIB, 16 * MIB]);
   assert.equal(withinMemory({}, 256 * MIB, 20 * MIB).maxPendingBytes, 80 * MIB);
 });
 
-test("the warning suggests settings that fit", () => {
+test("the memory warning suggests a quota and a history budget that fit within the memory limit", () => {
   assert.equal(memoryWarning({ historyBudgetBytes: 0 }, NONE), null);
   assert.match(memoryWarning({ historyBudgetBytes: 0 }, 2 ** 40) ?? "", /unbounded/);
   assert.match(memoryWarning({}, 128 * MIB) ?? "", /raise the limit$/);

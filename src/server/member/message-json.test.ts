@@ -39,7 +39,7 @@ test("messages encode to the same JSON as with the protobuf library", () => {
   }
 });
 
-test("a large encoded message yields the same JSON in small parts", () => {
+test("jsonParts() splits a large message into small strings that together equal the protobuf library's JSON", () => {
   const keys = Array.from({ length: 5_000 }, (_, n) => bytes(`key${n}`));
   const events = [
     {},

@@ -30,7 +30,7 @@ test("a member publishes its name once, as soon as there is a leader", async () 
   stop();
 });
 
-test("URLs that were changed and changed back are published again, even though an older log entry has them", async () => {
+test("a member publishes its client URLs again if a replayed log entry overwrites them with outdated URLs", async () => {
   const clock = new SteppedClock();
   const replica = new FakeReplica(clock);
   const { memberId } = replica;

@@ -84,7 +84,7 @@ export async function seedStorage(
 async function write(storage: Storage, { engine, keyspace, position, state, secret }: Seed): Promise<void> {
   const voters = state.members.map(({ id }) => id).sort((a, b) => (a < b ? -1 : 1));
   const snapshot = { ...position, membership: { ...emptyMembership, voters } };
-  // An engine raises the epoch of its saved state to that of the snapshot.
+  // The genesis state is sufficient here, because on startup the engine raises its saved epoch to the snapshot's epoch.
   const initial = engine.genesis(snapshot.membership, new Uint8Array(0));
   const group = storage.group(GROUP);
   const writer = await group.beginSnapshot(snapshot);

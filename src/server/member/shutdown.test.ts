@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { shutDown } from "./shutdown.ts";
 
-test("shutdown completes if a snapshot is blocked on a full disk, because the storage is finished while the replica stops", async () => {
+test("shutdown calls storage.finish() while the replica is stopping, so that a snapshot blocked on a full disk cannot make it hang", async () => {
   const steps: string[] = [];
   const givenUp = Promise.withResolvers<void>();
   const step = (name: string) => async (): Promise<void> => void steps.push(name);

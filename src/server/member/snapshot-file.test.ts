@@ -37,7 +37,7 @@ function roundTrip(keyspace: Keyspace, between: () => void = () => undefined): K
   return loader.finish();
 }
 
-test("size, digest and remaining bytes are right at a piece boundary, and for a value above gRPC's message limit", () => {
+test("a snapshot file round-trips if its size is near the 256 KiB chunk boundary, and if a value exceeds gRPC's message limit", () => {
   for (const size of [0, 5 << 20, ...Array.from({ length: 80 }, (_, less) => 256 * 1024 - 512 - less)]) {
     const keyspace = new Keyspace();
     put(keyspace, "a", "x".repeat(size));

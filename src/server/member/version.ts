@@ -8,7 +8,10 @@ export const ETCD_VERSION = "3.7.4";
 /** The cluster version and storage version that this etcd release reports. */
 export const ETCD_CLUSTER_VERSION = "3.7.0";
 
-/** Defined by the build, because an application's bundle has no package.json of ours to read. */
+/**
+ * The package version, which the build inlines because Quorate's package.json is not available in an application's
+ * bundle.
+ */
 declare const BUILT_VERSION: string | undefined;
 
 /** The version of the quorate package. */

@@ -62,7 +62,10 @@ const NO_CATCH_UP: ReadonlySet<string> = new Set([
   "/etcdserverpb.Cluster/MemberList",
   ...["Status", "Hash", "HashKV", "Defragment"].map((name) => `/etcdserverpb.Maintenance/${name}`),
 ]);
-/** The log entries of these methods name no user, so permissions cannot be checked at apply time. */
+/**
+ * The methods that change the membership. Their log entries name no user, so permissions cannot be checked at apply
+ * time.
+ */
 const MEMBERSHIP_CHANGES: ReadonlySet<string> = new Set(
   ["MemberAdd", "MemberRemove", "MemberPromote"].map((name) => `/etcdserverpb.Cluster/${name}`),
 );

@@ -31,7 +31,7 @@ export class CatchUp {
     this.#waiting.set(id, { bytes, done });
     this.#bytes += bytes;
     this.#replica.linearize((error) => {
-      // Responses can arrive out of order, and a later one also covers the earlier calls.
+      // Linearizable reads can complete out of order. A completed read also releases every call that arrived before it.
       while (this.#oldest <= id) this.#release(this.#oldest++, error);
     });
   }

@@ -12,7 +12,7 @@ const floods: Record<string, (n: number) => Source> = {
 };
 
 for (const [name, sourceOf] of Object.entries(floods)) {
-  test(`a login waits for at most two jobs of a flood from ${name}`, async () => {
+  test(`a login waits for at most two jobs while the queue is flooded with jobs from ${name}`, async () => {
     const queue = new CryptoQueue<number>(100);
     let finished = 0;
     let running = 0;
@@ -35,7 +35,7 @@ for (const [name, sourceOf] of Object.entries(floods)) {
   });
 }
 
-test("a shared job is dropped only when all its calls are cancelled", async () => {
+test("a job that several calls share is dropped only when all of those calls are cancelled", async () => {
   const queue = new CryptoQueue<number>(100);
   const ran: string[] = [];
   const cancels: (() => void)[] = [];

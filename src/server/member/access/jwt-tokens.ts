@@ -27,7 +27,7 @@ interface Verified extends Claims {
   readonly expiresAt: number;
   /** The `login` claim. */
   readonly proof: string | undefined;
-  /** Set once the proof has matched. */
+  /** The user's credentials. Set once `proof` has been verified against them. */
   login?: Login;
 }
 

@@ -8,7 +8,7 @@ function from(address: string, cancels: (() => void)[] = []): Requester {
   return { peer: { address, commonName: null }, onCancel: (cancel) => cancels.push(cancel) };
 }
 
-test("a password matches only its own hashes", async () => {
+test("hashing a password twice gives different hashes that both match it, and a wrong password is rejected", async () => {
   const passwords = new Passwords();
   const call = from("a:1");
   const [one, two] = [await passwords.hash("a", call), await passwords.hash("a", call)];
@@ -46,7 +46,7 @@ test("a burst of logins with the correct password succeeds", async () => {
   assert.deepEqual(new Set(await Promise.all(logins)), new Set([true]));
 });
 
-test("a full queue is bypassed only by a host that has presented the password before", async () => {
+test("when the hashing queue is full, a correct password is accepted only from a host that has logged in with it before", async () => {
   const passwords = new Passwords();
   const hashed = await passwords.hash("right", from("a:1"));
   assert.equal(await passwords.isValid("ann", "right", hashed, from("a:1")), true);
@@ -55,7 +55,7 @@ test("a full queue is bypassed only by a host that has presented the password be
   const wrong = Array.from({ length: 100 }, (_, n) => passwords.isValid("ann", `wrong ${n}`, hashed, busy));
   await assert.rejects(passwords.isValid("ann", "right", hashed, busy), { code: "TOO_MANY_REQUESTS" });
   assert.equal(await passwords.isValid("ann", "right", hashed, from("a:2")), true);
-  // Even the first queued job is still pending, so the login above did not wait for the queue.
+  // Every queued login can still be cancelled, which shows that the successful login above bypassed the queue.
   for (const cancel of cancels) cancel();
   await Promise.all(wrong.map((login) => assert.rejects(login, /canceled/)));
 });

@@ -27,7 +27,8 @@ export class Passwords {
     const salt = randomBytes(16);
     const id = salt.toString("base64url");
     const hash = await new Promise<Buffer>((resolve, reject) => {
-      // No user has the empty name, so password changes have their own share of the queue.
+      // Queue the job under the empty user name, which no real user has, so that password changes get their own share
+      // of the queue.
       this.#queue.submit(call, { id, user: "", run: () => derive(password, salt) }, { resolve, reject });
     });
     return `${id}.${hash.toString("base64url")}`;

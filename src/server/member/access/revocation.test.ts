@@ -167,7 +167,7 @@ test("a lagging follower refuses a membership change once authentication is enab
     assert.equal(error, "etcdserver: user name is empty");
   }));
 
-test("calls that wait for a catch-up keep their order, and their bytes are limited", () => {
+test("calls that wait for the member to catch up are served in arrival order, and are rejected above a total size limit", () => {
   const pending: ((error: QuorateError | null) => void)[] = [];
   const catchUp = new CatchUp({ linearize: (done) => void pending.push(done) }, 30);
   const served: number[] = [];

@@ -25,7 +25,7 @@ function intactIndexes(parts: readonly SalvagedRecord[]): number[] {
   return candidates.choose().flatMap(({ index, isIntact }) => (isIntact ? [index] : []));
 }
 
-test("Multi-Paxos entries after a hole become candidates only once a snapshot covers the hole", () => {
+test("Multi-Paxos entries after a hole in the log are usable for repair only once a snapshot covers the hole", () => {
   const withHole = [entry(1), entry(2, EntryKind.hole), entry(3), entry(4), entry(5)];
   assert.deepEqual(intactIndexes(withHole), [1]);
   // The records that an acceptor writes when it receives a snapshot for a position that is already in its log.

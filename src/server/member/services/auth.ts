@@ -93,7 +93,8 @@ export function authMethods({ replica, view, access }: ServiceContext): Method[]
       wire.AuthUserChangePasswordRequestSchema,
       wire.AuthUserChangePasswordResponseSchema,
       async ({ name: user, password }, call) => {
-        // For an empty password, etcd uses `hashedPassword` or disables the login. Hashing "" would let anyone log in.
+        // Reject an empty password, because hashing it would let anyone log in. etcd instead uses `hashedPassword` or
+        // disables the login.
         if (password === "")
           throw invalid("the new password is empty: send it in `password`; bcrypt hashes are not supported");
         return { operation: AuthOperation.userChangePassword, user, secret: await passwords.hash(password, call) };

@@ -230,7 +230,7 @@ test("over the quota, puts are rejected and the alarm is raised once, while read
   );
 });
 
-test("RangeStream sends chunks up to the limit, sets header, count and more only in the last, and rejects descending order", async () => {
+test("RangeStream sends at most `limit` keys, sets `header`, `count` and `more` only in the last chunk, and rejects descending order", async () => {
   await withServer(async ({ client, replica }) => {
     const value = "v".repeat(10_000);
     for (let n = 0; n < 100; n++) {

@@ -167,7 +167,7 @@ async function setUp(): Promise<Fixture> {
 
 const hasKey = ({ keyspace }: Member, lease: LeaseId): boolean => [...keyspace.leases.keys(lease)].length > 0;
 
-test("a retry on another member keeps the lock when the cancelled call's deletion arrives late", async () => {
+test("a lock call that is retried on another member keeps the lock even if the cancelled call's key deletion arrives late", async () => {
   const { a, b, held } = await setUp();
   const first = new LockCall(a, 2n);
   await settle();
@@ -188,7 +188,7 @@ test("a retry on another member keeps the lock when the cancelled call's deletio
   assert.ok(next.acquired !== null);
 });
 
-test("the delayed write of a cancelled call does not take the key from its retry", async () => {
+test("a retried lock call acquires the lock even if the cancelled call's write arrives late", async () => {
   const { a, b, held } = await setUp();
   a.partition();
   const first = new LockCall(a, 2n);
@@ -203,7 +203,7 @@ test("the delayed write of a cancelled call does not take the key from its retry
   assert.match(first.error?.message ?? "", /the client canceled the request/);
 });
 
-test("a key left by an unreachable member is deleted when the retry that took it over is cancelled", async () => {
+test("cancelling a retried lock call deletes the waiter key that the original call created through a now unreachable member", async () => {
   const { a, b, held } = await setUp();
   new LockCall(a, 2n);
   await settle();

@@ -31,7 +31,7 @@ function fanOut() {
   return { clock, replica, call, send, put, responses, revisions };
 }
 
-test("the first event of a popular key is sent immediately, and the following events share one response", () => {
+test("for a key with many watchers, the first event is sent immediately and the following events are batched into one response", () => {
   const { clock, put, responses, revisions } = fanOut();
   put("hot", 4);
   put("lone", 2);
@@ -46,7 +46,7 @@ test("the first event of a popular key is sent immediately, and the following ev
   }
 });
 
-test("delayed events precede a progress notification and a cancellation", () => {
+test("events that are held for batching are sent before a progress notification or a cancellation response", () => {
   const { clock, call, put, send, revisions } = fanOut();
   put("hot", 3);
   send({ case: "cancelRequest", value: { watchId: 7n } });
@@ -73,7 +73,7 @@ test("a full stream gets no progress notification, pauses its watchers, and late
   assert.deepEqual(responses(-1), []);
 });
 
-test("a writer that waits for the watchers is rarely delayed", () => {
+test("batching rarely delays events if the writer waits for each event to be delivered before it writes again", () => {
   const { clock, call, put } = fanOut();
   let delayed = 0;
   for (let n = 0; n < 200; n++) {

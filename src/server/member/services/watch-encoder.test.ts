@@ -30,7 +30,7 @@ function response(watchId: number, events: WatchEvent[]): WatchResponse {
   };
 }
 
-test("equal event lists are encoded once, and arrive intact wherever flow control splits them", () => {
+test("responses with the same events share one encoding, and arrive intact wherever flow control splits them", () => {
   const [a, b, c] = [event(2), event(3), event(4)];
   const responses = [response(0, [a, b]), response(1, [a, c]), response(300, [a, b]), response(2, [a])];
   const encoder = new WatchEncoder();

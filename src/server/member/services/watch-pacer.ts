@@ -48,7 +48,8 @@ export class WatchPacer {
     const dueAt = now + intervalMs;
     if (now - lastSentAt >= IDLE_INTERVALS * intervalMs || now < this.#suspendedUntil) return false;
     this.#waiting.add(flush);
-    // Timers have a resolution of 1 ms.
+    // Reschedule the timer only if the new due time is more than 1 ms earlier, because timers have a resolution of 1
+    // ms.
     if (dueAt < this.#dueAt - 1) {
       this.#timer?.cancel();
       this.#dueAt = dueAt;

@@ -381,7 +381,7 @@ test("a burst of progress requests checks each watcher only once", () => {
   assert.equal(checks, 8);
 });
 
-test("a half-closed stream ends when its last watcher is compacted", () => {
+test("a half-closed stream ends when its last watcher is cancelled because of a compaction", () => {
   const { call, catchUp } = setUpCompactedWatch();
   call.halfClose();
   assert.equal(call.ended, 0, "the stream stays open while it has a watcher");

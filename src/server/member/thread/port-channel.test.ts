@@ -94,7 +94,7 @@ describe("a call", () => {
     assert.equal(fixture.server.calls, 0);
   });
 
-  test("that is rejected gets the error code that matches etcd's message", async () => {
+  test("that the service rejects with an etcd error fails with that error's message and the matching error code", async () => {
     await using fixture = setUp(refusing(etcdErrors.keyNotProvided));
     const failure = await failed(fixture.channel.call(method("/refusing"), "", { timeoutMs: 5_000 }));
     assert.deepEqual(

@@ -25,10 +25,10 @@ function polling(gaps: number[]) {
   });
 }
 
-test("widely spaced requests cause no polling", () => {
+test("the spinner does not poll if requests arrive further apart than the spin limit", () => {
   assert.deepEqual(polling(Array(10).fill(11)), Array(10).fill(0));
 });
 
-test("polling starts after a streak, is bounded, and stops after one late request", () => {
+test("the spinner starts polling after consecutive fast requests, polls for at most the spin limit, and stops after one late request", () => {
   assert.deepEqual(polling([...Array(MIN_STREAK).fill(2), 3, 500, 2]), [...Array(MIN_STREAK).fill(0), 3, 10, 0]);
 });
