@@ -112,7 +112,7 @@ export function encodeHello(hello: Hello, checksum: Checksum): Uint8Array {
   const addressesOffset = HELLO_BYTES + FLAGS_BYTES;
   const id = hello.bootstrapId === undefined ? null : encodeBootstrapId(hello.bootstrapId);
   const addresses = encodeAddresses(hello.addresses ?? [], MAX_BODY_BYTES - addressesOffset - (id?.length ?? 0));
-  // An empty address list needs its count when another field follows.
+  // If a bootstrap ID follows, even an empty address list takes one byte, for its count of 0.
   const idOffset = addressesOffset + addressListBytes(addresses);
   const bytes = new Uint8Array(id === null ? addressesOffset + addresses.length : idOffset + id.length);
   const body = new DataView(bytes.buffer);

@@ -68,7 +68,7 @@ function texts(member: TestMember): string[] {
 }
 
 suite("inbound connections", () => {
-  test("a refusal is sent before the connection closes, and the connection closes after the handshake timeout", async () => {
+  test("a refused peer receives the reason, its frames are ignored, and its connection closes after the handshake timeout", async () => {
     const w = await setUp();
     const connection = await handshake(w, { oldestVersion: 5, newestVersion: 6 });
     const progress = new HandshakeReader(crc32).push(Buffer.concat(connection.received));
@@ -177,7 +177,7 @@ suite("inbound connections", () => {
     await w.member.transport.close();
   });
 
-  test("idle connections cannot lock a peer out", async () => {
+  test("at the limit on pending connections, the oldest idle connections are closed so that a peer can still connect", async () => {
     const w = await setUp({ maxPendingConnections: 3 });
     const idleClients = [];
     for (let i = 0; i < 5; i++) idleClients.push(await dial(w));

@@ -51,7 +51,9 @@ interface UpState {
   pendingBytes: number;
   /** Bytes buffered in the connection at the last measurement. */
   queuedBytes: number;
-  /** Whether any data was sent, or received, during the current ping interval. */
+  /**
+   * `sent` and `received` are true if any data was sent or received, respectively, during the current ping interval.
+   */
   sent: boolean;
   received: boolean;
   silentIntervals: number;
@@ -81,7 +83,7 @@ export class Link {
   readonly #events: LinkEvents;
   #peer: LinkTarget;
   #state: LinkState;
-  /** Number of failures since the link last stayed up until a ping tick. Determines the backoff. */
+  /** Number of consecutive failures, which determines the backoff. Reset when the link is up at a ping tick. */
   #failures = 0;
   /** The `isDialBack` flag of the last hello that was sent. */
   #sentDialBack = false;

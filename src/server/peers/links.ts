@@ -92,7 +92,7 @@ class Links implements PeerTransport {
   readonly #unflushed = new Set<Link>();
   readonly #received = new Map<MemberId, ReceivedTraffic>();
   #listeners: Listener[] = [];
-  /** Connections accepted during startup, held until all listeners are ready. Null afterwards. */
+  /** Connections accepted during startup, held until all listeners are ready. Null once startup is complete. */
   #earlyConnections: Connection[] | null = [];
   #ticker: Scheduled | null = null;
   #closed = false;

@@ -170,7 +170,7 @@ suite("a connected peer that is not in the member list", () => {
     assert.equal(send(absent, 1n, "still here"), true);
   });
 
-  test("dials back if we start listing it just as it stops listing us", async () => {
+  test("exchanges frames in both directions if it adds the leader to its peer list just as the leader removes it", async () => {
     const { net, leader, absent } = await leaderAndAbsent();
     absent.transport.setPeers([peer(1n)]);
     leader.transport.setPeers([]);
@@ -290,7 +290,7 @@ suite("a peer that moved", () => {
     assert.equal(absent.events.length, length, "the link stayed up");
   });
 
-  test("is found through otherAddresses if both members moved, without trying the address of a member that stayed", async () => {
+  test("is reached through otherAddresses when both members changed address, and an unmoved third member logs no warning", async () => {
     const net = new TestNetwork();
     const stayed = await net.start({ id: 3n });
     const one = await net.start({ id: 1n, host: "new1", others: [addressOf("new2"), addressOf("m3")] });
@@ -331,7 +331,7 @@ suite("a removed member", () => {
     assert.deepEqual([member.events, member.frames], [[], []]);
   });
 
-  test("that is still connected is notified once the other member stops listing it", async () => {
+  test("is notified of its removal over an existing connection once the other member drops it from the peer list", async () => {
     const net = new TestNetwork();
     const removedIds = new Set<MemberId>();
     const member = await net.start({ id: 1n, removed: removedIds });
