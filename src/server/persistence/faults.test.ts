@@ -91,7 +91,7 @@ test("scenario 44: damage in a segment that is not the last is never a torn tail
   assert.equal((await machine.open()).storage.group(0).recovered.untrusted, true);
 });
 
-test("a corrupt last batch is distinguished from a torn one once the tail hint is written", async () => {
+test("a corrupt last batch marks the log as untrusted if the tail hint covers it, and is otherwise treated as a torn write", async () => {
   for (const hinted of [false, true]) {
     const machine = new Machine(4);
     const ends = await writeLog(machine, 3);
@@ -108,7 +108,7 @@ test("a corrupt last batch is distinguished from a torn one once the tail hint i
   }
 });
 
-test("several damaged batches after the last tail hint look like a torn tail, and their bytes are preserved", async () => {
+test("damaged batches that no tail hint covers are dropped like a torn tail, but the damaged segment file is left unchanged", async () => {
   const machine = new Machine(4);
   const ends = await writeLog(machine, 8);
   const { path, end } = lastSegment(machine);

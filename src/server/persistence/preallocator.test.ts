@@ -13,7 +13,7 @@ async function setUp(usage: () => number = () => 1): Promise<{ spare: Preallocat
   return { machine, spare: new Preallocator(disk, clock, "log", usage, { full() {}, failed }) };
 }
 
-test("a large spare is preallocated in steps with pauses", async () => {
+test("a large spare segment is preallocated in several steps, with pauses between them", async () => {
   const { spare: preallocator, machine } = await setUp();
   preallocator.prepare(MIB);
   await machine.settle();
@@ -31,7 +31,8 @@ test("preallocation is slow while the active segment is nearly empty, and speeds
   const { spare: preallocator, machine } = await setUp(() => used);
   preallocator.prepare(4 * MIB);
   await machine.settle();
-  // With a tenth of the active segment used, preallocation slows down after a fifth of the spare.
+  // A tenth of the active segment is used, so preallocation slows down once it has written a fifth of the spare
+  // segment.
   for (let i = 0; i < 16; i++) await machine.advance(16);
   assert.equal(preallocator.isReady, false);
   used = 0.5;

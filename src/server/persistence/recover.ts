@@ -19,7 +19,7 @@ export interface RecoveredGroup {
   readonly snapshot: SnapshotMeta | null;
   readonly untrusted: boolean;
   readonly findings: readonly string[];
-  /** True if recovery restarted the log after `log.last`, and this must still be recorded on disk. */
+  /** True if recovery reset the log to continue after position `log.last`. The reset must still be recorded on disk. */
   readonly needsReset: boolean;
 }
 

@@ -4,7 +4,7 @@ import { decide, type GroupEvidence, logEnd } from "./recovery-policy.ts";
 
 const both = [false, true];
 
-test("logEnd classifies every combination of evidence", () => {
+test("logEnd() classifies the end of a segment as clean, torn or damaged for every combination of inputs", () => {
   const table = new Map<string, number>();
   for (const newest of both) {
     for (const header of both) {
@@ -22,7 +22,7 @@ test("logEnd classifies every combination of evidence", () => {
   assert.deepEqual(Object.fromEntries(table), { damaged: 14, torn: 1, clean: 1 });
 });
 
-test("decide returns the expected verdict for every combination of evidence", () => {
+test("decide() trusts a log that lost no data, and otherwise distrusts it if it is repairable or refuses it if it is not", () => {
   const counts = { trust: 0, distrust: 0, refuse: 0 };
   for (const end of ["clean", "torn", "damaged"] as const) {
     for (const hint of ["none", "reached", "beyond"] as const) {

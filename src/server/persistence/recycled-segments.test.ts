@@ -41,7 +41,7 @@ test("a busy log reuses released segments, and a clean stop leaves no old record
   assert.deepEqual([entries.length, findings], [10, []]);
 });
 
-test("a crash at any step of reuse loses no durable entry and recovers no stale one", async () => {
+test("a crash at any step of recycling a segment loses no durable entry and recovers none of the segment's old entries", async () => {
   for (let step = 1, crashed = true; crashed; step++) {
     const { machine, group, write, durable } = await coveredLog(step);
     const { onOperation } = machine.disk;
@@ -69,7 +69,7 @@ test("a slow log recycles no segments", async () => {
   assert.deepEqual(recycled(machine), []);
 });
 
-test("a busy log of small batches frees released segments at once", async () => {
+test("a busy log with small batches deletes released segments immediately instead of recycling them", async () => {
   const { machine, group, storage } = await coveredLog(6, { bytes: 200 });
   const before = storage.bytes;
   await group.release(SNAPSHOT.index);

@@ -99,7 +99,7 @@ test("a scan of a zero-padded segment returns exactly the encoded batches, and f
   );
 });
 
-test("a corrupt byte either has no effect or stops the scan at its batch, and any later batch is then detected", () => {
+test("a corrupt byte is harmless or stops the scan at its batch, in which case inspectRest() detects any later batch", () => {
   fc.assert(
     fc.property(
       fc.array(fc.array(anyRecord, { minLength: 1, maxLength: 3 }), { minLength: 2, maxLength: 5 }),

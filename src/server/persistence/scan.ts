@@ -94,8 +94,8 @@ export interface SegmentRemainder {
 }
 
 /**
- * A header without valid data counts as a later batch only within this many batches, because stale bytes in a reused
- * segment could match a single checksum by chance.
+ * A record with a valid header but damaged data is evidence of a later batch only if its batch number is less than this
+ * far ahead. Stale bytes in a reused segment could match the header checksum by chance.
  */
 export const NEAR_BATCHES = 16;
 

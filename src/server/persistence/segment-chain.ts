@@ -73,7 +73,7 @@ interface ActiveSegment {
   readonly seed: number;
   /** Preallocated size in bytes. */
   readonly capacity: number;
-  /** Whether old records follow `offset`, instead of zeros. */
+  /** True if the file is a reused segment, so that the bytes after `offset` are stale records instead of zeros. */
   readonly isRecycled: boolean;
   readonly highest: Map<GroupId, number>;
   /** Offset of the next batch. */
@@ -84,9 +84,9 @@ interface ActiveSegment {
 export interface ChainStart {
   /** Oldest first. `end` is the offset after the segment's last valid batch. */
   readonly segments: readonly (SealedSegment & { readonly end: number })[];
-  /** Segments outside the log, to delete. */
+  /** Segment files that are not part of the recovered log and are to be deleted. */
   readonly orphans: readonly string[];
-  /** Segments outside the log, to set aside. */
+  /** Segment files that are not part of the recovered log and are to be renamed and kept (`set-aside.ts`). */
   readonly unusable: readonly string[];
   /**
    * Whether only zeros follow the last valid batch. Any other bytes may be acknowledged data, and are never truncated.

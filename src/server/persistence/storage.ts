@@ -107,7 +107,7 @@ export interface Storage {
   group(id: GroupId): GroupStorage;
   /** Bytes on disk, for status and metrics. */
   readonly bytes: number;
-  /** Stores whether peers can repair this member, for a later start that cannot read the membership. */
+  /** Persists whether peers can repair this member. A later startup uses the value if it cannot read the membership. */
   recordRepairable(isRepairable: boolean): void;
   /**
    * Stops accepting writes, and resolves when the queued writes are durable or abandoned. On a full disk they are

@@ -7,7 +7,7 @@ import { Machine } from "./testing/machine.ts";
 const identity = { clusterId: 2n ** 64n - 1n, memberId: 1n, engine: "raft" };
 const state = { version: 3, identity, hint: { segment: 9, batch: 2 ** 40, chain: 0xfffffffe } };
 
-test("a slot round-trips, and is rejected if a byte is corrupt or it is read from the other slot's position", () => {
+test("a tail hint slot round-trips through encoding, and is rejected if a byte is corrupt or it is decoded as the other slot", () => {
   const bytes = encodeSlot(state);
   assert.deepEqual(decodeSlot(bytes, 1), state);
   assert.equal(decodeSlot(bytes, 0), null);

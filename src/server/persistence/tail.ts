@@ -97,7 +97,7 @@ export async function readTail(disk: Disk, directory: string): Promise<Tail | nu
 
 /** Writes the tail hint, alternating between the slots. Writes must not overlap. */
 export class TailFile {
-  /** Stored with each write. */
+  /** Whether peers can repair this member. The value is stored with each tail hint that is written. */
   isRepairable: boolean | undefined;
   readonly #file: DiskFile;
   readonly #identity: StorageIdentity;

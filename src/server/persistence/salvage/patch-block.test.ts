@@ -31,7 +31,7 @@ for (const [name, damage] of Object.entries(damages)) {
       damage(block, 20_000 + random.below(20_000), random);
       assert.deepEqual(patchBlock(block, donor, 0, isValid), original);
 
-      // The donor has no copy of these bytes.
+      // Damage bytes that the other member's snapshot does not contain, so that the block cannot be restored.
       const lost = Buffer.from(original);
       damage(lost, 50_100, random);
       assert.equal(patchBlock(lost, donor, 0, isValid), null);
