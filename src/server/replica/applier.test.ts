@@ -111,7 +111,7 @@ test("a newer snapshot whose installation is already queued is installed only on
   assert.deepEqual([applier.index, value(), installed, failures], [21, "20", [20], []]);
 });
 
-test("a newer snapshot is also installed if the engine reaches its index through the log", async () => {
+test("a snapshot that is newer than the requested one is installed once log entries up to its index are committed", async () => {
   const { applier, publish, value, installed, failures } = setup();
   publish(12);
   applier.install(metaAt(10));

@@ -178,7 +178,8 @@ export class Applier {
       if (this.isWithinEntry) break;
       this.#next++;
       this.#queuedBytes -= entryWeight(work.entry);
-      // End the slice after a resumed entry, so that a snapshot can start even if every entry spans several slices.
+      // End the slice after finishing an entry that an earlier slice began, so that a snapshot can start even if every
+      // entry spans several slices.
       if (resumes || elapsed >= SLICE_MS || this.#queuedBytes <= leftAfterSlice) break;
     }
     this.#counters.onSample?.("applyBatch", elapsed);

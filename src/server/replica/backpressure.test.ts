@@ -48,7 +48,7 @@ test("a burst of short commands is applied in order, at most 128 in each event-l
   assert.ok(results.every(([result], i) => result?.revision === first + i));
 });
 
-test("no snapshot contains a partly applied entry, and slow commands end a slice", async (t) => {
+test("the applier yields in the middle of an entry whose commands are slow, but never takes a snapshot of a partly applied entry", async (t) => {
   const cluster = await TestCluster.bootstrap(THREE, { snapshotEntries: 1 });
   const leader = await cluster.leader();
   const lagging = leader === 1n ? 2n : 1n;
@@ -71,7 +71,7 @@ test("no snapshot contains a partly applied entry, and slow commands end a slice
   );
 });
 
-test("a backlog in the applier stops proposals and acknowledgements, but acknowledgements continue while there is no leader", () => {
+test("an applier backlog over the limit blocks proposals, and delays acknowledgements only while there is a leader", () => {
   const applier = { backlogBytes: 101 };
   const backpressure = new Backpressure(100, applier);
   backpressure.durable(1);
@@ -84,7 +84,7 @@ test("a backlog in the applier stops proposals and acknowledgements, but acknowl
   assert.deepEqual([backpressure.allowance, backpressure.lastAcknowledgeableWrite(true)], [10, 2]);
 });
 
-test("a member that is catching up receives a few messages at a time, and acknowledges all of them", async () => {
+test("a member that is catching up receives at most four large messages per burst, and reaches the leader's last index", async () => {
   const cluster = await TestCluster.bootstrap(THREE, { maxBacklogBytes: MIB });
   const leader = await cluster.leader();
   const lagging = leader === 1n ? 2n : 1n;

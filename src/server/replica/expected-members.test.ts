@@ -22,7 +22,7 @@ function engineWith(applied: number, entries: readonly Entry[]): Pick<Engine, "s
   };
 }
 
-test("a voter whose addition is in the log but not applied is listed, for any cluster size", () => {
+test("expectedMembers() includes a voter whose addition is in the log but not yet applied, in clusters of 1 to 5 members", () => {
   for (const size of [1, 2, 3, 4, 5]) {
     const applied = new Members();
     const old = Array.from({ length: size }, (_, n) => member(BigInt(n + 1)));
@@ -38,7 +38,7 @@ test("a voter whose addition is in the log but not applied is listed, for any cl
   }
 });
 
-test("a member whose removal is not applied is still listed, because the commit may need it", () => {
+test("expectedMembers() includes a member whose removal is not yet applied, because committing the removal may need that member", () => {
   const applied = new Members();
   applied.restore(member(1n));
   applied.restore(member(2n));

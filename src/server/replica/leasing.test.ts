@@ -39,7 +39,7 @@ test("a leader proposes the revocation of an expired lease in its own epoch", ()
 // Found by simulator seed 192. The leader's process was paused, and its successor renewed the lease. On resuming, the
 // old leader ran a tick after its engine had learned of the new epoch but before the replica had. It proposed the
 // revocation in the new epoch, so it was applied.
-test("once the engine has stepped down, no lease is revoked or renewed, even before demote is called", async () => {
+test("once the engine has stepped down, no lease is revoked or renewed, even before demote() is called", async () => {
   const { state, leasing } = setupLeader();
   state.now = 60_000;
   state.leaderEpoch = 0;
@@ -49,7 +49,7 @@ test("once the engine has stepped down, no lease is revoked or renewed, even bef
   await assert.rejects(leasing.renew(7n), { code: "NOT_LEADER" });
 });
 
-test("a leader promoted in a new epoch restarts the countdown, even if demote was not called in between", () => {
+test("promote() in a new epoch restarts the TTL of a lease, even if demote() was not called first", () => {
   const { state, leasing } = setupLeader();
   state.now = 1_500;
   state.leaderEpoch = 9;

@@ -41,7 +41,9 @@ export class Leasing {
   readonly #lessor = new Lessor();
   readonly #ports: LeasingPorts;
   readonly #revocationWaiters = new Map<LeaseId, RevocationWaiter[]>();
-  /** The epoch in which this member was promoted to count down leases, or 0 if it is not counting. */
+  /**
+   * The epoch in which this member, as leader, started to count down lease TTLs, or 0 if it is not counting them down.
+   */
   #epoch = 0;
 
   constructor(ports: LeasingPorts) {

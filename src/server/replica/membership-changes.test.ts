@@ -76,7 +76,7 @@ describe("a change that would leave no working majority is refused", () => {
     assert.equal(await tryChange(add, {}), null);
   });
 
-  test("it is refused if a voter that remains after the change is unresponsive", async () => {
+  test("a change is refused if a voter that remains after it is unresponsive", async () => {
     const code = await tryChange(remove, { 2: { active: false } });
     assert.match(String(code), /UNHEALTHY/);
     assert.equal(await tryChange(add, { 2: { active: false } }), code);
@@ -95,7 +95,7 @@ describe("a change that would leave no working majority is refused", () => {
 
   // Found by simulator seed 1000237. An untrusted voter's vote is not counted, so no leader could be elected after the
   // removal.
-  test("it is refused if a remaining voter responds but may have lost acknowledged data", async () => {
+  test("a change is refused if a remaining voter responds but may have lost acknowledged data", async () => {
     const code = await tryChange(remove, { 2: { untrusted: true } });
     assert.match(String(code), /UNHEALTHY/);
     assert.equal(await tryChange(add, { 3: { untrusted: true } }), code);
@@ -105,7 +105,7 @@ describe("a change that would leave no working majority is refused", () => {
 
 // Found by simulator seed 505959. The new member had already persisted its ID when its addition was lost in a leader
 // failure. The repeated addition assigned a different ID, which did not match the member's disk.
-test("a member that is added again gets the same ID if its addition was lost, and a new ID if it was removed", async () => {
+test("adding the same peer URLs again yields the same member ID, unless the member with that ID was removed", async () => {
   const removed = new Set<MemberId>();
   const addMember = async (peerUrls: readonly string[]): Promise<MemberId> => {
     const members: Member[] = [];

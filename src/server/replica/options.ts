@@ -39,7 +39,9 @@ export interface ReplicaOptions {
   readonly maxPendingBytes: number;
   /** Bytes of entries that may wait for the disk or the applier before backpressure starts. */
   readonly maxBacklogBytes: number;
-  /** Bytes of live data and history, including history retained by frozen keyspaces, that fit into the heap. Default: no limit. */
+  /**
+   * Heap budget in bytes for live data and history, including history retained by frozen keyspaces. Default: no limit.
+   */
   readonly maxStateBytes?: number;
   /** Peers to connect to until the log provides the membership. A joining member needs these. */
   readonly knownPeers: readonly { readonly id: MemberId; readonly peerUrls: readonly string[] }[];

@@ -119,7 +119,7 @@ test("a batch never overtakes an earlier batch that could not be sent", () => {
   assert.deepEqual(sent, [1, 2, 3, 1, 2, 3]);
 });
 
-test("at the deadline, an in-flight command times out, an unsent one fails with no leader if there is none, and a late result is ignored", () => {
+test('at the deadline, a sent command times out and its late result is ignored; an unsent one fails with "no leader" if there is no leader', () => {
   const { all, add } = proposals();
   const sent = add(1, 100);
   const batch = all.takeBatch(1, frame);
@@ -173,7 +173,7 @@ test("the late callback receives the result of a command that is applied after i
   assert.equal(all.hasInFlight || all.hasWaiting, false);
 });
 
-test("a command restricted to one epoch fails with leader changed instead of being proposed again in the next", () => {
+test('a command restricted to one epoch fails with "leader changed" instead of being proposed again in the next epoch', () => {
   const { all, add } = proposals();
   const results: string[] = [];
   const done = (result: CommandResult): void => void results.push(result.type === "error" ? result.error.message : "");
@@ -208,7 +208,7 @@ test("a command is rejected if it would exceed the limit on commands or bytes", 
   assert.deepEqual([small.add(6), small.add(6)], [[], ["not taken"]]);
 });
 
-test("stop fails waiting commands with server stopped, and in-flight commands with a timeout", () => {
+test('stop() rejects waiting commands with "server stopped", and in-flight commands with "request timed out"', () => {
   const { all, add } = proposals();
   const sent = add();
   const batch = all.takeBatch(1, frame);
@@ -220,7 +220,7 @@ test("stop fails waiting commands with server stopped, and in-flight commands wi
   assert.equal(all.count, 0);
 });
 
-test("stop reports a timeout for a batch whose connection was replaced, because it may have arrived on the old one", () => {
+test("stop() reports a timeout for a batch whose connection was replaced, because the batch may have arrived on the old connection", () => {
   const { all, add } = proposals();
   const sent = add();
   all.takeBatch(1, frame);
@@ -230,7 +230,7 @@ test("stop reports a timeout for a batch whose connection was replaced, because 
   assert.deepEqual(sent, ["etcdserver: request timed out"]);
 });
 
-test("a leader accepts each forwarded batch once per epoch, and accepts a restarted member's new sequence", () => {
+test("a leader rejects a duplicate forwarded batch within an epoch, but accepts a reused sequence number from a restarted member", () => {
   const forwards = new ForwardDeduplicator();
   assert.equal(forwards.accept(3, 1n, 10, 1), true);
   assert.equal(forwards.accept(3, 1n, 10, 2), true);

@@ -255,7 +255,8 @@ export class Proposals {
     const remaining: PendingCommand[] = [];
     for (const pending of this.#waiting) (checkOverdue(pending) ? expired : remaining).push(pending);
     this.#waiting = remaining;
-    // An overload expires thousands at once, and a stack trace for each would delay heartbeats.
+    // Share one error object. Under overload thousands of commands expire at once, and capturing a stack trace for each
+    // would delay heartbeats.
     const timeout = etcdErrors.timeout();
     const error = hasLeader ? timeout : etcdErrors.noLeader();
     for (const pending of expired) this.#complete(pending, { type: "error", revision, error });

@@ -12,7 +12,7 @@ function reads(): { all: Reads; add: (deadline?: number) => string[] } {
   return { all, add };
 }
 
-test("reads of one event-loop iteration share a request and wait until its index is applied", () => {
+test("reads from one event-loop iteration share a read index request, and complete when that index is applied", () => {
   const { all, add } = reads();
   const [a, b] = [add(), add()];
   assert.equal(all.isDue(0), true);
@@ -34,7 +34,7 @@ test("a read completes immediately if its index is already applied", () => {
   assert.deepEqual(a, ["ok"]);
 });
 
-test("a refused request is retried after a short delay, or immediately after retryNow", () => {
+test("a refused read index request is retried after a short delay, or immediately after retryNow()", () => {
   const { all, add } = reads();
   add();
   all.startRequest(1, 100);
@@ -76,7 +76,7 @@ test("a response that arrives before the retry is sent cancels the retry", () =>
   assert.equal(all.isDue(300), false);
 });
 
-test("a retried request requeues its reads only once, and is dropped when they have timed out", () => {
+test("a late refusal of an already retried request causes no further retry, and the request is dropped once its reads time out", () => {
   const { all, add } = reads();
   const a = add(900);
   all.startRequest(1, 0);

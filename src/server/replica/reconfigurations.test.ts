@@ -9,7 +9,7 @@ const plan = (): Reconfiguration => ({
   isFinalOnDisk: false,
 });
 
-test("stop fails a proposed change with TIMEOUT and a queued change with SERVER_STOPPED", () => {
+test("stop() rejects a proposed membership change with TIMEOUT and a queued one with SERVER_STOPPED", () => {
   const proposed: number[] = [];
   const reconfigurations = new Reconfigurations((input) => "id" in input && proposed.push(input.id));
   const errorCodes: (string | undefined)[] = [];

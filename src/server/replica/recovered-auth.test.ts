@@ -15,7 +15,7 @@ const enableAuthChanges: readonly AuthChange[] = [
   { operation: Op.enable, secret: "s" },
 ];
 
-test("the recovered auth revision continues from the snapshot's", () => {
+test("the recovered auth revision is the snapshot's revision plus the auth changes in the log", () => {
   const snapshot = new Auth();
   for (const change of enableAuthChanges) snapshot.apply(change);
   for (const secret of ["y", "z"]) snapshot.apply({ operation: Op.userChangePassword, user: "root", secret });

@@ -15,7 +15,7 @@ function entry(index: number, context: MemberContext | null): Entry {
   return { index, epoch: 1, kind: EntryKind.membership, data };
 }
 
-test("returns the members from the snapshot and all entries, including uncommitted additions and removed members", () => {
+test("recoveredMembers() returns every member in the snapshot or the log, including uncommitted additions and removed members", () => {
   const snapshot = new Members();
   snapshot.restore(member(1n));
   const entries: Entry[] = [

@@ -317,7 +317,7 @@ test("the leader compacts history that exceeds its budget, to the same revision 
   for (const id of THREE) assert(cluster.replica(id).keyspace.historyBytes <= 20_000);
 });
 
-test("a watcher receives a write that is compacted in the same slice", async () => {
+test("a watcher receives every write even if a compaction proposed in the same batch removes it from the history", async () => {
   const { cluster, leader } = await startThreeMembers();
   await cluster.run(leader, put("a", "1"));
   const received: string[] = [];
@@ -422,7 +422,7 @@ test("the entries kept for lagging members are limited by size as well as by cou
   assert(lastIndex - firstIndex < 26, `too many entries are kept in memory: ${firstIndex} to ${lastIndex}`);
 });
 
-test("adding a second voter succeeds and lists it before it starts, although the change cannot commit without it", async () => {
+test("adding a second voter succeeds and lists the new member before it starts, although the change cannot commit until it joins", async () => {
   const cluster = await TestCluster.bootstrap([1n]);
   await cluster.leader();
   const replica = cluster.replica(1n);

@@ -19,7 +19,7 @@ test("a frozen keyspace that would retain too much history fails with IMAGE_OVER
   assert.throws(() => [...image.chunks(1_000)], { code: "IMAGE_OVERTAKEN" });
 });
 
-test("writes wait for the member's own snapshot instead of aborting it", async () => {
+test("when retained history nears its limit, writes wait for the member's own slow snapshot instead of aborting it", async () => {
   const cluster = await TestCluster.bootstrap([1n], { ...LIMITS, snapshotEntries: 5 });
   await cluster.leader();
   const { storage } = cluster.member(1n);

@@ -4,8 +4,8 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { put, TestCluster } from "./testing/replica-cluster.ts";
 
 /**
- * Adds a learner to a leader with a trimmed log. `before` runs before each snapshot. Returns the number of snapshot
- * attempts.
+ * Adds a learner to a leader whose log is trimmed, and returns the number of snapshot attempts. The `before` callback
+ * runs before each attempt.
  */
 async function join(before: (cluster: TestCluster, sinceMs: number) => Promise<void>): Promise<number> {
   const cluster = await TestCluster.bootstrap([1n], { catchUpBytes: 5_000 });
@@ -34,7 +34,7 @@ test("the leader takes only one snapshot for a new member, even if that takes ma
   assert.equal(await join(({ clock }) => new Promise((resolve) => clock.after(2_000, resolve))), 1);
 });
 
-test("after a snapshot fails with DISK_FULL for 5 s, the leader makes only one more attempt, although a new member is waiting", async () => {
+test("if snapshots fail with DISK_FULL for 5 s while a new member waits for one, the leader makes only two attempts in total", async () => {
   const full = new QuorateError("DISK_FULL", GrpcStatus.resourceExhausted, "the disk is full");
   assert.equal(await join((_, sinceMs) => (sinceMs < 5_000 ? Promise.reject(full) : Promise.resolve())), 2);
 });

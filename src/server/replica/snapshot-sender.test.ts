@@ -87,7 +87,7 @@ test("a snapshot that cannot be opened is reported as a failed transfer, and can
   assert.equal(frames.count, 1);
 });
 
-test("a stop while the snapshot is being opened ends the transfer and closes the file", async () => {
+test("calling stop() while the snapshot is being opened fails the transfer and closes the file", async () => {
   const { sender, finishOpen, sent, frames } = setup();
   const started = sender.begin(2n, 5);
   sender.stop();

@@ -65,7 +65,7 @@ test("a snapshot is due after enough entries or enough bytes", () => {
   assert.equal(byBytes.due, true);
 });
 
-test("a snapshot is deferred only while the log is quick to replay and not held in memory", () => {
+test("a snapshot of a large state is deferred, unless the log has too many changes to replay or holds too much memory", () => {
   const dueAt = (usage: Partial<LogUsage>): number => {
     const { taker: snapshotTaker } = setup({ stateBytes: 500, changes: 0, heldBytes: 0, ...usage });
     let bytes = 0;
@@ -76,7 +76,7 @@ test("a snapshot is deferred only while the log is quick to replay and not held 
   assert.deepEqual(cases.map(dueAt), [4000, 9000, 1000, 1000, 1000]);
 });
 
-test("a snapshot is published completely, or not at all after stop, and the frozen keyspace is released either way", async () => {
+test("a snapshot is published in full unless stop() aborts it, and the frozen keyspace is released in both cases", async () => {
   const { taker: snapshotTaker, disk, taken } = setup();
   const whole = image(null);
   snapshotTaker.take(meta, whole);

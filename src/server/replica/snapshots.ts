@@ -17,7 +17,10 @@ import { timedSnapshots } from "./timed-snapshots.ts";
 
 /** Approximate memory used by an entry, excluding its data. */
 const ENTRY_OVERHEAD_BYTES = 128;
-/** The fraction of `maxStateBytes` that frozen keyspaces may retain even if the keyspace is full. */
+/**
+ * Frozen keyspaces may always retain this fraction of `maxStateBytes` as compacted history, even if the live keyspace
+ * is full.
+ */
 const ALWAYS_RETAINED_FRACTION = 1 / 8;
 
 export interface SnapshotPorts {

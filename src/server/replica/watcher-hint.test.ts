@@ -4,7 +4,7 @@ import type { Status } from "../consensus/engine.ts";
 import type { Transport } from "../peers/transport.ts";
 import { decodeWatcherHint, WatcherHint } from "./watcher-hint.ts";
 
-test("a hint is sent when watchers appear or have been absent for a while, and is resent in a new epoch or on a new connection", () => {
+test("a follower tells the leader when it gains watchers or has had none for a while, and again in a new epoch or on a new connection", () => {
   const sent: (boolean | null)[] = [];
   const send: Transport["send"] = (_to, _group, _kind, pieces) => sent.push(...pieces.map(decodeWatcherHint)) > 0;
   const hint = new WatcherHint({ group: 0, transport: { send } as Transport });
