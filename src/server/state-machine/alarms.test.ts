@@ -54,7 +54,7 @@ test("a CORRUPT alarm rejects puts, deletes, transactions, compaction and lease 
   assert.deepEqual(driver.keys(), ["a", "b"]);
 });
 
-test("alarms are listed in order without duplicates, and type none is ignored", () => {
+test("alarms are listed in order without duplicates, and activating AlarmType.none has no effect", () => {
   const driver = new Driver();
   alarm(driver, "activate", 0xffff_ffff_ffff_ffffn, AlarmType.noSpace);
   alarm(driver, "activate", 3n, AlarmType.noSpace);

@@ -52,8 +52,8 @@ export const COMMAND_FORMAT = 2;
 export interface BootstrapProposal {
   readonly id: bigint;
   /**
-   * If false, the proposal is valid only together with the first member name that is published. If true, every member
-   * has confirmed that it knows no ID.
+   * If false, the proposal is valid only in the command that publishes the cluster's first member name. If true, it is
+   * also valid later, because every member has confirmed that it knows no bootstrap ID.
    */
   readonly isLate: boolean;
 }

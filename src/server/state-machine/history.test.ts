@@ -85,7 +85,7 @@ test("changes, totals and searches match a plain array, across block boundaries 
   );
 });
 
-test("reading or dropping an index out of range throws, but dropping already dropped changes does not", () => {
+test("at() and dropBefore() throw for an index out of range, but dropBefore() ignores changes that are already dropped", () => {
   const history = new History();
   for (let revision = 2; revision < 12; revision++) history.push(change(revision, 0), 0);
   history.dropBefore(4);

@@ -9,7 +9,7 @@ interface Item {
 
 const key = fc.string({ unit: fc.constantFrom("a", "b", "c", "\0", "\xff"), maxLength: 3 });
 
-test("stab finds exactly the values whose interval contains the key", () => {
+test("stab() finds exactly the values whose interval contains the key", () => {
   const items = Array.from({ length: 4 }, (_, name): Item => ({ name }));
   const step = fc.record({
     insert: fc.boolean(),

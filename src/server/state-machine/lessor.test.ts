@@ -170,7 +170,7 @@ test("a checkpoint reset stays pending until it is applied, and is repeated only
   assert.deepEqual(lessor.checkpoints(304_100), [{ id: 2n, remainingTtl: 3_297 }]);
 });
 
-test("a stale checkpoint that is applied after the renewal is also reset", () => {
+test("a checkpoint that is applied after its lease was renewed is marked as stale and reset to the full TTL", () => {
   const lessor = new Lessor({ checkpointIntervalMs: 300_000 });
   lessor.promote(0, []);
   lessor.granted(2n, 3_600, 0);

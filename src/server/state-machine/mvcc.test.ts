@@ -123,7 +123,7 @@ test("an image protects its versions from the sweep until it has been read to th
   );
 });
 
-test("an image stays pinned while a second reader is active; release() unpins a partly read image", () => {
+test("a frozen image stays pinned until its last reader finishes, and release() unpins a partly read image", () => {
   const driver = new Driver();
   for (let i = 0; i < 10; i++) driver.put("k", `v${i}`);
   const image = driver.keyspace.freeze();
@@ -145,7 +145,7 @@ test("an image stays pinned while a second reader is active; release() unpins a 
   );
 });
 
-test("requesting the hash of a future revision releases the image", () => {
+test("hash() of a future revision throws FUTURE_REVISION and releases the frozen image", () => {
   const driver = new Driver();
   for (let i = 0; i < 5; i++) driver.put("k");
   const image = driver.keyspace.freeze();

@@ -27,7 +27,9 @@ import type { Visitor } from "./tree-walk.ts";
 /** The revision of a new store. As in etcd, the first write creates revision 2. */
 export const FIRST_REVISION = 1;
 
-/** The highest target of a revision bump. It leaves 10^15 revisions below 2^53. */
+/**
+ * The highest revision that a revision bump may set. It leaves about 10^15 further revisions before the limit of 2^53.
+ */
 export const MAX_BUMPED_REVISION = 8e15;
 
 /** The compacted revision of a store that was never compacted. */

@@ -6,7 +6,7 @@ import { Keyspace } from "./keyspace.ts";
 import { command } from "./testing/arbitraries.ts";
 import { bytesOf } from "./testing/driver.ts";
 
-test("a member that builds no responses has the same outcomes, state and metrics", () => {
+test("applying commands without building transaction responses gives the same outcomes, state and metrics as with responses", () => {
   fc.assert(
     fc.property(fc.array(command, { minLength: 30, maxLength: 60 }), (commands) => {
       const [responding, silent] = [new Keyspace(), new Keyspace()];

@@ -47,7 +47,7 @@ test("rangeEnd selects a single key, a half-open range, an unbounded range or an
   }
 });
 
-test("count ignores the limit and the filters; more reflects the filtered result", () => {
+test("the count field ignores the limit and the revision filters, and the more flag reports whether filtered keys remain", () => {
   const driver = filled();
   const table: [Partial<RangeRequest>, string[], boolean, number][] = [
     [{ limit: 2 }, ["a", "b"], true, 4],
@@ -71,7 +71,7 @@ test("count ignores the limit and the filters; more reflects the filtered result
   }
 });
 
-test("sorts by each target and order; a target without an order sorts only limit + 1 keys, ascending", () => {
+test("a range is sorted by any sort target and order; without an order, only the first limit + 1 keys are sorted, ascending", () => {
   const driver = filled();
   const table: [Partial<RangeRequest>, string[]][] = [
     [{ sortOrder: 0, sortTarget: 0 }, ["a", "b", "c", "d"]],
@@ -146,7 +146,7 @@ test("a limited range at an old revision returns that revision's keys and count,
   check();
 });
 
-test("keysOnly is flagged in the result for the codec, and sorting by value still works", () => {
+test("a keysOnly range sets keysOnly in its result, and can still be sorted by value", () => {
   const driver = filled();
   assert.equal(driver.range({ keysOnly: true }).keysOnly, true);
   assert.deepEqual(driver.keys({ keysOnly: true, sortTarget: 4, sortOrder: 1 }), ["d", "c", "a", "b"]);

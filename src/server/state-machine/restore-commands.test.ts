@@ -35,7 +35,7 @@ test("the first bootstrap ID is permanent", () => {
   );
 });
 
-test("once a member has published its name without a bootstrap ID, only a proposal with isLate sets the ID", () => {
+test("once a member has published its name in a cluster without a bootstrap ID, only a proposal marked isLate can set that ID", () => {
   const keyspace = bootstrapped();
   keyspace.apply(clusterCommand(publication));
   assert.deepEqual([propose(keyspace, 2n, false), propose(keyspace, 3n, true)], [0n, 3n]);

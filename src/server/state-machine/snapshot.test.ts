@@ -158,7 +158,7 @@ test("a corrupted snapshot is either rejected with a QuorateError or loads as a 
   assert.ok(rejected > 20, `${rejected} rejected`);
 });
 
-test("a revision without changes, or more revisions than changes, is rejected", () => {
+test("loadSnapshot() rejects a snapshot that has a revision without changes, or more revisions than changes", () => {
   const driver = new Driver();
   driver.put("a");
   driver.put("b");

@@ -67,7 +67,7 @@ const step = fc.oneof(
   { weight: 4, arbitrary: fc.record({ type: fc.constant("look" as const), from: key, to, liveOnly: fc.boolean() }) },
 );
 
-test("each clone matches its own model under any interleaving of changes", () => {
+test("a tree and its clones each match their own reference model under any interleaving of changes", () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 10, maxLength: 150, size: "max" }), (steps) => {
       const pairs: TreeAndModel[] = [{ tree: new Tree(), model: [] }];

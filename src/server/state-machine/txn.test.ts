@@ -257,7 +257,7 @@ test("a transaction can put and then delete a key; both events carry the value f
   assert.deepEqual([driver.keyspace.historyBytes, driver.keyspace.liveBytes, driver.keyspace.keyCount], [0, 0, 0]);
 });
 
-test("transactions are classified as read-only, serializable or containing puts; readTxn rejects writes", () => {
+test("isReadOnly(), isSerializable() and hasPuts() classify transactions, and readTxn() rejects writes", () => {
   const read = rangeOp({ serializable: true });
   assert.equal(isReadOnly(EMPTY_TXN), true);
   assert.equal(isReadOnly({ ...EMPTY_TXN, success: [read], failure: [read] }), true);

@@ -71,7 +71,7 @@ test("range, put and delete requests are rejected if they have no key, or invali
   for (const [expected, check] of table) assert.equal(code(check), expected);
 });
 
-test("the operation limit applies to the longest of the three lists, and nested transactions get the remainder", () => {
+test("the operation limit applies to the longest of compare, success and failure, and a nested transaction may use only what is left", () => {
   const many = (count: number): RequestOp[] => Array.from({ length: count }, () => range("k"));
   const compares = (count: number): Compare[] => Array.from({ length: count }, () => compare("k"));
   const check = (request: Partial<TxnRequest>): string => code(() => checkTxnRequest({ ...EMPTY_TXN, ...request }, 10));

@@ -104,7 +104,7 @@ test("a watcher created between a change and its publication starts after that c
   assert.deepEqual(there.seen, ["put a@2", "put a@3"]);
 });
 
-test("a watcher starting below the compacted revision is notified; one starting at it receives its changes", () => {
+test("a watcher that starts below the compacted revision is told of the compaction; a watcher that starts at it receives all changes", () => {
   const history = new History();
   for (let n = 0; n < 8; n++) history.change("a");
   history.compactRevision = 5;

@@ -190,7 +190,7 @@ test("a snapshot preserves users, roles and permissions, and they are enforced a
   assert.equal(copy.apply("ann", put("b")), "PERMISSION_DENIED");
 });
 
-test("a command signed with an arbitrary user name is denied only if auth is enabled and the name is not root or the cluster", () => {
+test("a put by an arbitrary user is denied only if auth is enabled and the user is neither root nor the cluster's own identity", () => {
   fc.assert(
     fc.property(fc.string({ unit: "grapheme", maxLength: 40 }), fc.boolean(), (name, isEnabled) => {
       const fixture = isEnabled ? AuthFixture.enabled() : new AuthFixture();

@@ -41,7 +41,10 @@ export function authorize(auth: AuthRegistry, leases: LeaseRegistry, principal: 
 class PermissionChecker {
   readonly #grants: Grants;
   readonly #leases: LeaseRegistry;
-  /** Leases that have passed the check. A lease may have many keys, and one transaction may attach many more. */
+  /**
+   * Caches the leases that passed the permission check, because the check visits every attached key and one transaction
+   * may use a lease many times.
+   */
   readonly #checkedLeases = new Set<LeaseId>([0n]);
 
   constructor(grants: Grants, leases: LeaseRegistry) {
