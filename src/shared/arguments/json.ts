@@ -61,7 +61,8 @@ export function parseExact(text: string): unknown {
   return JSON.parse(text, (_key, value: unknown, context?: { readonly source?: string }) => {
     if (typeof value !== "number") return value;
     const source = context?.source ?? String(value);
-    // JSON.stringify writes the shortest digits that identify a large number, which are not always its exact value.
+    // Accept an integer whose text is what JSON.stringify would write. For a large number, it writes the shortest
+    // digits that identify the number, which are not always its exact value.
     const isForeignInteger = /^-?\d+$/.test(source) && source !== String(value);
     if (Number.isFinite(value) && !(isForeignInteger && BigInt(source) !== BigInt(value))) return value;
     throw new RangeError(`the number ${describe(source)} would be read as ${value}; write it as a string`);
@@ -97,7 +98,8 @@ function findLoss(given: unknown, key: string | number, ancestors: object[]): Lo
   if (value === undefined && typeof key === "string" && ancestors.length > 0) return null;
   const remedy = remedyFor(value);
   if (remedy !== null) {
-    // `undefined` in an array becomes null, and a property that is a method or a symbol holds no data.
+    // These cases lose no data: `undefined` in an array becomes null, and a property that is a method or a symbol holds
+    // no data.
     const isMember = typeof key === "string" && (typeof value === "function" || typeof value === "symbol");
     const keepsData = ancestors.length > 0 && (value === undefined || isMember);
     return { path: "", value, remedy, ...(keepsData && { keepsData }) };

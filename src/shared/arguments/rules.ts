@@ -154,7 +154,7 @@ export function orInfinity(inner: Rule): Rule {
   return (value, call, name) => (value === Number.POSITIVE_INFINITY ? value : inner(value, call, name));
 }
 
-/** Milliseconds for a `Clock`, which handles delays of any length. */
+/** A delay in milliseconds for a `Clock`. It has no upper limit, because a `Clock` handles delays of any length. */
 export const duration: Rule = numeric("a finite number of milliseconds, 0 or more", (ms) => ms >= 0 && ms < Infinity);
 
 export const positiveDuration: Rule = numeric(
