@@ -12,8 +12,8 @@ import type { DiskFile } from "../../environment.ts";
 
 export const BLOCK_BYTES = 4096;
 /**
- * An append may block the calling thread if it is within `BLOCKING_BYTES` and recent appends averaged less than
- * `BLOCKING_MS`.
+ * An append may block the calling thread if its size is within `BLOCKING_BYTES` and recent appends took less than
+ * `BLOCKING_MS` on average.
  */
 const BLOCKING_BYTES = 16 * 1024;
 const BLOCKING_MS = 1;
