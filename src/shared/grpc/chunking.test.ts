@@ -64,7 +64,7 @@ function play(chunks: readonly Uint8Array[]): unknown {
 const BYTES = conversation();
 const EXPECTED = play([BYTES]) as { readonly responses: readonly { readonly id: number; readonly texts: string[] }[] };
 
-test("the calls of the scripted connection get the expected responses", () => {
+test("the calls in the scripted client input get the expected responses", () => {
   const texts = Object.fromEntries(EXPECTED.responses.map(({ id, texts: all }) => [id, all]));
   assert.deepEqual(texts[1], ["hello"]);
   assert.deepEqual(texts[3], ["a", "bc", "def"]);
@@ -72,7 +72,7 @@ test("the calls of the scripted connection get the expected responses", () => {
   assert.deepEqual(texts[13], ["last"]);
 });
 
-test("the outcome is the same wherever the input is split", () => {
+test("the server's responses are the same wherever the client's input is split into chunks", () => {
   for (let at = 0; at <= BYTES.length; at++) {
     assert.deepEqual(play([BYTES.slice(0, at), BYTES.slice(at)]), EXPECTED, `input split at byte ${at}`);
   }

@@ -44,7 +44,7 @@ export class LazyTimers {
     return timer;
   }
 
-  /** Cancels the shared timer if no timer is waiting to be armed. */
+  /** Cancels the shared clock timer if no lazy timer is still waiting to be given its own clock timer. */
   release(): void {
     if (!this.#unarmed.isEmpty) return;
     this.#shared?.cancel();

@@ -8,7 +8,7 @@ import { bytesOf, TestServer } from "./testing/test-server.ts";
 
 const BDP_PING = frame(FrameType.ping, Flag.none, 0, Uint8Array.of(2, 4, 16, 16, 9, 14, 7, 7));
 
-test("grpc-go's bandwidth-probe PING is acknowledged after a delay while responses are small; other pings immediately", () => {
+test("grpc-go's bandwidth-probe PING is acknowledged after a delay while responses are small, but other PINGs are acknowledged at once", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Echo", "x"));
@@ -21,7 +21,7 @@ test("grpc-go's bandwidth-probe PING is acknowledged after a delay while respons
   assert.deepEqual(client.frames.at(-1)?.payload, BDP_PING.subarray(9));
 });
 
-test("a delayed bandwidth-probe PING is acknowledged before a large response, and later probes immediately while it is sent", () => {
+test("a large response flushes the delayed acknowledgement of a bandwidth-probe PING, and probes during that response are acknowledged at once", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(BDP_PING);

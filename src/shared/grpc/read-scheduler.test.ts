@@ -38,7 +38,7 @@ test("input that exceeds one time slice is handled in order in later iterations,
   assert.deepEqual(endIteration(), ["a3,b3,c3", ""]);
 });
 
-test("one large read is spread over several iterations, and arrives whole", () => {
+test("a large socket read is processed over several event-loop iterations without losing any bytes", () => {
   let now = 0;
   const callbacks: (() => void)[] = [];
   const clock = { now: () => now, soon: (run: () => void): void => void callbacks.push(run) } as Clock;

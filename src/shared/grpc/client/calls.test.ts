@@ -283,7 +283,7 @@ test("the error code of the server's RST_STREAM determines the outcome and statu
   }
 });
 
-test("REFUSED_STREAM after the response headers is reported as a request that may have arrived", () => {
+test('a call that gets REFUSED_STREAM after its response headers fails with the outcome "may have arrived"', () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   t.server.head(1);

@@ -105,8 +105,8 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
   }
 
   /**
-   * Ends the call if the response headers have an HTTP status other than 200 or a non-gRPC content type. This is the
-   * first of the `ResponseConsumer` methods.
+   * Ends the call if the response headers have an HTTP status other than 200 or a non-gRPC content type. Implements
+   * `ResponseConsumer`.
    */
   head({ httpStatus, isGrpc, contentType, encoding }: ResponseHead): void {
     if (httpStatus !== 200) {
@@ -155,7 +155,7 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
     this.#events.failed({ reason: isLost ? "lost" : "broken", status, text, mayHaveArrived });
   }
 
-  /** False once the call has ended. This is the first of the `MessageConsumer` members. */
+  /** False once the call has ended. Implements `MessageConsumer`. */
   get wantsMessages(): boolean {
     return !this.#isEnded;
   }

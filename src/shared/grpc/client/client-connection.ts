@@ -182,8 +182,8 @@ export class ClientConnection {
     this.#isFlushScheduled = false;
     if (this.#state === "closed") return;
     this.#sender.pump();
-    // Streams that got an ID were written above. The others are refused, so that they can be retried on another
-    // connection.
+    // If no stream IDs are left, refuse the streams that are still waiting for one, so that they can be retried on
+    // another connection. The streams that have an ID were written above.
     if (this.#streams.areIdsExhausted) this.drain(new Error("the connection ran out of stream IDs"));
     if (!this.#sender.hasWork) return;
     this.#isFlushScheduled = true;

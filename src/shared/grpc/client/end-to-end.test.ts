@@ -133,7 +133,7 @@ test("a graceful server shutdown lets accepted calls finish, and the client then
   await closed;
 });
 
-test("a call expires on both sides at its deadline, and an abrupt server shutdown fails the rest as possibly arrived", () => {
+test('a call expires on client and server at its deadline, and an abrupt server shutdown fails other calls as "may have arrived"', () => {
   const pair = new Pair({}, () => 1_000);
   const { clock } = pair.server;
   const late = pair.call("Hold", "a", 1_000);

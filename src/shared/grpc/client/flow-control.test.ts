@@ -4,7 +4,7 @@ import { DEFAULT_WINDOW, ErrorCode, FrameType, Setting } from "../http2/frames.t
 import { prefixed } from "../testing/raw-client.ts";
 import { TestClient } from "./testing/test-client.ts";
 
-test("a request is sent one byte per byte of stream window, and is reported as possibly arrived only once fully sent", () => {
+test('a request is sent only as far as the stream window allows, and is reported as "may have arrived" only once it is fully sent', () => {
   const t = new TestClient([[Setting.initialWindowSize, 0]]);
   const { recorder } = t.call("hello");
   const request = t.server.request(1);

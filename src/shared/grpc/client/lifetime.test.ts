@@ -88,7 +88,7 @@ test("closing the client from onShutdown still reports calls that the server did
   assert.deepEqual([accepted.recorder.outcome, late.recorder.outcome], ["lost, may have arrived", "lost, not arrived"]);
 });
 
-test("a lost connection calls onShutdown first, then fails all calls with the cause", () => {
+test("when the connection is lost, the client calls onShutdown first and then fails all calls with the cause", () => {
   const t = new TestClient();
   const sent = t.call("a");
   const { recorder } = t.stream();
@@ -118,7 +118,7 @@ test("when the connection closes, the failure handler of one call can cancel ano
   assert.deepEqual([one.recorder.outcome, other.recorder.outcome], ["lost, may have arrived", "in flight"]);
 });
 
-test("close fails all calls immediately, and a second close has no effect", () => {
+test("close() fails all calls immediately, and a second close() has no effect", () => {
   const t = new TestClient();
   const { recorder } = t.call("a");
   t.client.close(new Error("closed"));

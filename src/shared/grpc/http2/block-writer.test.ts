@@ -25,7 +25,7 @@ test("the server sends one dynamic table size update to a client that reduces th
   assert.deepEqual(client.response(3).texts, ["y"]);
 });
 
-test("the server sends the size update even if the reduction comes later and is immediately reverted", () => {
+test("the server sends a dynamic table size update even if the client reduces the size mid-connection and restores it immediately", () => {
   const client = new TestServer().connect([[Setting.headerTableSize, 8_192]]);
   client.send(client.script.call(1, "/t.T/Echo", "x"));
   client.send(

@@ -6,7 +6,7 @@ import { DEFAULT_WINDOW, ErrorCode, FrameType, Setting } from "./frames.ts";
 
 const BIDI = requestFields("/t.T/Bidi");
 
-test("a response, including its length prefix, is sent one byte per byte of stream window", () => {
+test("a response, including its length prefix, is sent only as far as the stream window allows", () => {
   const client = new TestServer().connect([[Setting.initialWindowSize, 0]]);
   client.send(client.script.call(1, "/t.T/Echo", "hello"));
   const response = client.response(1);
@@ -175,7 +175,7 @@ test("padding counts against the flow-control window", () => {
   assert.equal(client.response(1).reset, ErrorCode.flowControlError);
 });
 
-test("write returns false when the send buffer is full, and onDrain fires when it has space again", () => {
+test("write() returns false when the send buffer is full, and onDrain fires when the buffer has space again", () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Stream", ""));

@@ -64,7 +64,7 @@ test("a silent connection is pinged, and closed if the client does not respond",
   assert.equal(server.clock.pending, 0);
 });
 
-test("a closing server finishes open calls, accepts calls that were in flight, and ignores later ones", async () => {
+test("a closing server finishes open calls, and accepts new calls only until the client acknowledges the PING that follows the first GOAWAY", async () => {
   const server = new TestServer();
   const client = server.connect();
   client.send(client.script.call(1, "/t.T/Hold", "a"));
@@ -132,7 +132,7 @@ test("a closing server disconnects idle clients after lingerMs, and busy or unre
   assert.equal(late.wire.isClosed, true, "a closed server rejects new connections");
 });
 
-test("a closing server reports the last accepted stream to unresponsive clients, also during the handshake", async () => {
+test("a closing server sends GOAWAY with the last accepted stream ID to an unresponsive client, and to one that is still in the handshake", async () => {
   const server = new TestServer();
   const connecting = server.connect(null);
   const blocked = server.connect();

@@ -78,7 +78,7 @@ test("an oversized header list gets status 431, even if it is small when compres
   assert.deepEqual(client.response(5).texts, ["z"], "the HPACK tables are still in sync");
 });
 
-test("stream resets by the client or provoked by it are rate limited", () => {
+test("stream resets are rate limited, whether the client sends them or causes the server to send them", () => {
   const resets = { burst: 20, perSecond: 10 };
   for (const end of [
     (client: RawClient, id: number) => client.script.reset(id),
@@ -125,7 +125,7 @@ test("malformed requests and refused streams count against the reset limit", () 
   assertEnhanceYourCalm(client, /too many streams were reset/);
 });
 
-test("frames that make no progress are rate limited", () => {
+test("frames that do not advance any call, such as PRIORITY or empty DATA, are rate limited", () => {
   const idleFrames = { burst: 50, perSecond: 10 };
   for (const [name, bytes] of [
     ["GOAWAY", frame(FrameType.goAway, 0, 0, new Uint8Array(8))],
@@ -389,7 +389,7 @@ test("a client may ping after every response, as bandwidth estimators do", () =>
   assert.equal(client.count(FrameType.ping), 100);
 });
 
-test("a tiny window that is then enlarged does not fragment the response into many small frames", () => {
+test("enlarging a tiny flow-control window does not fragment the response into many small DATA frames", () => {
   const client = new TestServer().connect([[Setting.initialWindowSize, 0]]);
   client.send(client.script.call(1, "/t.T/Echo", "x".repeat(1_000)));
   const update = frame(FrameType.windowUpdate, 0, 1, Uint8Array.of(0, 0, 0, 1));

@@ -15,7 +15,7 @@ const HOST: StreamHost = {
   grant: () => undefined,
 };
 
-test("stream lookups match a Map, even if some streams are long-lived", () => {
+test("the stream table returns the same streams as a reference Map, even if some streams are long-lived", () => {
   const step = fc.oneof(
     { weight: 3, arbitrary: fc.record({ open: fc.integer({ min: 1, max: 40 }) }) },
     { weight: 2, arbitrary: fc.record({ close: fc.nat() }) },
