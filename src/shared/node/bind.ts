@@ -38,7 +38,7 @@ export async function bind(
   return { host, port: bound !== null && typeof bound === "object" ? bound.port : port };
 }
 
-/** The remote IP address. A dual-stack listener reports an IPv4 client as `::ffff:a.b.c.d`. */
+/** Returns the remote IP address, without the `::ffff:` prefix that a dual-stack listener adds for an IPv4 client. */
 export function remoteIpOf({ remoteAddress }: Socket): string | undefined {
   return remoteAddress?.replace(/^::ffff:(?=\d+\.)/, "");
 }

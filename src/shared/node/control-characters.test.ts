@@ -11,7 +11,7 @@ test("with multiline, LF, CRLF and tabs are kept, but a lone CR is escaped", () 
   assert.equal(escapeControls("a\r\n\tb\rc\n", { multiline: true }), "a\r\n\tb\\rc\n");
 });
 
-test("escaped JSON has the same value", () => {
+test("JSON text parses to the same value after its control characters are escaped", () => {
   const value = { text: "\x1b\\\x9b\x7f\u2028" };
   assert.deepEqual(JSON.parse(escapeControls(JSON.stringify(value))), value);
 });

@@ -53,7 +53,7 @@ function lacksDirectIo(): boolean {
   }
 }
 
-it("appends keep earlier bytes, at any alignment and size, and between other writes", async (t) => {
+it("appends of any size and alignment preserve the earlier bytes of the file, even when mixed with ordinary writes", async (t) => {
   const log = await openLog(t);
   for (const bytes of [1, 4094, 1, 4096, 4097, 8191, 10, 70_000, 5, 6 << 20, 7]) {
     await log.add(bytes);

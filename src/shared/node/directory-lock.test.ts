@@ -64,7 +64,7 @@ test("the lock is refused while its owner is running or stopped, and is availabl
   await lock.release();
 });
 
-test("keepStale preserves the socket of a killed owner", async (context) => {
+test("with keepStale, locking a directory does not remove the socket that a killed owner left behind", async (context) => {
   const directory = directoryFor(context);
   const { child } = await spawnOwner(context, directory);
   child.kill("SIGKILL");
@@ -113,7 +113,7 @@ test("the user's files, directories, links and sockets named lock-* are left alo
   assert.deepEqual(fs.readdirSync(directory), before);
 });
 
-test("the socket name is compatible with the first release's lock", async (context) => {
+test("the lock socket is named as in the first release, so a lock held by that release is respected", async (context) => {
   const directory = directoryFor(context);
   const lock = await lockDirectory(directory);
   assert.match(fs.readdirSync(directory).join(), /^lock-\d+-[0-9a-f]{12}$/);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { diskCapacity } from "./disk-capacity.ts";
 
-test("a directory's capacity is the free space plus its own size, and is available before the directory exists", async (context) => {
+test("a directory's capacity is the free space plus the size of its files, and can be computed before the directory exists", async (context) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-room-"));
   context.after(() => rmSync(directory, { recursive: true }));
   const before = await diskCapacity(join(directory, "not", "yet"));

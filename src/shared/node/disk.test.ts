@@ -69,7 +69,9 @@ test("directories: list is sorted, rename overwrites, and remove is recursive an
   await assert.rejects(nodeDisk.syncDirectory(join(directory, "a")), { code: "ENOENT" });
 });
 
-test("waits for a free file descriptor after EMFILE", { skip: process.platform === "win32" }, (context) => {
+test("disk operations that get EMFILE wait for a free file descriptor and then succeed", {
+  skip: process.platform === "win32",
+}, (context) => {
   // The program exhausts the file descriptors, and frees them while disk operations are waiting for one.
   const program = `
     import fs from "node:fs";

@@ -121,7 +121,7 @@ export class Encryption implements Disposable {
         this.#credentials.trust.acceptAnyUsage(socket, "client", presentedBy);
       });
     }
-    // Log alerts written for etcd match this text.
+    // The text matches etcd's, so that alerting rules written for etcd's log keep working.
     const rejected = `rejected connection on ${side} endpoint`;
     const [warnHandshake, warnPolicy] = [throttledWarning(logger), throttledWarning(logger)];
     server.on("secureConnection", (socket) => {
@@ -185,7 +185,8 @@ export class Encryption implements Disposable {
 
   #watchForRejection(socket: TLSSocket): void {
     const source = sourceOf(socket);
-    // Unlike `once`, this does not start the flow of data before the socket's owner listens.
+    // Unlike `once`, `prependOnceListener` does not start the flow of data, so no data is lost before the socket's
+    // owner adds its listener.
     socket.prependOnceListener("data", (chunk: Buffer) => {
       if (!chunk.equals(BAD_CERTIFICATE)) return;
       this.#warnRejected(

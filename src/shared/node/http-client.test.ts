@@ -44,7 +44,7 @@ test("a body that never ends times out", async (t) => {
   await assert.rejects(client.request({ ...put, timeoutMs: 100 }), { code: "ETIMEDOUT" });
 });
 
-test("errors from abort and close distinguish queued requests from those in flight", async (t) => {
+test("an aborted request, or one pending at close(), rejects with sent: false if it was queued and sent: true if it was in flight", async (t) => {
   const received = Promise.withResolvers<void>();
   const { client, put } = await serve(t, () => received.resolve());
   const inFlight = assert.rejects(client.request(put), { code: "ABORT_ERR", sent: true });

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { rootCertificates } from "node:tls";
 import { readPemFile } from "./pem-file.ts";
 
-test("a PEM file gives the same certificate in UTF-8, UTF-16 and Latin-1; a DER file gives null, and unbounded input throws", (t) => {
+test("readPemFile() reads the same certificate from UTF-8, UTF-16 and Latin-1 files, returns null for DER, and throws on endless input", (t) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-pem-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const read = (bytes: Buffer): string | null => {

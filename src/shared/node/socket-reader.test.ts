@@ -17,7 +17,7 @@ async function pair(t: TestContext): Promise<{ writer: net.Socket; reader: net.S
   return { writer, reader };
 }
 
-test("chunks bypass Node's stream layer, arrive after the bytes that it had buffered, and are never overwritten", async (t) => {
+test("readSocket() first delivers the bytes that Node had buffered, then bypasses the stream layer, and never overwrites a delivered chunk", async (t) => {
   const { writer, reader } = await pair(t);
   const sizes = [5, ...Array.from({ length: 60 }, (_, n) => 1 + ((n * 97) % 1_200)), 3 << 20, 1];
   const pieces = sizes.map((size, n) => Buffer.alloc(size, n));

@@ -200,7 +200,8 @@ class Decoder {
     if (this.#carry.length > 0) bytes = Buffer.concat([this.#carry, bytes]);
     if (this.#encoding === undefined) {
       this.#carry = bytes;
-      // A short first line is not held back: its writer may be waiting for a response.
+      // Do not wait for more bytes after a short but complete first line, because its sender may be waiting for a
+      // response.
       const isShortLine = bytes.at(-1) === 0x0a && !bytes.includes(0);
       if (bytes.length < HEAD_BYTES && !isLast && !isShortLine) return "";
       const [encoding, bomBytes] = detectEncoding(bytes, this.#name);

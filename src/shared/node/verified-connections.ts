@@ -67,7 +67,8 @@ export class VerifiedConnections {
   #pathProblem(group: Group): string | null {
     const trust = this.#options.trust();
     if (group.verified?.trust === trust && Date.now() <= group.verified.until) return null;
-    // Node's default CAs cannot always be listed, and never change.
+    // Node's default CAs cannot always be listed, and they never change. With those CAs, the presented certificates
+    // serve as trust anchors.
     const anchors = trust.options.ca === undefined ? group.presented : trust.anchors;
     const path = findPath(group.presented, anchors);
     if (path !== null) {
