@@ -53,7 +53,7 @@ suite("byte strings", () => {
     );
   });
 
-  test("byteString and bytesOf are inverse", () => {
+  test("bytesOf() restores the bytes that byteString() converted", () => {
     assert.deepEqual(bytesOf(byteString(everyByte)), everyByte);
     assert.equal(byteString(everyByte, 65, 68), "ABC");
     assert.equal(byteString(everyByte, 256), "");

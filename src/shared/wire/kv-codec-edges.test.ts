@@ -38,7 +38,7 @@ suite("codec edge cases that the comparison with generated code does not cover",
     assert.throws(() => codec.decodeKeyValue(stored), /not below 2\^53/);
   });
 
-  test("the last member of a comparison's oneof wins", () => {
+  test("if an encoded comparison sets several fields of its oneof, only the last one is decoded", () => {
     const encodeCompare = (targetUnion: generated.Compare["targetUnion"]): Uint8Array =>
       toBinary(generated.CompareSchema, create(generated.CompareSchema, { target: 3, targetUnion }));
     const both = Buffer.concat([

@@ -82,7 +82,7 @@ suite("writer", () => {
     }
   });
 
-  test("a message that gradually outgrows its chunk stays intact", () => {
+  test("a message stays intact when many small writes grow it beyond the writer's current buffer", () => {
     const count = 100_000;
     const bytes = written((w) => {
       for (let i = count - 1; i >= 0; i--) w.varint(i);
@@ -122,7 +122,7 @@ suite("writer", () => {
     assert.equal(w.finish().length, 300_004);
   });
 
-  test("a large message allocates little extra memory, and small messages then continue in the shared chunk", () => {
+  test("a large message allocates little more than its own size, and later small messages still use the writer's shared buffer", () => {
     const w = new Writer();
     const write = (length: number): Uint8Array => {
       w.begin();
