@@ -152,7 +152,7 @@ export interface CommittedLease {
   readonly granted: EventTime;
   /** Null if the lease still existed at the end of the run. */
   readonly revoked: EventTime | null;
-  /** The store's revision right after it was revoked. */
+  /** The store's revision right after the lease was revoked. */
   readonly revokedRevision: number | null;
 }
 

@@ -105,7 +105,7 @@ suite("regressions found by the simulator", () => {
     }
   });
 
-  // As above, but the member stays up and is cut off only from the leader that removes it.
+  // The removed member keeps running, and is cut off only from the leader that removes it.
   test("a member that never receives its removal entry learns of the removal from its peers and exits", async () => {
     for (const seed of SEEDS) {
       const cut = { ...faultDefaults, kind: "cutLink", at: 2_500, forMs: 12_000 } as const;
@@ -121,7 +121,7 @@ suite("regressions found by the simulator", () => {
 
   // Seed 102: growing from one voter to two needs both to commit the change, but the new voter was not admitted until
   // it was committed.
-  test("a second voter joins although its addition needs its own acknowledgement and the first member crashes meanwhile", async () => {
+  test("a second voter joins even if the first member crashes during the change, which cannot commit without the new voter", async () => {
     for (const seed of SEEDS) {
       const result = await run(
         seed,

@@ -96,8 +96,8 @@ class WriteChecker {
   }
 
   /**
-   * Checks that every other change comes from a lease revocation or from a call with an unknown outcome, and that no
-   * such call made two changes.
+   * Checks that every change without an acknowledged call comes from a lease revocation or from a call with an unknown
+   * outcome, and that no such call made two changes.
    */
   #checkUnacknowledged(): Violation | null {
     const unattributed = this.#reference.changes.filter(

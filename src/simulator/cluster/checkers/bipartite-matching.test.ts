@@ -11,7 +11,7 @@ describe("maximumMatching", () => {
     assert.deepEqual(matched([["x"], ["y"]], ["y", "x"]), ["x", "y"]);
   });
 
-  it("reassigns elements that have an alternative", () => {
+  it("moves an element to another of its candidates when a later element needs its partner", () => {
     assert.deepEqual(matched([["x", "y", "z"], ["x"], ["x", "y"]], ["x", "y", "z"]), ["z", "x", "y"]);
   });
 

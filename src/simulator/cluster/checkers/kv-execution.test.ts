@@ -106,7 +106,7 @@ describe("executeSuccessful", () => {
     assert.match(textOf(request, 6, txnResult(true, responses([6, 6]).slice(1))), /it succeeded with these responses/);
   });
 
-  it("trusts the response for keys that the view does not cover", () => {
+  it("accepts whatever the response reports for keys outside a partial store view, but still checks the keys inside it", () => {
     const partial: StoreView = {
       liveKvs: (keyRange, revision) =>
         STORE.at(5)
@@ -146,7 +146,7 @@ describe("execution compared with the keyspace model", () => {
     txnRequest(2).map((txn) => ({ type: "txn" as const, request: txn })),
   );
 
-  it("accepts the model's responses, makes the same changes and rejects the same puts", () => {
+  it("accepts the keyspace model's responses, and computes the same changes and rejected puts as the model", () => {
     fc.assert(
       fc.property(fc.array(request, { minLength: 1, maxLength: 25 }), (requests) => {
         const model = new Model();

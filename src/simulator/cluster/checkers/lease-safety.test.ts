@@ -265,7 +265,7 @@ describe("lease safety", () => {
     });
   }
 
-  it("detects an expiry that is moved before the deadline in a random history", () => {
+  it("detects a lease that expires before its TTL has elapsed, in a mutated random history", () => {
     let moved = 0;
     for (let seed = 1; seed <= 50; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 600, clients: 4 });

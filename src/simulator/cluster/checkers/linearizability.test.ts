@@ -276,7 +276,7 @@ describe("linearizability: detects violations", () => {
     });
   }
 
-  it("a compaction with an unknown outcome justifies rejecting only reads below its revision", () => {
+  it("after a compaction with an unknown outcome, a read may fail as compacted only if it is below the compaction's revision", () => {
     const h = withPuts();
     h.timeOut(h.invoke(1, { type: "compact", revision: 3 }));
     const refusal = {
@@ -326,7 +326,7 @@ describe("linearizability: random histories", () => {
     }
   });
 
-  it("uses the log's order to accept histories with hundreds of unknown outcomes", () => {
+  it("accepts histories with hundreds of unknown outcomes by using the order of the committed log", () => {
     for (let seed = 1; seed <= 5; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 1_500, keys: 4, unknown: 0.4 });
       assert.equal(linearizability.check(history, reference)?.message, undefined, `seed ${seed}`);

@@ -55,7 +55,7 @@ describe("findLinearization", () => {
     "w1 1-20,r1 2-19,r0 3-18",
   ];
   for (const text of linearizable) {
-    it(`finds an order of ${text}`, () => assert.equal(search(text).type, "linearizable"));
+    it(`finds a linearization of the history ${text}`, () => assert.equal(search(text).type, "linearizable"));
   }
 
   const impossible = [
@@ -94,11 +94,11 @@ describe("findLinearization", () => {
 
   it("does not revisit the same set of calls with the same state", () => {
     const writes = Array.from({ length: 12 }, (_, at) => `w${at + 1} ${at + 1}-${at + 100}`);
-    // 12! orders, but only 2^12 sets with 12 states each.
+    // The 12 writes have 12! orders, but memoization limits the search to 2^12 sets of writes with 12 states each.
     assert.equal(findLinearization(register, parse([...writes, "r99 200-201"].join()), 400_000).type, "impossible");
   });
 
-  it("orders calls by rank, and fails if the ranks contradict real time", () => {
+  it("linearizes calls in the order that rank() gives, and finds no linearization if that order contradicts real time", () => {
     const ranked = (ranks: readonly number[]): Verdict<RegisterCall> => {
       const operations = parse("w1 1-2,w2 3-4");
       const rank = (call: RegisterCall): number => ranks[operations.findIndex((one) => one.call === call)] ?? 0;

@@ -112,7 +112,7 @@ describe("watch guarantees: accepts valid streams", () => {
     });
   }
 
-  it("the watches of valid random histories", () => {
+  it("accepts the watch streams of valid random histories", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 300, keys: 8 });
       assert.equal(watchGuarantees.check(history, reference)?.message, undefined, `seed ${seed}`);

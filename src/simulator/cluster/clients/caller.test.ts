@@ -11,7 +11,7 @@ import { Caller } from "./caller.ts";
 
 // Regression test for seed 111: a read was attributed to an incarnation that had ended before the read arrived, and the
 // next incarnation had applied fewer entries.
-test("a call is attributed to the incarnation that served it, not the one that was running when it was sent", async () => {
+test("a call that spans a member's restart is recorded with the incarnation that served it, not the one at the time of sending", async () => {
   const world = new World({ plan: drawPlan(1, { members: 1, faults: [] }), settle, keepLines: 0 });
   const [member] = world.members;
   assert.ok(member !== undefined);

@@ -60,7 +60,7 @@ export class Leaseholder {
     if (this.#steps-- <= 0) {
       this.#lease = 0n;
       if (random.chance(0.5)) return this.#caller.call({ type: "leaseRevoke", id }, next);
-      // The other half of the leases expire, most of them after one final renewal.
+      // The leases that are not revoked are left to expire, most of them after one final renewal.
       return random.chance(0.7) ? this.#caller.call({ type: "leaseKeepAlive", id }, next) : next();
     }
     const key = `${LEASE_PREFIX}${this.#caller.client}/${random.below(2)}`;

@@ -79,7 +79,8 @@ async function examine(world: World, copy: ClusterCopy, when: string): Promise<E
       `${when}, it reports none with ${applied} of ${reference.index} entries`,
     );
 
-  // Entries after the last committed one are legitimate, but have no state to compare with.
+  // Entries after the last committed one are legitimate, but are ignored because the reference history has no state for
+  // them.
   const salvaged = await copy.salvage();
   const entries = salvaged.entries.filter(({ index }) => index <= reference.index);
   const committed = rebuild({ ...salvaged, entries }, { skipMissing: false });

@@ -40,7 +40,7 @@ function withDirectIo(cluster: ClusterPlan, random: SeededRandom): ClusterPlan {
     shortWriteChance: pick(random, [0, 0.1, 0.5]),
     ownsThread: random.chance(0.8),
   };
-  // Appends block the thread only on a fast disk.
+  // Give a single member that owns its thread a fast disk, because appends block the thread only if the disk is fast.
   const syncMs = directIo.ownsThread && cluster.members === 1 ? 0.5 : cluster.syncMs;
   return { ...cluster, directIo, syncMs };
 }

@@ -110,7 +110,8 @@ function drawPhase2Quorum(
 function drawCluster(random: SeededRandom, options: PlanOptions): Omit<ClusterPlan, "phase2Quorum" | keyof FastPaths> {
   const withProbability = (probability: number): boolean => random.chance(probability);
   const members = options.members ?? pick(random, [1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
-  // The cluster's timeouts scale with this one, so a shorter value covers the same behaviour in less time.
+  // The cluster's other timeouts scale with the election timeout, so a shorter one covers the same behaviour in less
+  // time.
   const electionMs = pick(random, [150, 300, 300, 300, 1_000]);
   const heartbeatMs = electionMs / pick(random, [5, 10]);
   const snapshots = withProbability(0.7);

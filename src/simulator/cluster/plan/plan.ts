@@ -23,7 +23,7 @@ export interface DirectIoPlan extends Pick<DirectIo, "bufferBytes" | "alignmentB
 /** The settings shared by all members. */
 export interface ClusterPlan {
   readonly engine: string;
-  /** See `MemberOptions`. Null means a majority. */
+  /** The size of the phase 2 quorum (see `MemberOptions`), or null for a majority. */
   readonly phase2Quorum: number | null;
   readonly members: number;
   readonly electionMs: number;
@@ -37,7 +37,8 @@ export interface ClusterPlan {
   readonly quotaBytes: number;
   readonly watchProgressIntervalMs: number;
   /**
-   * See `WatchPacer`. If null, each member chooses it at random when it starts, and usually gets the production value.
+   * The pacing of watch responses, in ms per watcher (see `WatchPacer`). If null, each member chooses it at random when
+   * it starts, and usually gets the production value.
    */
   readonly watchPaceMsPerWatcher: number | null;
   /** Null if the disks do not support direct IO. */

@@ -14,7 +14,7 @@ export interface TransactionPlan {
   readonly atOnce: number;
   /** The maximum number of participants in one transfer. */
   readonly mostPlaces: number;
-  /** Passed to `GlobalTransactionOptions`. */
+  /** The maximum number of attempts per transaction. Passed to `GlobalTransactionOptions`. */
   readonly attempts: number;
   readonly timeoutMs: number;
   /** The fraction of transfers that use pessimistic locking. */
@@ -27,7 +27,7 @@ export interface TransactionPlan {
   readonly lost: number;
   /** The fraction of database calls whose request is delivered again later. */
   readonly repeated: number;
-  /** Passed to `TransactionsOptions`. */
+  /** The interval between recovery passes, in ms. Passed to `TransactionsOptions`. */
   readonly sweepMs: number;
   readonly auditMs: number;
   readonly takeoverMs?: number;

@@ -122,7 +122,8 @@ class SimDatabaseIncarnation implements CallEndpoint {
       case "commitAlone": {
         const { name, share } = request;
         if (state.prepared.includes(name)) return { is: "done" };
-        // Three-phase commit requires this of its participants. Two-phase commit must cope without it.
+        // Three-phase commit requires a participant to refuse to prepare a finished transaction. Two-phase commit must
+        // work without that check.
         if (isThreePhase(name) && state.finished.has(name)) return { is: "refused", reason: `${name} has finished` };
         const reason = state.findConflict(share);
         if (reason !== null) return { is: "refused", reason };

@@ -33,7 +33,7 @@ suite("recipe checkers", () => {
     for (const checker of recipeCheckers) assert.equal(check(checker, builder), "nothing", checker.name);
   });
 
-  test("detects two concurrent holders, unless the clock of one was stopped", () => {
+  test("detects two concurrent lock holders, unless one holder's clock was stopped", () => {
     const builder = new RecipeHistoryBuilder();
     const first = builder.granted("p0.1", A, builder.put(A));
     builder.granted("p1.1", B, builder.put(B));
@@ -56,7 +56,7 @@ suite("recipe checkers", () => {
     assert.match(check(exclusion, permits), /p2\.1/);
   });
 
-  test("detects a key that is deleted before its holder is notified, even without waiters", () => {
+  test("detects a lock key that is deleted before its holder is notified of the loss, even if no other client is waiting", () => {
     const builder = new RecipeHistoryBuilder();
     const holding = builder.granted("p0.1", A, builder.put(A));
     builder.delete(A);
@@ -93,7 +93,7 @@ suite("recipe checkers", () => {
     assert.match(check(fencingTokens, builder), /observed leader 4 of election e after 5/);
   });
 
-  test("detects a rejected write that was made immediately after checking the lock", () => {
+  test("detects that a fenced write was rejected although its holder had checked the lock immediately before writing", () => {
     const builder = new RecipeHistoryBuilder();
     const holding = builder.granted("p0.1", A, builder.put(A));
     builder.history.writes.push({ holding, timestamp: builder.tick(), accepted: false, prompt: false });
@@ -187,7 +187,7 @@ suite("recipe checkers", () => {
     assert.equal(check(barriers, builder), "nothing");
   });
 
-  test("detects a client that passes a double barrier alone", () => {
+  test("detects a client that passes a double barrier before the other party has arrived", () => {
     const builder = new RecipeHistoryBuilder();
     const overrides = {
       resource: "double barrier d",

@@ -73,7 +73,7 @@ test("detects a partial commit, a duplicate commit and a commit that no client s
   assert.equal(violatedProperty([], { vault0: here, vault1: there }), name);
 });
 
-test("detects a wrongly reported outcome, and an unknown outcome with several participants", () => {
+test('detects a reported outcome that contradicts the participants\' data, and an "unknown" outcome for a multi-participant transaction', () => {
   const name = "reported outcomes are correct";
   const one = twoDatabaseTransfer("aborted");
   assert.equal(violatedProperty([one], { vault0: entries(one, "vault0"), vault1: entries(one, "vault1") }), name);

@@ -89,7 +89,7 @@ test("detects compensations in forward order, steps out of order and compensatio
   assert.deepEqual(violatedProperties(saga("compensated", [], failed), "compensated", calls), []);
 });
 
-test("only a step without a response may take effect after the compensation of a parallel step", () => {
+test("a step may take effect after a parallel step was compensated only if the saga has recorded no response from it", () => {
   const served = ["hold/run", "pack/run", "pack/compensate", "pay/run", "pay/compensate", "hold/compensate"];
   assert.deepEqual(violatedProperties(saga("compensated", served), "compensated"), []);
   const pay = { run: "done" } as StepRecord;
