@@ -123,7 +123,7 @@ test("a cancelled timer does not fire, even if it became due while the process w
   assert.equal(fired, 0);
 });
 
-test("soon runs after the events that are already due, and before time advances", async () => {
+test("a soon() callback runs after the events that are already due, and before time advances", async () => {
   const timeline = new Timeline(settle);
   const { clock } = clockOn(timeline);
   const seen: string[] = [];

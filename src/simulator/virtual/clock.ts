@@ -114,7 +114,7 @@ export class VirtualClock implements Clock {
     this.#timeline.schedule(this.#timeline.now, new Timer(this.#rate, this.#process, 0, run));
   }
 
-  /** Behaves like `soon`, which is the latest timing that the `Clock` interface allows. */
+  /** Runs the callback as late as the `Clock` interface allows, which is when `soon` would run it. */
   afterEvent(run: () => void): void {
     this.soon(run);
   }

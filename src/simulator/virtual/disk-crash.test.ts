@@ -125,7 +125,7 @@ test("a power failure can lose an unsynced directory with all its contents", asy
   assert.deepEqual(outcomes, new Set(["ENOENT", "file"]));
 });
 
-test("a kill keeps completed writes even if unsynced, and all, none or some pages of a write in flight", async () => {
+test("killing a process keeps its completed writes, even unsynced ones, and may keep all, some or none of the pages of a write in flight", async () => {
   const sizes = new Set<number>();
   for (let seed = 0; seed < 60; seed++) {
     const sim = new MachineFixture(seed);

@@ -233,7 +233,7 @@ test("a failed operation rejects with EIO, and data from a failed sync is not du
   );
 });
 
-test("a hung write has no effect until unhang, and then completes", async () => {
+test("a hung write has no effect until unhang() is called, and then completes", async () => {
   const { disk, until, virtualDisk, sim } = setUp();
   const file = await until(disk.open("file", "create"));
   virtualDisk.hangs = (operation) => operation === "write";
@@ -259,7 +259,7 @@ test("a misdirected write lands at the wrong offset and reports success", async 
   assert.equal(virtualDisk.contentOf("file")[0], 0);
 });
 
-test("place, alter and lose change durable content without system calls", async () => {
+test("place(), alter() and lose() create, modify and delete durable files directly, without system calls", async () => {
   const { disk, until, virtualDisk, machine } = setUp();
   virtualDisk.place("d/e/file", bytes("abcdef"));
   const other = Buffer.from("xyz");

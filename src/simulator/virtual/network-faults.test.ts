@@ -115,7 +115,7 @@ test("blocking a link also holds data that is already in flight", async () => {
   assert.deepEqual(seen, ["far in flight"]);
 });
 
-test("a link that was blocked twice reopens after two unblocks or one heal", async () => {
+test("a link that was blocked twice reopens after two unblock() calls or one heal() call", async () => {
   const { network } = new MachineFixture();
   const link = network.link("a", "b");
   network.block("a", "b");

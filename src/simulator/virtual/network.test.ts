@@ -186,7 +186,7 @@ test("closing with unread data resets the connection", async () => {
   assert.match(seen.join(), /^ECONNRESET/);
 });
 
-test("listen and connect handle ephemeral ports, ports in use, closed ports, unknown hosts and loopback", async () => {
+test("listen() assigns ephemeral ports and rejects ports in use; connect() reaches loopback and rejects closed ports and unknown hosts", async () => {
   const sim = new MachineFixture();
   const a = sim.boot(sim.machine("a"));
   const b = sim.boot(sim.machine("b"));

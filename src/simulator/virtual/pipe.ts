@@ -70,7 +70,7 @@ export class Pipe implements Action {
   #lastArrival = 0;
   /** The packets that could not be delivered, in order. They are retransmitted when the link reopens. */
   #held: Packet[] = [];
-  /** Byte counts of the acknowledgements that the reverse link has blocked, and of those in flight. */
+  /** The number of bytes whose acknowledgement is waiting for the reverse link to reopen. */
   #heldAcks = 0;
   #acksInFlight = 0;
   /** True if the receiving end is closed and its reset is waiting for the reverse link to reopen. */
