@@ -91,7 +91,7 @@ test("values that JSON cannot represent are rejected before anything is written"
   await assertInvalid(() => json().encode({ items: [{ price: Number.NaN }] }), "NaN at .items[0].price");
 });
 
-test("HTTP participants reject a request body that JSON cannot represent, but encode such a response lossily", async () => {
+test("HTTP participants reject a request body that JSON cannot represent, but convert such a response body to a lossy JSON form", async () => {
   const secret = "0123456789abcdef";
   const stock = storeParticipant("stock", addClient(new MemoryWorld()).q.kv);
   const handler = participantHandler(stock, {
@@ -127,7 +127,7 @@ test("reading a stored number fails if JavaScript would round it", () => {
   assert.deepEqual(decode('[9007199254740992, "id 9007199254740993"]'), [2 ** 53, "id 9007199254740993"]);
 });
 
-test("non-UTF-8 keys and values are returned exactly as bytes; read as text, the key causes a warning and the value throws NOT_TEXT", async (t) => {
+test("non-UTF-8 keys and values are intact when read as bytes; read as text, a key emits a warning and a value throws NOT_TEXT", async (t) => {
   const warn = t.mock.method(process, "emitWarning", () => undefined);
   const world = new MemoryWorld();
   const { kv } = addClient(world).q;

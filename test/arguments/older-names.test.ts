@@ -88,7 +88,7 @@ test("an option that has different values under its new and older names is rejec
   await assertInvalid(() => api.balancer({ outliers: retry }), "outliers.maxMs is 1 but outliers.mostMs is 2");
 });
 
-test("errors use the option name that the caller passed, and lists of options use the new name", async (t) => {
+test("for a renamed option, errors quote the name that the caller passed, and the list of valid options shows only the new name", async (t) => {
   const warnings = captureWarnings(t);
   const { q } = setUp();
   for (const name of ["maxMs", "mostMs"]) {
@@ -123,7 +123,7 @@ test("status() and standing() return the same holders", async () => {
   }
 });
 
-test("queue results have messageId and grouped, and still deep-equal literals that have only the older fields", async () => {
+test("queue results expose the new messageId and grouped properties, and still deep-equal objects that have only the older properties", async () => {
   const { world, q } = setUp();
   const queue = q.queue("a");
   const sent = await world.runUntil(queue.send("one", { id: "1" }));

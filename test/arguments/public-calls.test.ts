@@ -285,7 +285,7 @@ test("any other unknown option causes one warning, even if it is used repeatedly
   assert.deepEqual(warnings, ['lock.run: unknown option "traceId" is ignored; the options are signal, timeoutMs']);
 });
 
-test("undefined, null, Infinity, a schedule returned by list(), and a lock or handler context as options cause no warning", async (t) => {
+test("no warning is emitted for undefined, null or Infinity option values, or when a lock, handler context or listed schedule is passed as options", async (t) => {
   const warnings = captureWarnings(t);
   const write = async (_input: unknown, context: api.CallOptions): Promise<void> =>
     void (await q.kv.put("k", "v", context));
@@ -303,7 +303,7 @@ test("undefined, null, Infinity, a schedule returned by list(), and a lock or ha
   assert.deepEqual(warnings, []);
 });
 
-test("passing a held lock as the options of acquire() rejects the wait with RELEASED when that lock is released", async () => {
+test("if a held lock is passed as the options of another lock's acquire(), releasing it rejects that call with RELEASED", async () => {
   const outer = await world.runUntil(q.lock("outer").acquire());
   const waiting = assert.rejects(q.lock("held").acquire(outer), { code: "RELEASED" });
   await world.runUntil(Promise.all([outer.release(), waiting]));

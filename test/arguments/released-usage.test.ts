@@ -49,7 +49,7 @@ test("the JSON codec encodes a class instance with no fields set as {}, but reje
   }
 });
 
-test("an entry can be passed as a condition on its revision", async () => {
+test("kv.if() accepts an entry from get() as the condition that the key's revision is unchanged", async () => {
   await world.runUntil(q.kv.put("k", "v"));
   const entry = await world.runUntil(q.kv.get("k"));
   assert.ok(entry);
@@ -68,7 +68,7 @@ test("a numeric string option is converted to a number, with one warning", async
   assert.deepEqual(warnings, ['queue.send: delayMs is "5000" and is read as 5000: convert it before the call']);
 });
 
-test("submit can be the callback of Array.map", async () => {
+test("submit() can be passed to Array.map(), which calls it with extra arguments", async () => {
   const type = q.tasks.type("mapped");
   await world.runUntil(Promise.all([1, 2].map(untyped(type.submit.bind(type)))));
   assert.equal((await world.runUntil(type.length())).waiting, 2);

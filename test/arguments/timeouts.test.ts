@@ -29,7 +29,7 @@ const EXCLUSIVE: readonly ((q: Quorate, options: CallOptions) => Promise<{ relea
 ];
 
 for (const acquire of EXCLUSIVE) {
-  test(`${String(acquire)} succeeds if free, times out if taken, and leaves no waiter`, async () => {
+  test(`with a zero timeout, ${String(acquire)} succeeds if the resource is free, and otherwise times out at once and leaves no waiter`, async () => {
     const world = new MemoryWorld();
     const held = await world.runUntil(acquire(addClient(world).q, ZERO));
     await assertTimesOutAtOnce(world, acquire(addClient(world).q, ZERO));

@@ -144,7 +144,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, 
     await observed;
   }
 
-  test("the workload is sufficient: it includes grants of every recipe, adds, rejected stale writes and unknown outcomes", (t) => {
+  test("the workload covers enough cases: every recipe was acquired, and counter additions, rejected stale writes and unknown outcomes occurred", (t) => {
     const { holdings, adds, writes, guarded, fenced } = competition.resource;
     const granted = DOMAINS.map((domain) => [domain, holdings.of(domain).length] as const);
     const refused = [...writes.values()].reduce((all, counts) => all + counts.refused, 0);
@@ -199,7 +199,7 @@ describe(`${MINUTES} minutes of recipes under kill -9, SIGSTOP and partitions`, 
   });
 
   for (const kind of ["plain", "high-rate"] as const) {
-    test(`each acknowledged add counts once, each of unknown outcome at most once: ${kind}`, (t) => {
+    test(`${kind} counter: an acknowledged addition is applied exactly once, and an addition with an unknown outcome at most once`, (t) => {
       const ledger = competition.resource.adds[kind];
       const { faults, unknownApplied } = ledger.audit(sums[kind]);
       assert.deepEqual(faults.slice(0, 10), [], `${faults.length} faults`);

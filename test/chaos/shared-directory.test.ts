@@ -59,7 +59,7 @@ test("four processes that share a data directory increment a total under a lock 
     return until(() => workers.size === 0);
   };
 
-  // Fills the compile cache, which a killed process never writes.
+  // Run one worker to a clean exit to fill Node's compile cache, because a killed process never writes that cache.
   fork({ DATA_DIR: join(folder, "warm-up") });
   await allCountAgain();
   await stopAll();

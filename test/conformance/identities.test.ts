@@ -170,7 +170,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
       assert.match(refusal, differs(/no password user/, /invalid user ID or password/));
     });
 
-    test("the gateway refuses a request whose only credential is a client certificate; only Quorate accepts it with a token", async () => {
+    test("the gateway refuses a request that has only a client certificate; if a token is added, Quorate accepts it but etcd does not", async () => {
       const put = (headers: Record<string, string>): Promise<string> =>
         new Promise((resolve, reject) => {
           post(`${url}/v3/kv/put`, { method: "POST", agent: false, headers, ca: ca.cert, ...pairs.ann })

@@ -328,7 +328,7 @@ describe("fixed requests, compared with etcd", { skip: missing(ETCD), timeout: 6
   };
 
   // This is a single test because each step depends on the earlier ones.
-  test("every step gets the same response", async (t) => {
+  test("every request in the fixed sequence gets the same response from Quorate and etcd", async (t) => {
     for (const each of steps) await compare(t, each);
   });
 

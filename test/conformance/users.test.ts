@@ -87,7 +87,7 @@ describe("users and roles", { skip: missing(ETCD) || missing(ETCDCTL), timeout: 
   });
   after(async () => await Promise.all(clusters.map((cluster) => cluster.stop())));
 
-  test("etcdctl gives the same output and exit codes as with etcd", async () => {
+  test("etcdctl gives the same output and exit codes against Quorate as against etcd", async () => {
     const [etcd, quorate] = clusters.map(({ endpoints }) => new Etcdctl(endpoints));
     assert.ok(etcd !== undefined && quorate !== undefined);
     for (const args of commands) {

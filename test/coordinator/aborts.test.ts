@@ -150,7 +150,7 @@ for (const [description, latencyMs] of [
   ["idle", 2],
   ["discarded", 3_000],
 ] as const) {
-  test(`a finished decision is removed from its ${description} slot once a full store has space again`, async () => {
+  test(`the decision of a finished transaction is removed from its ${description} coordinator slot once a full store has space again`, async () => {
     const world = new TransactionWorld();
     const one = world.startProcess();
     const { store, stock } = one;

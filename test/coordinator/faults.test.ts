@@ -56,7 +56,7 @@ test("the outcome is known even if the store is unreachable for longer than the 
   }
 });
 
-test("a participant failure aborts the transaction before the decision, but not after it", async () => {
+test("a participant failure before the commit decision aborts the transaction, but a failure after the decision does not", async () => {
   const cases: [CallName, CallFault, string][] = [
     ["begin", "refuse", "aborted"],
     ["work", "refuse", "aborted"],
@@ -212,7 +212,7 @@ test("a timeout between two attempts reports the last attempt's error as the cau
   await assert.rejects(world.runUntil(run), { code: "TRANSACTION_ABORTED", cause: conflict });
 });
 
-test("concurrent transactions batch their store writes, and close removes their slots", async () => {
+test("concurrent transactions batch their store writes, and close() removes their coordinator slots", async () => {
   const world = new TransactionWorld();
   const one = world.startProcess();
   await world.runUntil(placeOrder(one, 0));

@@ -31,7 +31,7 @@ async function leaveInDoubt(
   return { world, name, operator: world.startProcess() };
 }
 
-test("a transaction that waits for a participant is listed with its time, votes and owner, and can be shown after it finishes", async () => {
+test("list() reports a transaction that waits for a participant with its time, votes and owner, and show() finds it after it finishes", async () => {
   const { world, name, operator } = await leaveInDoubt(true);
   const [view, ...more] = await world.runUntil(operator.q.transactions.list());
   assert.ok(view !== undefined);
@@ -180,7 +180,7 @@ test("a live coordinator stops retrying a manually resolved transaction, and can
   assert.ok(world.assertAtomic(2));
 });
 
-test("after an operator resolves one participant, the other is no longer in doubt and the transaction is no longer listed", async () => {
+test("after an operator resolves a transaction without one participant, the other participant finishes and the transaction is no longer listed", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const commit = one.orders.commit.bind(one.orders);

@@ -26,7 +26,7 @@ test("three-phase transaction names fit XA's limits and are ignored by two-phase
   assert.equal(parseTransactionName(name), null);
 });
 
-test("a commit is counted and audited, and closing the client leaves no three-phase records at the participants", async () => {
+test("a commit appears in the statistics and the audit log, and closing the client leaves no three-phase records at the participants", async () => {
   const { world, one } = setUp();
   const name = await world.runUntil(one.write());
   assert.equal(world.states(), COMMITTED);
@@ -68,7 +68,7 @@ for (const call of ["prepare", "replace"] as const) {
   }
 }
 
-test("a timeout during voting aborts, and a conflict is retried", async () => {
+test("a transaction that times out during voting is aborted, and a transaction that conflicts with it commits on retry", async () => {
   const { world, one } = setUp();
   one.c.records.replace = never;
   const slow = assert.rejects(one.write("key", { timeoutMs: 300 }), failure("TRANSACTION_ABORTED", "TIMEOUT"));
@@ -103,7 +103,7 @@ test("a hung participant does not block the majority, and catches up later", asy
   assert.equal(world.states(), COMMITTED);
 });
 
-test("without a majority, the outcome is unknown until a majority responds", async () => {
+test("a commit fails with OUTCOME_UNKNOWN if a majority of participants hang after voting, and completes once they respond again", async () => {
   const { world, one } = setUp();
   const repairs = [one.b, one.c].map(hangAfterVoting);
   await assert.rejects(world.runUntil(one.write()), failure("OUTCOME_UNKNOWN", "UNAVAILABLE"));
@@ -116,7 +116,7 @@ test("without a majority, the outcome is unknown until a majority responds", asy
 });
 
 for (const fault of ["dies", "pauses"]) {
-  test(`concurrent recoveries agree with a coordinator that ${fault} at any moment`, async () => {
+  test(`concurrent recoveries and the coordinator reach the same outcome if the coordinator ${fault} at any moment`, async () => {
     const seen = new Set<string>();
     for (let ms = 0; ms < 50; ms++) {
       const { world, one } = setUp();
@@ -210,7 +210,7 @@ test("continuous recovery waits for takeoverMs, and stops when it is closed", as
   await assert.rejects(recovery.recover(), { code: "CLOSED" });
 });
 
-test("expired records are deleted only when every branch has finished", async () => {
+test("expired three-phase records are deleted only after every branch of their transaction has finished", async () => {
   const { world, one } = setUp();
   await world.orphan(["a", "b"]);
   await world.runUntil(one.recovery(one.a, one.b).recover());
@@ -251,7 +251,7 @@ test('a client of another cluster does not mistake its own store for a transacti
   assert.equal((await world.runUntil(home.q.transactions.use(home.a).recover())).committed, 1);
 });
 
-test("a client of another cluster recovers with a majority, but not with a different participant of the same name", async () => {
+test("a client of another cluster recovers a transaction through a majority of its participants, not counting an unrelated one of the same name", async () => {
   const { world } = setUp();
   await world.orphan(["b", "c"]);
   const abroad = setUp();
@@ -262,7 +262,7 @@ test("a client of another cluster recovers with a majority, but not with a diffe
   assert.equal(world.states(), "committed prepared committed");
 });
 
-test("a standby client aborts a half-prepared transaction while its cluster and a participant hang", async () => {
+test("a standby client aborts a partly prepared transaction even if its own cluster and one participant do not respond", async () => {
   const { world, one } = setUp();
   await world.runUntil(one.write("first"));
   const { q, store, a, b, c } = world.spawn();

@@ -82,7 +82,7 @@ describe("the dashboard in a browser", { skip: missing(CHROMIUM) }, () => {
     assert.equal(await page.locator("pre").textContent(), name);
     for (const path of ["locks", "elections", "services"]) {
       await page.goto(`${d.url}#/${path}`);
-      // The previous page, which shows the same name, can outlast goto().
+      // Wait for the new page: the previous one shows the same name, and may still be visible after goto() returns.
       await page.locator(`nav a[aria-current="page"][href^="#/${path}"]`).waitFor();
       await page.getByRole("link", { name }).click();
       await page.getByRole("heading", { name }).waitFor();

@@ -57,7 +57,7 @@ test("quorate ui attaches to a shared data directory", async (t) => {
   await assertServes(t, ["ui", "--port=0", `--data-dir=${dataDir}`, "--command-timeout=60s"]);
 });
 
-test("quorate ui reports which setting is unusable", async (t) => {
+test("quorate ui exits with code 2 and explains the problem if --port, --host or --allowed-hosts is unusable", async (t) => {
   for (const [flag, message] of [
     [`--port=${await busyPort(t)}`, /address already in use.*choose another/],
     ["--host=", /--host is empty/],

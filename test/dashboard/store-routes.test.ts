@@ -13,7 +13,7 @@ before(async () => {
 });
 after(() => d.close());
 
-test("escaping preserves all bytes", () => {
+test("unescapeBytes() restores any bytes that escapeBytes() escaped, and rejects an invalid escape sequence", () => {
   const text = fc
     .string({ unit: fc.constantFrom(...Array.from("\\rx0é\r\n\u0085\ufeff😀")) })
     .map((one) => Buffer.from(one));
@@ -95,7 +95,7 @@ test("every kind of lock shows its holder, fencing token and waiters", async () 
   }
 });
 
-test("a service's summary counts its total and up instances, and an instance in maintenance is listed first", async () => {
+test("a service's summary counts all its instances and those that are up, and the instance list starts with the one in maintenance", async () => {
   await using _a = await d.q.services.register({ service: "api", id: "a", address: "127.0.0.1", port: 1 });
   await using b = await d.q.services.register({ service: "api", id: "b", address: "127.0.0.1", port: 2 });
   await b.maintenance("upgrade");

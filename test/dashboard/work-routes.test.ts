@@ -49,7 +49,7 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
     });
   }
 
-  it("creates nothing when unknown names are viewed", async () => {
+  it("viewing a queue, topic or task type that does not exist does not create it", async () => {
     const name = "unused";
     assert.equal((await d.call("getQueue", { name })).depth, 0);
     assert.equal((await d.call("getTopic", { name })).groupCount, 0);
@@ -60,7 +60,7 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
       assert.deepEqual((await d.call(list, { search: name })).rows, []);
   });
 
-  it("truncates a large input", async () => {
+  it("truncates a large task input, and reports its full size", async () => {
     await d.q.tasks.type("large").submit("x".repeat(500_000), { id: "1" });
     const { input } = await d.call("getTask", { type: "large", id: "1" });
     assert.deepEqual([input?.text.length, input?.size, input?.truncated], [16_384, 500_002, true]);
@@ -77,7 +77,7 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
     );
   });
 
-  it("searches and pages through names", async () => {
+  it("searches schedule names case-insensitively, and paginates the results", async () => {
     await Promise.all(
       Array.from({ length: 26 }, (_, n) => d.q.schedules.put(`Report-${n + 10}`, { cron: "@daily", task: "report" })),
     );

@@ -111,7 +111,7 @@ describe("service calls", () => {
     });
   });
 
-  test("a manually picked instance counts as loaded until its call ends, and a closed caller refuses to pick", async () => {
+  test("the leastLoaded policy counts an instance from pick() as busy until its call ends, and pick() rejects after close()", async () => {
     const { world, caller } = await setUpShop(["a", "b"], { policy: "leastLoaded" });
     const first = await world.runUntil(caller.pick());
     const second = await world.runUntil(caller.pick());

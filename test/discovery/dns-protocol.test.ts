@@ -70,7 +70,7 @@ test("unsupported EDNS versions, duplicate OPT records, unsupported opcodes and 
   assert.equal(respond(query("", "", { questions })).length, 12);
 });
 
-test("the question is echoed byte for byte, whatever its labels hold", () => {
+test("a response repeats the DNS question byte for byte, even if a label contains dots, a newline or non-ASCII bytes", () => {
   for (const label of ["api.eu", "\xff".repeat(63), "a\n", "."]) {
     const bytes = query(`${"x".repeat(label.length)}.service.quorate`, "A");
     bytes.write(label, 13, "latin1");
@@ -93,7 +93,7 @@ test("a query with random byte changes after its first three bytes gets a well-f
   );
 });
 
-test("source port 0 and socket errors leave the server running", async (t) => {
+test("the server still responds after a datagram from source port 0, and after errors on its UDP and TCP sockets", async (t) => {
   const bind = t.mock.method(Socket.prototype, "bind");
   const listen = t.mock.method(Server.prototype, "listen");
   await using dns = await serveDns(realServices());

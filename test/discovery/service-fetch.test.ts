@@ -46,7 +46,7 @@ describe("fetch by service name", { timeout: 60_000 }, () => {
     assert.equal(await text(call(new Request("http://shop/x", { method: "PUT", body: "b" }))), "PUT /x b");
   });
 
-  test("after close, rejects calls to every service, including those never called", async () => {
+  test("after close(), rejects requests to any service, including a service that was never requested before", async () => {
     const services = realServices();
     await startInstance(services, "a", echo);
     const call = serviceFetch(services);

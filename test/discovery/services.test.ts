@@ -244,7 +244,7 @@ describe("watching", () => {
     assert.deepEqual([...(await world.runUntil(services.list())).keys()].sort(), ["shop", "shop/cart"]);
   });
 
-  test("continues after an outage and a compaction without repeating a view", async () => {
+  test("a watch continues after an outage and a compaction, and does not report the same instance list twice", async () => {
     const world = new DiscoveryWorld();
     const [one, watcher] = [world.startProcess(), world.startProcess()];
     const recording = recordWatch((signal) => watcher.services.watch("shop", {}, { signal }));

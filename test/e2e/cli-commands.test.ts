@@ -212,7 +212,7 @@ describe("watch", () => {
   });
 });
 
-test("lease: grant, attach a key, timetolive, keep-alive, list, revoke", async () => {
+test("lease subcommands grant, inspect, renew, list and revoke a lease, and revoking it deletes its key", async () => {
   assert.equal(
     await expectSuccess(["lease", "grant", "500", "--id", "abc"]),
     "lease 0000000000000abc granted with TTL(500s)\n",
@@ -238,7 +238,7 @@ test("lease: grant, attach a key, timetolive, keep-alive, list, revoke", async (
 });
 
 describe("cluster administration", () => {
-  test("endpoint status, health and hashkv", async () => {
+  test("endpoint status, health and hashkv report on the member, and health exits with code 1 if an endpoint is unreachable", async () => {
     const address = env["QUORATE_ENDPOINTS"] ?? "";
     const [endpoint, , version, , leader] = (await expectSuccess(["endpoint", "status"])).split(", ");
     assert.deepEqual([endpoint, leader], [address, "true"]);
@@ -269,7 +269,7 @@ describe("cluster administration", () => {
     assert.equal(stderr, "Error: unhealthy cluster: 1 of 2 endpoints\n");
   });
 
-  test("member list, add, update, remove", async () => {
+  test("member subcommands list, add, update and remove members, and reject an unknown ID or an invalid peer URL", async () => {
     const [row = ""] = (await expectSuccess(["member", "list"])).split("\n");
     assert.match(row, /^[0-9a-f]+, started, [^,]+, http:\/\/127\.0\.0\.1:\d+, http:\/\/127\.0\.0\.1:\d+, false$/);
     const added = await expectSuccess(["member", "add", "more", "--peer-urls", "http://127.0.0.1:1", "--learner"]);
@@ -299,7 +299,7 @@ describe("cluster administration", () => {
     );
   });
 
-  test("alarm list and disarm", async () => {
+  test("alarm list shows an active alarm, and alarm disarm clears it so that writes succeed again", async () => {
     assert.equal(await expectSuccess(["alarm", "list"]), "");
     const endpoints = parseEndpoints(env["QUORATE_ENDPOINTS"] ?? "");
     const client = new ClusterClient({

@@ -75,17 +75,21 @@ describe("task input", () => {
     assert.match(await shell("quorate task submit echo --wait"), /warning: standard input had no data.*\nnull\n$/);
   });
 
-  test("is not taken from the file of a `while read` loop", linuxOnly, async () => {
+  test("is not read from a file that an enclosing `while read` loop is reading", linuxOnly, async () => {
     const loop = "seq 2 > ids; while read id; do quorate task submit echo --wait 2>/dev/null; done < ids";
     assert.equal(await shell(loop), "null\nnull\n");
   });
 
-  test("is not taken from the pipe of a `while read` loop, but from a pipe inside it", linuxOnly, async () => {
-    const submit = "quorate task submit echo --wait";
-    const output = await shell(`seq 2 | while read id; do ${submit}; echo $id | ${submit}; done`);
-    assert.match(output, /^(?:.*warning: standard input is being read by the calling shell.*\nnull\n\d\n){2}$/);
-    assert.deepEqual(output.match(/^\d$/gm), ["1", "2"]);
-  });
+  test(
+    "is not read from a pipe that an enclosing `while read` loop is reading, but is read from a pipe inside the loop body",
+    linuxOnly,
+    async () => {
+      const submit = "quorate task submit echo --wait";
+      const output = await shell(`seq 2 | while read id; do ${submit}; echo $id | ${submit}; done`);
+      assert.match(output, /^(?:.*warning: standard input is being read by the calling shell.*\nnull\n\d\n){2}$/);
+      assert.deepEqual(output.match(/^\d$/gm), ["1", "2"]);
+    },
+  );
 
   test(
     "is read through a wrapper script, unless the piped data is not JSON or the shell itself is reading the pipe",
@@ -129,7 +133,7 @@ test("a binary value is preserved byte for byte, even above the default size lim
   assert.ok((await succeeds("get binary --print-value-only")) === `${value}\n`);
 });
 
-test("endless input is refused", async () => {
+test("a command refuses endless standard input with a size limit error", async () => {
   assert.match(await shell("yes | quorate put k"), /too large: more than.*1\.5 MiB.*--max-request-bytes/);
   assert.match(await shell("yes | quorate txn"), /too large/);
   for (const line of ["queue send q", "queue send q --lines", "task submit echo", "user add ann"])

@@ -19,7 +19,7 @@ function withSmallFiles(line: string): number | null {
     .status;
 }
 
-test("output that does not fit into its file fails the command", () => {
+test("a command exits with code 1 if its redirected output exceeds the file size limit", () => {
   assert.equal(withSmallFiles("backup --help > help.txt"), 1);
 });
 

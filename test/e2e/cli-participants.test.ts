@@ -16,7 +16,7 @@ for (const [source, code, message] of [
   ["export default [async () => 7]", 2, /p\.mjs: entry 1 .*a participant/],
   ['export default [() => { throw new Error("down") }]', 1, /skipping entry 1 of p\.mjs: down\n.*no participant/],
 ] as const) {
-  test(`txn list rejects: ${source}`, { timeout: 120_000 }, async () => {
+  test(`txn list rejects a --participants file that contains: ${source}`, { timeout: 120_000 }, async () => {
     using folder = mkdtempDisposableSync(join(tmpdir(), "quorate-participants-"));
     writeFileSync(join(folder.path, "p.mjs"), source);
     const outcome = await quorate(["txn", "list", "--participants", "p.mjs"], { cwd: folder.path });

@@ -63,7 +63,7 @@ async function clusterWithRole(t: TestContext, target: TargetName): Promise<Fixt
 }
 
 for (const target of ["quorate", ...ETCD_TARGETS] as const) {
-  test(`an empty key is granted and revoked as the lowest key on ${target}`, {
+  test(`grant-permission and revoke-permission treat an empty key as the lowest possible key on ${target}`, {
     skip: missingTarget(target),
   }, async (t) => {
     const { role, grants } = await clusterWithRole(t, target);

@@ -54,7 +54,7 @@ test("repairing three damaged members produces one member with every write, and 
   for (let n = 0; n < WRITES; n++) assert.equal((await q.kv.get(`key/${n}`))?.value, value(n));
 });
 
-test("a loss is reported with its key and exit code 1, and fencing tokens do not repeat", async () => {
+test("a repair that loses an entry names its key and exits with code 1, and fencing tokens do not repeat afterwards", async () => {
   const dataDir = join(folder, "embedded");
   {
     await using q = await start({ dataDir });

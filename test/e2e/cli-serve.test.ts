@@ -153,7 +153,7 @@ describe("an invalid configuration is reported with an error message", () => {
     return stderr;
   }
 
-  test("invalid flags", async () => {
+  test("for an unknown, incomplete or malformed flag", async () => {
     assert.match(await expectUsageError(["serve", "--nmae", "x"]), /--nmae "x" is unknown: did you mean name\?/);
     assert.match(
       await expectUsageError(["serve", "--peer-cert-file=a"]),
@@ -167,7 +167,7 @@ describe("an invalid configuration is reported with an error message", () => {
     );
   });
 
-  test("invalid environment variables and config files", async () => {
+  test("for an unknown environment variable, or a missing or invalid config file", async () => {
     assert.match(
       await expectUsageError(["serve"], { QUORATE_DATADIR: "x" }),
       /environment variable QUORATE_DATADIR is unknown: did you mean data-dir\?/,
@@ -183,7 +183,7 @@ describe("an invalid configuration is reported with an error message", () => {
     );
   });
 
-  test("a port in use", async () => {
+  test("for a client port that is already in use", async () => {
     const { args, client } = await planMember("taken");
     const port = Number(client.split(":")[1]);
     const holder = createServer();
@@ -197,7 +197,7 @@ describe("an invalid configuration is reported with an error message", () => {
     }
   });
 
-  test("a data directory that is a file, or is in use by another member", async () => {
+  test("for a data directory that is a file, or is in use by another member", async () => {
     writeFileSync(join(folder, "file"), "x");
     const { args } = await planMember("unlucky");
     const outcome = await quorate(

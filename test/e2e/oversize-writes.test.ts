@@ -25,7 +25,7 @@ async function checkRefusals(q: Quorate): Promise<void> {
 }
 
 for (const target of ["quorate", "etcd-current"] as const) {
-  test(`the library and the CLI report the size limit on ${target}`, {
+  test(`the library and the CLI reject an oversized write to ${target} with an error that states the size limit`, {
     skip: target !== "quorate" && missing(CURRENT_ETCD),
   }, async (t) => {
     const cluster = await ClusterUnderTest.start({ size: 1, target });
@@ -41,7 +41,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
   });
 }
 
-test("an embedded member reports the size limit", async (t) => {
+test("an embedded member rejects an oversized write with an error that states the size limit", async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-oversize-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
   await using q = await start({ dataDir });

@@ -48,7 +48,7 @@ async function nextToken(cluster: ClusterUnderTest): Promise<bigint> {
   return await q.lock("invoice").run(async ({ fence }) => fence);
 }
 
-test("fencing tokens grow across repeated restores of one format 1 backup, a restart, and --data-dir", async (t) => {
+test("fencing tokens keep increasing when a format 1 backup is restored twice, and when a backup made with --data-dir is restored", async (t) => {
   const head = '{"quorate":"backup","format":1,"revision":5000}\n';
   const end = JSON.stringify({ keys: 0, sha256: createHash("sha256").update(head).digest("hex") });
   writeFileSync(file, `\ufeff${head}${end}\n\n`.replaceAll("\n", "\r\n"));
@@ -197,7 +197,9 @@ const primitives: Record<string, (q: Quorate) => Promise<Check>> = {
 };
 
 for (const target of ["quorate", ...ETCD_TARGETS] as const) {
-  test(`primitives continue after a restore on ${target}`, { skip: missingTarget(target) }, async (t) => {
+  test(`primitives keep working after their backup is restored into a new ${target} cluster`, {
+    skip: missingTarget(target),
+  }, async (t) => {
     const [old, fresh] = [await clusterFor(t, target), await clusterFor(t, target)];
     await using q = await connect(old.endpoints, { sessionTtlMs: HOUR_MS });
     const checks = new Map<string, Check>();
@@ -246,7 +248,7 @@ test("users, passwords and roles are restored, and only root can export them or 
 
   for (const target of ETCD_TARGETS) {
     await t.test(
-      `${target} gets the users without passwords, and the restore prints a warning`,
+      `a restore into ${target} creates the users without passwords, and prints a warning`,
       { skip: missingTarget(target) },
       async (sub) => {
         const etcd = await clusterFor(sub, target);

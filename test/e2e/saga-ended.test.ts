@@ -10,7 +10,7 @@ store.range = () => Promise.reject(new Error(["read", "refused"].join(" ")));
 new Quorate(store).sagas.define("order", saga().step("one", { run: async () => 1, compensate: async () => {} }));
 `;
 
-test("a process that can no longer recover sagas, and ignores `ended`, exits with the error", () => {
+test("if saga recovery fails permanently and the application does not handle the `ended` promise, the process exits with the error", () => {
   const { status, stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", PROGRAM], { encoding: "utf8" });
   assert.match(stderr, /Error: read refused/);
   assert.equal(status, 1);

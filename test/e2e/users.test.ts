@@ -74,7 +74,7 @@ describe("a cluster with authentication enabled", { timeout: 600_000 }, () => {
   });
 
   test("leases expire as usual, and users and permissions survive a restart", async () => {
-    // On a slow machine, a short lease expires before the next command starts.
+    // On a slow machine, a short lease can expire before the put starts, so retry with a doubled TTL.
     for (let ttl = 1; ; ttl *= 2) {
       const [, lease = ""] =
         /^lease (\w+) granted/.exec(await expectSuccess("ann:a", "lease", "grant", String(ttl))) ?? [];

@@ -45,7 +45,7 @@ async function writeUntilHost(q: Quorate): Promise<void> {
 describe("a shared data directory", { timeout: 600_000 }, () => {
   after(() => fs.rmSync(folder, { recursive: true, force: true }));
 
-  test("concurrent starts through different paths agree on one host, which listens on a private socket", async (t) => {
+  test("concurrent start() calls with different paths to the directory choose one host, whose socket only its owner can access", async (t) => {
     const umask = process.umask(0);
     t.after(() => process.umask(umask));
     const dataDir = join(folder, "données 日本語 ".repeat(8));
@@ -79,7 +79,7 @@ describe("a shared data directory", { timeout: 600_000 }, () => {
     await changes.return?.();
   });
 
-  test("hosts and attached processes exit without close()", async (t) => {
+  test("the host process and an attached process each exit when idle, without calling close()", async (t) => {
     const dataDir = join(folder, "exit");
     const script = `
       const { start } = await import(${JSON.stringify(new URL("index.ts", sources))});
@@ -109,7 +109,7 @@ describe("a shared data directory", { timeout: 600_000 }, () => {
   });
 
   for (const ending of ["q.close()", "process.exit()"]) {
-    test(`writes succeed in a process that was blocked during the host's ${ending}`, async (t) => {
+    test(`writes succeed in an attached process whose event loop was blocked while the host called ${ending}`, async (t) => {
       const dataDir = join(folder, ending);
       const exited = `${dataDir}.exited`;
       const script = `
@@ -134,7 +134,7 @@ describe("a shared data directory", { timeout: 600_000 }, () => {
     });
   }
 
-  test("start() fails if shared differs from the running member's setting, or if the engine differs", async () => {
+  test("start() rejects if its `shared` or `engine` option differs from that of the running member", async () => {
     const dataDir = join(folder, "mixed");
     await using alone = await start({ dataDir });
     await assert.rejects(share(dataDir), { code: "DATA_DIR", message: /started without shared: true.*process \d+/ });
@@ -148,7 +148,7 @@ describe("a shared data directory", { timeout: 600_000 }, () => {
     assert.ok(isHost(host));
   });
 
-  test("refused options and mistyped paths create nothing", async () => {
+  test("start() and the CLI do not create the directory when they reject their options or a --data-dir that does not exist", async () => {
     const dataDir = join(folder, "absent");
     for (const name of ["listenPeerUrls", "listenClientUrls"]) {
       await assert.rejects(share(dataDir, { [name]: ["http://127.0.0.1:0"] }), {

@@ -45,7 +45,7 @@ for (const target of ETCD_TARGETS) {
       await cluster?.stop();
     });
 
-    test("each watch gets its own events, while others are shared, refused or canceled", async () => {
+    test("each watch receives its own key's event, even if other watches use the same key, are refused or are canceled", async () => {
       const keys = Array.from({ length: 30 }, (_, at) => `key/${at % 10}`);
       const stop = new AbortController();
       const refused = q.store.watch(watchRequest("z", { rangeEnd: "a" }));
@@ -83,7 +83,7 @@ for (const target of ETCD_TARGETS) {
       assert.ok((await waiting).fence > held.fence);
     });
 
-    test("a task runs", async () => {
+    test("a worker runs a submitted task, and the client receives its result", async () => {
       const double = q.tasks.type<number, number>("double");
       await using _worker = double.work((input) => 2 * input);
       assert.equal(await (await double.submit(21)).result(), 42);

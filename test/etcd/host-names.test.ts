@@ -27,7 +27,7 @@ function mockRecords(t: TestContext): void {
   );
 }
 
-test("clients reach the working address, and verify the certificate against the name", {
+test("if one address of a host name does not respond, clients connect to the other, and verify the certificate against the name", {
   skip: missing(ETCD),
 }, async (t) => {
   await using authority = await CertificateAuthority.create();
@@ -55,7 +55,7 @@ test("repeated peer connections to a host name reach both of its addresses", asy
   for (const host of ["127.0.0.1", "127.0.0.2"]) await listenSilently(t, host, port);
   mockRecords(t);
   const reached = new Set<string>();
-  // More attempts than addresses: on a slow machine Node may skip an address by itself.
+  // Connect more times than there are addresses, because on a slow machine Node itself may skip an address.
   for (let attempt = 0; attempt < 6; attempt++) {
     const connection = await nodeNetwork.connect({ host: "peer.test", port }, 60_000);
     reached.add(connection.remote);

@@ -26,7 +26,9 @@ const eight = <T>(run: (at: number) => Promise<T>) => Promise.all(Array.from({ l
 
 for (const target of ETCD_TARGETS) {
   const skip = missingTarget(target) || missing(ETCDCTL);
-  test(`a full ${target}: NO_SPACE means no effect, and the remedy in the error works`, { skip }, async (t) => {
+  test(`on a full ${target}, counter additions and sends that fail with NO_SPACE have no effect, and the error's remedy frees space`, {
+    skip,
+  }, async (t) => {
     const cluster = await ClusterUnderTest.start({ target, size: 1, flags });
     t.after(() => cluster.stop());
     await using q = await connect(cluster.endpoints, patient);

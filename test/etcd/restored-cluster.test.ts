@@ -57,7 +57,7 @@ function causeOf(error: unknown): string {
 // Debian's etcdctl restores snapshots of its own version only.
 describe("a restored etcd", { skip: missingTarget("etcd") || missing(ETCDCTL), timeout: 300_000 }, () => {
   for (const token of ["the same", "another"]) {
-    test(`with ${token} cluster ID ends locks and watches, and long-running work recovers`, async (t) => {
+    test(`with ${token} cluster ID ends the client's locks and watches, while its cache, workers, consumers and registration recover`, async (t) => {
       const member = await startMember(t, "etcd");
       await using q = await connect(member.endpoint, { ...PATIENT, sessionTtlMs: 600_000 });
       await q.kv.put("cfg/mode", "good");
@@ -121,11 +121,15 @@ describe("a restored etcd", { skip: missingTarget("etcd") || missing(ETCDCTL), t
 
 for (const target of [...ETCD_TARGETS, "quorate"] as const) {
   const options = { skip: missingTarget(target) || missing(ETCDCTL), timeout: 300_000 };
-  test(`endpoints of two ${target} clusters are refused, also with authentication`, options, async (t) => {
-    const members = [await startMember(t, target), await startMember(t, target)];
-    const endpoints = members.map(({ endpoint }) => endpoint);
-    await assert.rejects(connect(endpoints, PATIENT), { code: "CLUSTER_MISMATCH" });
-    await Promise.all(members.map(enableAuth));
-    await assert.rejects(connect(endpoints, { ...PATIENT, user: ROOT }), { code: "CLUSTER_MISMATCH" });
-  });
+  test(
+    `connect() rejects endpoints that belong to two different ${target} clusters, with or without authentication`,
+    options,
+    async (t) => {
+      const members = [await startMember(t, target), await startMember(t, target)];
+      const endpoints = members.map(({ endpoint }) => endpoint);
+      await assert.rejects(connect(endpoints, PATIENT), { code: "CLUSTER_MISMATCH" });
+      await Promise.all(members.map(enableAuth));
+      await assert.rejects(connect(endpoints, { ...PATIENT, user: ROOT }), { code: "CLUSTER_MISMATCH" });
+    },
+  );
 }

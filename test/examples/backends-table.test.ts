@@ -46,7 +46,7 @@ function documented(corner: string, title: string): Map<string | undefined, stri
 const yesOrNo = (value: boolean): string => (value ? "yes" : "no");
 
 for (const [title, { backend, primitives, takeoverMs, ...flags }] of Object.entries(COLUMNS)) {
-  test(`the table states every capability of ${backend}`, () => {
+  test(`the documented capability table matches the actual capabilities of ${backend}`, () => {
     const actual = new Map([["takeoverMs", `${takeoverMs / 1_000} s`]]);
     for (const primitive of ALL_PRIMITIVES) actual.set(primitive, yesOrNo(primitives.includes(primitive)));
     for (const [flag, value] of Object.entries(flags)) actual.set(flag, yesOrNo(value));
@@ -55,7 +55,7 @@ for (const [title, { backend, primitives, takeoverMs, ...flags }] of Object.entr
 }
 
 for (const [title, { backend: _, ...flags }] of Object.entries(MESSAGE_COLUMNS)) {
-  test(`the table states every message capability of: ${title}`, () => {
+  test(`the documented message capability table matches the actual capabilities of ${title}`, () => {
     const actual = new Map(Object.entries(flags).map(([flag, value]) => [flag, yesOrNo(value)]));
     assert.deepEqual(documented("Message capability", title), actual);
   });

@@ -75,7 +75,9 @@ test("Fastify reports the leader as JSON and fails over on SIGTERM", { skip: mis
   assert.deepEqual(await request("GET", `${second.url}/leader`), [200, { host: hostname(), fence: `${fence}` }]);
 });
 
-test("Express pays an invoice once", { skip: missingPackage("express") }, async (t) => {
+test("the Express example pays an invoice only once, and returns 409 while the invoice is locked", {
+  skip: missingPackage("express"),
+}, async (t) => {
   const { url } = await serve(t, "express.ts");
   const pay = (id: string): Promise<unknown> => request("POST", `${url}/invoices/${id}/pay`);
   await q.lock("invoice/42").run(async () => assert.deepEqual(await pay("42"), [409, { status: "in progress" }]));
@@ -84,7 +86,7 @@ test("Express pays an invoice once", { skip: missingPackage("express") }, async 
   assert.deepEqual(await pay("42%2F"), [200, { status: "paid" }]);
 });
 
-test("the Next.js hook records the hour when its timer fires", async (t) => {
+test("the Next.js example runs its job when its timer fires, and stores the hour of the run", async (t) => {
   const driver = `
     import { register } from "./next.ts";
     const real = setInterval;

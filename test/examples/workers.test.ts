@@ -37,7 +37,7 @@ function node(t: TestContext, args: readonly string[], env: Record<string, strin
   return running;
 }
 
-test("the commands run a task with the handler file", { timeout }, async (t) => {
+test("the commands in the workers guide start a worker, run a task and print its result", { timeout }, async (t) => {
   const [serve, ...commands] = [...read(PAGE).matchAll(/^quorate (.*?) +[&#]/gm)].map(([, line = ""]) => [
     join(root, "bin/quorate"),
     ...line.replaceAll("'", "").split(" "),

@@ -32,7 +32,7 @@ for (const outcome of ["applied", "lost", { lateMs: 0.6 }, { lateMs: 500 }] as c
   );
 }
 
-test("a put that times out at any moment leaves a whole file, or reports that it had no effect", async () => {
+test("a put() that times out at any point either stores the complete file, or rejects with TIMEOUT and stores nothing", async () => {
   const outcomes = new Set<string>();
   for (let timeoutMs = 0; timeoutMs < 400; timeoutMs += 7) {
     await simulated(async ({ files, store }) => {
@@ -66,7 +66,7 @@ test(
   }),
 );
 
-test("only locks of the same cluster are accepted", async () => {
+test("the `lock` option accepts a lock held on the same cluster, and rejects a lock from another cluster or an invalid value", async () => {
   const [here, there] = [new FilesWorld(1), new FilesWorld(2)];
   const { files } = here.join();
   const foreign = await there.runUntil(there.join().q.lock("l").acquire());
@@ -163,7 +163,7 @@ test(
 );
 
 test(
-  "metadata cannot name an object outside the generated folders",
+  'get() rejects with MALFORMED if a file\'s metadata names an object outside the storage folders, such as "../other"',
   simulated(async ({ q, files }) => {
     await q.kv.put("files/set//f/a", JSON.stringify({ object: "../other", size: 1, checksum: "" }));
     await assert.rejects(files.get("a"), { code: "MALFORMED" });

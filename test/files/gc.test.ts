@@ -98,7 +98,7 @@ test(
 );
 
 test(
-  "contents that two paths share after a merged backup survive the deletion of one during gc",
+  "if two paths share their contents after a merged restore, deleting one path during gc() leaves the other readable",
   simulated(async ({ q, files, storage: [first, second] }) => {
     await files.put("a", "saved");
     const saved = await q.kv.get("files/set//f/a");

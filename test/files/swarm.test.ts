@@ -117,7 +117,7 @@ function checkHistory(history: readonly Change[], puts: readonly Put[]): void {
 }
 
 for (let seed = first; seed < first + count; seed++) {
-  test(`files stay whole and fenced under faults, seed ${seed}`, async () => {
+  test(`under random faults, files stay complete and a put commits only while its lock is held, seed ${seed}`, async () => {
     const swarm = new Swarm(seed);
     const { q, files } = swarm.observer;
     const stop = new AbortController();

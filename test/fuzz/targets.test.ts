@@ -38,7 +38,7 @@ for (const name of TARGET_NAMES) {
 }
 
 for (const file of readdirSync(REGRESSIONS)) {
-  test(`${file} is rejected`, async () => {
+  test(`the saved regression input ${file} is rejected`, async () => {
     const { parsers } = await loadTarget(file.slice(0, file.indexOf("-")));
     const input = readFileSync(join(REGRESSIONS, file));
     const parser = parsers[input.readUInt8() % parsers.length];
@@ -47,7 +47,7 @@ for (const file of readdirSync(REGRESSIONS)) {
   });
 }
 
-test("a snapshot block's declared length does not allocate memory", () => {
+test("the snapshot loader does not allocate 1 GiB for a truncated block that declares that length", () => {
   const loader = new KeyspaceLoader();
   const before = process.memoryUsage().arrayBuffers;
   loader.push(Uint8Array.of(0, 0, 0, 0x40, 1));

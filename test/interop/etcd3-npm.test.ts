@@ -23,7 +23,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     setTimeout(() => process.exit(), 5_000).unref();
   });
 
-  test("put, get, get as number and JSON, exists", async () => {
+  test("get() returns a stored value as a string, a number or JSON, and exists() reports whether a key exists", async () => {
     await client.put("text").value("hello");
     await client.put("number").value(42);
     await client.put("json").value(JSON.stringify({ a: [1, 2] }));
@@ -42,7 +42,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     assert.deepEqual(await client.get(key).buffer(), value);
   });
 
-  test("get by prefix, sorted, limited, counted; namespaces", async () => {
+  test("getAll() supports prefixes, namespaces, sorting, limits and counts", async () => {
     const space = client.namespace("space/");
     for (const name of ["b", "a", "c"]) await space.put(name).value(name.toUpperCase());
     assert.deepEqual(await space.getAll().strings(), { a: "A", b: "B", c: "C" });
@@ -58,7 +58,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     assert.equal(await space.getAll().count(), 3);
   });
 
-  test("a range at an old revision; serializable reads", async () => {
+  test("a range read at an old revision returns the old values, and a serializable read eventually returns the latest value", async () => {
     const { header } = await client.put("old/a").value("1");
     await client.put("old/a").value("2");
     await client.put("old/b").value("3");

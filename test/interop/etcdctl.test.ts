@@ -44,7 +44,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.match(outcome.stderr, /etcdserver: key not found/);
   });
 
-  test("get by prefix, with limit, order, keys only, from a key", async () => {
+  test("get supports prefixes, key ranges, --from-key, --limit, --order and --keys-only", async () => {
     for (const name of ["a", "b", "c"]) await ctl.run(["put", `fruit/${name}`, name.toUpperCase()]);
     await ctl.run(["put", "fruit0", "outside of the prefix"]);
     assert.equal(await ctl.run(["get", "fruit/", "--prefix"]), "fruit/a\nA\nfruit/b\nB\nfruit/c\nC");

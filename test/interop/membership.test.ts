@@ -175,7 +175,7 @@ describe("membership", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.match(again.stderr, /etcdserver: member not found/i);
   });
 
-  test("the leader can be removed too", async () => {
+  test("the leader can be removed, and the remaining members accept writes", async () => {
     const leader = await cluster.leader();
     const id = (await listMembers(new Etcdctl(cluster.endpoints))).find((member) => member.name === leader.name)?.id;
     assert.ok(id !== undefined);

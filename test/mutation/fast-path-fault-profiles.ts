@@ -8,7 +8,10 @@ const KIB = 1024;
 const NEVER = 100_000;
 
 export const fastPathProfiles: Readonly<Record<FastPathProfileName, FaultProfile>> = {
-  /** Nearly every entry starts a segment and syncs are slow, so a crash often interrupts a reuse. */
+  /**
+   * Nearly every entry starts a new segment and syncs are slow, so a crash often interrupts the reuse of a segment
+   * file.
+   */
   "reused segments": {
     faults: ["crash", "kill", "crashLoop"],
     members: [1, 1],

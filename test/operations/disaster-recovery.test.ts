@@ -40,7 +40,9 @@ async function verify({ endpoint }: MemberProcess): Promise<number> {
   return revision;
 }
 
-test("after quorum loss, a survivor recovers in place and from its snapshot", { timeout: 600_000 }, async (t) => {
+test("after quorum loss, the surviving member restarts with --force-new-cluster, and its snapshot restores a new cluster", {
+  timeout: 600_000,
+}, async (t) => {
   const cluster = await ClusterUnderTest.start({ target: "quorate" });
   t.after(() => RunningCommand.killAll());
   t.after(() => cluster.stop());

@@ -77,7 +77,7 @@ suite("certificates that are no longer valid", { timeout: 600_000 }, () => {
     ["revocation", /is revoked/],
     ["removal of the CA", /no longer trusted/],
   ] as const) {
-    test(`${ending} closes that certificate's connections only`, async (t) => {
+    test(`after ${ending}, the connection that uses the affected certificate closes, and another connection stays open`, async (t) => {
       const other = pki.issue("other", { isCa: true, days: ending === "expiry of the CA" ? 1 : 9 });
       const { cert, key } = pki.custom("client", other, [], Date.now() + (ending === "expiry" ? 1 : 9) * DAY_MS);
       const { port, caFile, crlFile, warnings } = await serve(t, other);
@@ -110,7 +110,7 @@ suite("certificates that are no longer valid", { timeout: 600_000 }, () => {
     const [kept, ended] = [dial(t, port, pki.issue("kept", { issuer: other })), dial(t, port, own)];
     assert.deepEqual([await echoes(kept), await echoes(ended)], [true, true]);
     replace(crlFile, "damaged");
-    // OpenSSL alone would stop at the damaged block.
+    // The first PEM block is damaged. OpenSSL's own parser would stop there and ignore the valid CAs after it.
     replace(caFile, own.cert.replace(/\n.{8}/, "\n") + next.cert.trim() + other.cert);
     await closed(ended);
     assert.ok(await echoes(kept));
@@ -118,7 +118,7 @@ suite("certificates that are no longer valid", { timeout: 600_000 }, () => {
     assert.ok(await echoes(dial(t, port, pki.issue("new", { issuer: next }))));
   });
 
-  test("the HTTP client of the backends trusts an intermediate CA, and resumes no session", async (t) => {
+  test("HttpClient accepts an intermediate CA as a trust anchor, and does not resume TLS sessions", async (t) => {
     const issuer = pki.issue("issuing", { isCa: true });
     const server = https.createServer(pki.issue("server", { issuer }), ({ socket }, response) => {
       response.setHeader("connection", "close").end(String((socket as tls.TLSSocket).isSessionReused()));
@@ -140,7 +140,7 @@ suite("certificates that are no longer valid", { timeout: 600_000 }, () => {
     execFileSync("openssl", ["x509", "-req", "-in", request, "-signkey", keyFile, "-out", certFile], { stdio: "pipe" });
     const root = { certFile, keyFile, key: own.key, cert: readFileSync(certFile, "utf8") };
     const { cert, key } = pki.custom("client", root, []);
-    // An issuer with the right name, whose key algorithm is unknown.
+    // Create a certificate that has the issuer's name but an unknown key algorithm.
     const der = new X509Certificate(root.cert).raw.toString("hex").replace("2a8648ce3d0201", "2a8648ce3d0209");
     const unknown = new X509Certificate(Buffer.from(der, "hex")).toString();
     const { port, crlFile } = await serve(t, root);

@@ -105,7 +105,7 @@ export async function cluster(
   const [a, b, c] = [new Member(sim, "a", options), new Member(sim, "b", options), new Member(sim, "c", options)];
   await sim.until(Promise.all([a.boot(), b.boot(), c.boot()]));
   for (const key of KEYS) await a.put(key);
-  // Lets every disk sync.
+  // Give every member time to sync its disk.
   await sim.timeline.run(50);
   return { sim, a, b, c };
 }

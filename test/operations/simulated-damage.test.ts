@@ -181,7 +181,7 @@ test("recovery on a full disk keeps every intact entry", async () => {
 });
 
 for (const [name, offsets] of Object.entries({ "different blocks": [0, 40, 80], "the same block": [1, 2, 3] })) {
-  test(`snapshots that are damaged in ${name} are merged`, async () => {
+  test(`a repair merges the members' snapshots into an intact one when the copies are damaged in ${name}`, async () => {
     const { sim, a, members } = await createStoppedCluster({ snapshotCount: 100 }, 2_000);
     for (const [n, member] of members.entries()) flip(member, locate(member, marker(offsets[n]), ".snap"));
     await restartAll(sim, members);
@@ -194,7 +194,7 @@ for (const [name, offsets] of Object.entries({ "different blocks": [0, 40, 80], 
 }
 
 for (const skipMissing of [false, true]) {
-  test(`an entry without an intact copy is reported, and later ones are ${skipMissing ? "applied" : "left out"}`, async () => {
+  test(`a repair reports an entry that is damaged on every member, and later entries are ${skipMissing ? "applied" : "left out"}`, async () => {
     const { sim, a, members } = await createStoppedCluster();
     for (const member of members) flip(member, locate(member, marker(50)));
     const { isComplete, keepsClusterId, missing, laterEntries, intactRevision } = await repair(sim, members, {
@@ -213,7 +213,7 @@ for (const skipMissing of [false, true]) {
   });
 }
 
-test("a CORRUPT alarm does not prevent a repair with a loss, and stays active", async () => {
+test("an incomplete repair still runs while a CORRUPT alarm is active, and the alarm stays active afterwards", async () => {
   const { sim, a, b, c } = await cluster({});
   const alarm = { memberId: b.replica.memberId, alarm: AlarmType.corrupt };
   await a.run(() => execute(a.replica, clusterCommand({ type: "alarm", action: "activate", ...alarm })));
@@ -223,7 +223,7 @@ test("a CORRUPT alarm does not prevent a repair with a loss, and stays active", 
   assert.deepEqual([a.keys, revision, alarms.list()], [KEYS, 5_000, [alarm]]);
 });
 
-test("without a majority of complete logs, later writes are reported as unknown", async () => {
+test("a repair is reported as incomplete if fewer than a majority of the members have a complete log", async () => {
   const { sim, a, b, c, members } = await createStoppedCluster();
   for (const member of [a, b]) member.machine.disk.lose(locate(member, marker(WRITES - 1)).path);
   await restartAll(sim, [a, b]);
@@ -233,7 +233,7 @@ test("without a majority of complete logs, later writes are reported as unknown"
   assert.equal((await repair(sim, [c])).isComplete, false);
 });
 
-test("an unreadable sector on every disk is repaired from the others", async () => {
+test("if each disk has a different unreadable sector, a repair recovers every key from the other disks", async () => {
   const { sim, a, members } = await createStoppedCluster();
   const bad = members.map((member, n) => locate(member, marker(15 + 30 * n)));
   const wrap = (disk) => ({
@@ -270,7 +270,7 @@ test("a repaired member refuses its old peers, and new members can join it", asy
   });
 });
 
-test("a flipped bit at every fifth byte of a single member's log, one at a time, loses at most one entry", async () => {
+test("a repair loses at most one entry after a single bit flip in a one-member cluster's log, tested at every fifth byte", async () => {
   const sim = new MachineFixture(1);
   const a = new Member(sim, "a", { initialCluster: [{ name: "a", peerUrls: urlsOf("a") }] });
   await a.restart();
@@ -358,7 +358,7 @@ for (const [version, convert] of Object.entries({ "this version": () => undefine
   });
 }
 
-test("a member whose only record of the membership is lost is repaired by its peers", async () => {
+test("a member that loses the snapshot holding its only copy of the membership recovers its data from its peers", async () => {
   const { sim, a, members } = await createStoppedCluster({ snapshotCount: 100 }, 2_000);
   a.machine.disk.lose(locate(a, marker(0), ".snap").path);
   await sim.until(Promise.all(members.map((member) => member.boot())));

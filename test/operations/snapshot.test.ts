@@ -64,7 +64,7 @@ test("three members restored with their original flags form a cluster, and a run
   assert.ok((await q.lock("job").acquire()).fence > lost.fence);
 });
 
-test("etcdctl saves a snapshot, which restores with etcdutl's flags", {
+test("a snapshot that etcdctl saves can be restored with the flags of etcdutl", {
   skip: missing(ETCDCTL),
   timeout: 300_000,
 }, async (t) => {

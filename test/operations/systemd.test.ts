@@ -75,7 +75,7 @@ for (const program of ["perl", "python3"]) {
   }
 }
 
-test("without an interpreter, systemd-notify sends the notification, and a warning is logged", {
+test("if neither perl nor python3 is installed, the member sends READY=1 through systemd-notify and logs a warning", {
   skip: noSystemd,
 }, async (t) => {
   const address = join(temporaryDirectory(), "notify");

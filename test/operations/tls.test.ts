@@ -114,7 +114,7 @@ suite("peer TLS", { timeout: 600_000 }, () => {
     await strict.commits();
   });
 
-  test("members that reject each other's names log both rejections", async (t) => {
+  test("if two members reject the names in each other's certificates, each logs both its own rejection and its peer's", async (t) => {
     const [a, b] = await pair(
       t,
       await tcp("https", "https"),
@@ -177,7 +177,7 @@ test("a generated certificate is replaced when it is damaged, expired or about t
   await eventually("the certificate is renewed", () => assert.equal(generated, 4), SOON);
 });
 
-test("a PEM file may hold several CRLs, and any other content rejects every certificate", () => {
+test("a CRL file may contain several PEM lists, and an empty, invalid or missing file causes every certificate to be rejected", () => {
   const revoked = [pki.issue("a"), pki.issue("b")];
   const listOf = (content: string | Uint8Array): RevocationList => {
     const path = pki.path();
@@ -194,7 +194,7 @@ test("a PEM file may hold several CRLs, and any other content rejects every cert
   assert.match(new RevocationList(pki.path()).problem(["01"]) ?? "", /cannot load the CRL/);
 });
 
-test("a listener replaces neither a live socket nor a file, and removes its own socket", async () => {
+test("listen() refuses a path that is a socket in use or a regular file, and close() removes the listener's socket file", async () => {
   const listen = (path: string) =>
     nodeNetwork.listen(peerAddress(`unix://${path}`), (connection) => connection.destroy());
   const path = pki.path();

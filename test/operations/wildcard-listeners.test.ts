@@ -92,7 +92,7 @@ if (process.argv[2] !== "isolated") {
     assert.match(readFileSync(auditLog, "utf8"), /"source":"127\.0\.0\.1:/);
   });
 
-  test("0.0.0.0 and an IPv6 address share a port, in either order", async (t) => {
+  test("listeners on 0.0.0.0 and on an IPv6 address can share a port, whichever is listed first", async (t) => {
     const stop = await serve(t, {
       listenClientUrls: ["http://0.0.0.0:2379", "http://[::1]:2379"],
       listenPeerUrls: ["http://[::1]:2380", "http://0.0.0.0:2380"],

@@ -271,7 +271,7 @@ test("commitAlone() retries after a lost response, and distinguishes an unknown 
   assert.equal(bank.database.values.get("ada"), "5");
 });
 
-test("commitAlone() reports OUTCOME_UNKNOWN if the caller stops waiting or an intermediary responds", async () => {
+test("commitAlone() reports OUTCOME_UNKNOWN if the call times out, or if the response comes from a proxy instead of the service", async () => {
   const bank = await Bank.open();
   const slow = await bank.participant().begin("t-1", CALL);
   await slow.handle.call("add", add(5));
@@ -322,7 +322,7 @@ test("an idle branch is rolled back", async () => {
   await assert.rejects(branch.prepare(CALL), hasCode("BRANCH_OVER"));
 });
 
-test("a hanging call blocks neither an abort nor the rollback of a branch whose caller has given up", async () => {
+test("a branch with a hanging call can be aborted, and is rolled back automatically once that call has timed out", async () => {
   const bank = await Bank.open({ idleMs: IDLE_MS });
   const participant = bank.participant();
   const countOf = (event: string): number => bank.events.filter((one) => one === event).length;

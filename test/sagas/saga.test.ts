@@ -154,7 +154,7 @@ test("a refused step is not retried, and is compensated only if an earlier attem
   }
 });
 
-test("when a parallel step is refused, the running step of its stage is aborted, and both other steps are compensated", async () => {
+test("when one of three parallel steps is refused, the step that is still running is aborted, and it and the completed step are compensated", async () => {
   const world = new MemoryWorld();
   const { q, sleep } = createClient(world);
   const calls: string[] = [];
@@ -412,7 +412,7 @@ test("a process does not take over a saga whose steps differ from its own defini
   assert.deepEqual([order.id, newer.id], ["old", "any"]);
 });
 
-test("an output that does not fit in the saga record is stored as null, and nothing is undone", async () => {
+test("a step output that does not fit in the saga record is stored as null, and the saga completes without compensation", async () => {
   const world = new MemoryWorld();
   const { q } = createClient(world);
   const undone: string[] = [];

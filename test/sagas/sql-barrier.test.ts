@@ -148,7 +148,7 @@ for (const { name, program, start } of KINDS) {
       });
     });
 
-    test("a failed call is not recorded, a call without a result is deduplicated, and sweep() deletes old rows", async () => {
+    test("a failed call can be retried, a call that returns undefined is still deduplicated, and sweep() deletes old rows", async () => {
       const key = "saga/order/1/pay/run";
       await assert.rejects(
         barrier.once(key, async (session) => {

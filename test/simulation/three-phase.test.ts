@@ -12,7 +12,7 @@ test("participants never disagree on an outcome, and recovery finishes transacti
   assert.match(report, /3PC left to a majority with the cluster down/);
 });
 
-test("a seed reproduces its three-phase run", async () => {
+test("two three-phase commit simulations with the same seed have the same trace hash and event count", async () => {
   const options = { seed: 2, threePhase: true };
   const [first, second] = [await runSeed(options), await runSeed(options)];
   assert.equal(second.traceHash, first.traceHash);

@@ -87,7 +87,7 @@ test("written data survives a reopen, across segments, snapshots and log truncat
   await storage.close();
 });
 
-test("reused segments hold only their new entries, after a copy of the open log and after a clean stop", async (context) => {
+test("reused segment files yield only their new entries on recovery, both from a copy taken while the log was open and after a clean stop", async (context) => {
   const directory = directoryFor(context);
   const { storage, written } = await open(directory);
   const group = storage.group(0);

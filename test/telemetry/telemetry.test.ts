@@ -30,7 +30,7 @@ async function stored({ store }: TestClient): Promise<string> {
 }
 
 scenario(
-  "work submitted without an SDK stores no trace context, and the task does not join the worker's trace",
+  "a task submitted without an OpenTelemetry SDK stores no trace context, and does not join the worker's trace",
   async (t, one) => {
     const type = one.q.tasks.define("t", () => 1);
     const task = await inRequest(() => type.submit(null));
@@ -157,7 +157,7 @@ scenario("lock waits are recorded in seconds, by kind and outcome", async (t, { 
   );
 });
 
-test("other backends record lock waits, under a bounded number of names", async (t) => {
+test("backends other than Quorate record lock wait times, and label lock names beyond the first 100 as _OTHER", async (t) => {
   const sdk = registerSdk(t);
   const world = new FakeWorld();
   const { q } = world.connect();

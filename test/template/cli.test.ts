@@ -48,7 +48,7 @@ describe("template", { timeout: 600_000 }, () => {
     }
   });
 
-  test("files track the cluster's keys, are kept while it is unreachable, and share one --exec command", async () => {
+  test("rendered files follow key changes and stay unchanged while the cluster is unreachable, and --exec runs after a change", async () => {
     writeFileSync(at("one.eta"), '<%= key("mode", "none") %>');
     writeFileSync(at("two.eta"), '<%= keys("set/").map(({ name }) => name).join() %>!');
     const pairs = [`${at("one.eta")}:${at("one")}`, `${at("two.eta")}:${at("two")}`];

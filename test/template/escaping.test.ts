@@ -161,7 +161,7 @@ test("invalid UTF-8, a value that nginx cannot escape and an unknown service fil
   }
 });
 
-test("a template may declare the names of the escaping functions itself", async () => {
+test("a template may declare variables that have the same names as the escaping functions", async () => {
   const source = saved("own.eta", "<% const identifier = 1; var quoteNginx = 2 %><%= identifier + quoteNginx %>");
   assert.equal((await render(source, realServices())).text, "3");
 });

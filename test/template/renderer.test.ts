@@ -142,7 +142,7 @@ describe("rendered files", { timeout: 300_000 }, () => {
     assert.equal(readFileSync(at("a"), "utf8"), "x\n1");
   });
 
-  test("are checked before they are replaced, and the command runs only if a file was replaced", async () => {
+  test("are validated by --check before they are replaced, and --exec runs only if a file was replaced", async () => {
     const { renderer, signal, put, text, notes, folder, at } = createFixture(
       { a: '<%= key("a") %>', "b c": '<%= key("b", "-") %>' },
       {
@@ -192,7 +192,7 @@ describe("rendered files", { timeout: 300_000 }, () => {
     assert.doesNotMatch(readFileSync(at("log"), "utf8"), /twice/);
   });
 
-  test("a command that has not succeeded is run by the next process, even though the files are unchanged", async () => {
+  test("an --exec command that failed is run again by the next renderer, even though the files are unchanged", async () => {
     const exec = 'echo ran >>"$FOLDER/log"; test -e "$FOLDER/ready"';
     const { options, renderer, signal, put, at, folder, store, services } = createFixture(
       { a: '<%= key("a") %>' },

@@ -52,7 +52,7 @@ class Flow extends MemoryWorld {
 }
 
 for (const workers of [1, 3]) {
-  test(`a steady flow to ${workers} workers stores and claims each message in one revision, and leaves no message or claim keys`, async () => {
+  test(`with ${workers} workers and steady sends, each message is stored and claimed in one revision, and leaves no message or claim keys behind`, async () => {
     const flow = new Flow();
     for (let n = 0; n < workers; n++) flow.worker();
     assert.equal(await flow.warmUp(), 20);
@@ -65,7 +65,7 @@ for (const workers of [1, 3]) {
   });
 }
 
-test("a message with a single attempt is never handed off", async () => {
+test("a message that is limited to one attempt is never handed off directly to a consumer", async () => {
   const flow = new Flow();
   flow.options = { attempts: 1 };
   flow.worker();
@@ -98,7 +98,7 @@ test("concurrent sends are delivered by priority", async () => {
   );
 });
 
-test("a paused queue hands nothing off", async () => {
+test("a message sent to a paused queue is not handed off to a consumer, and is delivered after resume()", async () => {
   const flow = new Flow();
   flow.worker();
   await flow.warmUp();
@@ -146,7 +146,7 @@ for (const [afterMs, expected] of [
   });
 }
 
-test("a handoff that races with drain() is released without using an attempt", async () => {
+test("a message that is handed off while its consumer calls drain() is delivered once, as attempt 1, and leaves no claim", async () => {
   for (let headStartMs = 0; headStartMs < 2; headStartMs += 0.25) {
     const flow = new Flow();
     const { processor } = flow.worker();

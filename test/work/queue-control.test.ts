@@ -11,7 +11,7 @@ import { addClient } from "./program.ts";
 const numbers = (length: number): string[] => Array.from({ length }, (_, n) => `${n}`);
 const withLarge = (length: number): string[] => numbers(length).map((n, at) => (at % 90 === 1 ? n.padEnd(70_000) : n));
 
-test("outages cause one warning per process, and none if defaultTimeoutMs is set", async (t) => {
+test("cluster outages cause only one warning per process, and no warning if defaultTimeoutMs is set", async (t) => {
   const { mock } = t.mock.method(process, "emitWarning", () => undefined);
   for (const [options, warnings] of [
     [{ defaultTimeoutMs: Number.POSITIVE_INFINITY }, 0],
@@ -29,7 +29,7 @@ test("outages cause one warning per process, and none if defaultTimeoutMs is set
   assert.match(String(mock.calls[0]?.arguments[0]), /defaultTimeoutMs/);
 });
 
-test("defaultTimeoutMs limits waits for the cluster, unless the call has its own limit", async () => {
+test("defaultTimeoutMs limits how long a call waits for an unreachable cluster, unless the call sets timeoutMs", async () => {
   const world = new MemoryWorld();
   const { store } = world.client();
   const q = new Quorate(store, { defaultTimeoutMs: 500 });
@@ -143,7 +143,7 @@ for (const [limits, options] of [
   [{ maxLength: 20 }, { timeoutMs: 600_000 }],
   [{}, { delayMs: 50 }],
 ] as const) {
-  test(`competing sendAll calls with one key keep their order: ${JSON.stringify([limits, options])}`, async () => {
+  test(`concurrent sendAll() calls with the same key each have their messages delivered in order: ${JSON.stringify([limits, options])}`, async () => {
     const world = new MemoryWorld();
     const seen: { value: string; token: string }[] = [];
     addClient(world)
@@ -182,7 +182,7 @@ test("publishAll keeps the order of large and small messages in a partition", as
   }
 });
 
-test("keyed messages survive a poison message that crashes their consumers", async () => {
+test("when a poison message crashes its consumers, only that message is dead-lettered, and messages with a key are still processed", async () => {
   for (let seed = 1; seed <= 6; seed++) {
     const world = new MemoryWorld(seed);
     const queue = addClient(world).q.queue("mail");

@@ -117,7 +117,7 @@ test("a large message whose chunks were deleted becomes a dead letter", async ()
   await world.runUntil(worker.drain());
 });
 
-test("delayed and replayed messages join their group promptly even if its last message came from a clock that is far ahead", async () => {
+test("delayed and replayed messages join their message group promptly, even if the group's last sender has a clock that is a minute ahead", async () => {
   const world = new MemoryWorld();
   const [skewedClient, normalClient] = [world.client(), world.client()];
   skewedClient.rate.wallShiftMs = 60_000;

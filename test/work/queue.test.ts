@@ -358,7 +358,7 @@ test("a message group passes to another consumer in order, at whatever point its
   for (let at = 0; at < 40; at++) {
     const world = new MemoryWorld(at + 1);
     const [one, two] = [addClient(world), addClient(world)];
-    // The payload of a large message is read after its attempt has started.
+    // A large payload is read only after the attempt has started, so the consumer can also be closed during that read.
     const padding = "x".repeat(70_000);
     for (const name of ["a", "b", "c"])
       await world.runUntil(one.q.queue("mail").send(`${name}${padding}`, { key: "k" }));

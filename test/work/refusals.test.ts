@@ -112,7 +112,7 @@ test("tasks blocked by dependencies or per-key limits start after a NOSPACE alar
   await world.runUntil(worker.drain());
 });
 
-test("a retention lease that expires early is replaced, and the session survives", async () => {
+test("if a lease that retains task results or deduplication IDs expires early, later calls succeed and the session stays valid", async () => {
   const world = new MemoryWorld();
   const { q, store } = addClient(world);
   const leases: bigint[] = [];

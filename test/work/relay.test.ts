@@ -80,7 +80,7 @@ for (const kind of ["queue", "topic"] as const) {
     return { ...program, fill, from: kind === "queue" ? queue : topic.group("g", { attempts: 1 }) };
   };
 
-  test(`${kind}: crashes, lost responses and a flaky target lose nothing and keep the order per key`, async () => {
+  test(`${kind}: every message is relayed, in order per key, despite relay crashes, lost responses and a flaky target`, async () => {
     for (let seed = 1; seed <= 4; seed++) {
       const world = new MemoryWorld(seed);
       const { fill, from, sleep, q } = open(world);
@@ -113,7 +113,7 @@ for (const kind of ["queue", "topic"] as const) {
     }
   });
 
-  test(`${kind}: during a target outage, the relay holds at most \`prefetch\` messages and uses no attempts`, async () => {
+  test(`${kind}: during a target outage, the relay holds at most \`prefetch\` messages and does not use up their delivery attempts`, async () => {
     const world = new MemoryWorld();
     const { fill, from } = open(world);
     await fill(numbers(30));

@@ -57,7 +57,7 @@ test("missed runs are skipped, fired once or all fired, according to the missed 
   }
 });
 
-test("at most 1,000 missed runs are fired", async () => {
+test('a schedule with missed: "all" fires only 1,000 of a year\'s missed runs', async () => {
   const world = new MemoryWorld();
   const client = world.client();
   const q = new Quorate(client.store);
@@ -163,7 +163,7 @@ test("trigger() does not change the next run time; a corrupt or rejected schedul
   await world.runUntil(worker.drain());
 });
 
-test("a schedule name may have 480 characters, so that its task IDs fit, and put() rejects a longer one", async () => {
+test("a schedule with a 480-character name can run its task, and put() rejects a longer name", async () => {
   const world = new MemoryWorld();
   const q = new Quorate(world.client().store);
   const type = q.tasks.define("tick", () => "tock");

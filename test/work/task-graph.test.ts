@@ -120,7 +120,7 @@ test("a task with a large input can have dependencies; invalid dependency option
   await world.runUntil(worker.drain());
 });
 
-test("a task whose dependencies have finished is normally released by only one of many workers", async () => {
+test("with 10 workers, normally only one of them tries to unblock a task whose dependencies have finished", async () => {
   const world = new MemoryWorld();
   const submitter = addClient(world);
   let releases = 0;

@@ -76,18 +76,21 @@ test("any thrown value is stored in at most 8 KiB", () => {
   assert.match(toTaskError(huge).stack ?? "", /task-operations/);
 });
 
-scenario("a long error history keeps the first and the latest attempts", async ({ q }) => {
-  const type = q.tasks.define("t", () => Promise.reject(new Error("é".repeat(5_000))), {
-    attempts: 12,
-    retry: { mostMs: 1, baseMs: 1 },
-  });
-  await using _worker = type.start();
-  const task = await type.submit(null);
-  await assert.rejects(task.result(), FAILED);
-  const { errors } = await task.status(DETAILS);
-  assert.deepEqual([errors[0]?.attempt, errors.at(-1)?.attempt], [1, 12]);
-  assert.ok(Buffer.byteLength(JSON.stringify(errors)) <= 49_152);
-});
+scenario(
+  "an error history that exceeds its size limit keeps the errors of the first and the last attempt",
+  async ({ q }) => {
+    const type = q.tasks.define("t", () => Promise.reject(new Error("é".repeat(5_000))), {
+      attempts: 12,
+      retry: { mostMs: 1, baseMs: 1 },
+    });
+    await using _worker = type.start();
+    const task = await type.submit(null);
+    await assert.rejects(task.result(), FAILED);
+    const { errors } = await task.status(DETAILS);
+    assert.deepEqual([errors[0]?.attempt, errors.at(-1)?.attempt], [1, 12]);
+    assert.ok(Buffer.byteLength(JSON.stringify(errors)) <= 49_152);
+  },
+);
 
 for (const input of [undefined, "small", "é".repeat(1_000_000)]) {
   scenario(`concurrent retries run a failed task once, with its input of length ${input?.length}`, async ({ q }) => {
@@ -105,24 +108,27 @@ for (const input of [undefined, "small", "é".repeat(1_000_000)]) {
   });
 }
 
-scenario("retryFailed restarts a dependency graph, whatever the order of IDs", async ({ q }) => {
-  let isBroken = true;
-  const type = q.tasks.define("t", async (_: string, context) =>
-    isBroken ? fail() : (await context.dependencies()).map(({ id }) => id),
-  );
-  const failed = new Set<string>();
-  await using _worker = type.start().on("failed", ({ id }) => failed.add(id));
-  const c = await type.submit("", { id: "c" });
-  const b = await type.submit("x".repeat(300_000), { id: "b", after: [c] });
-  const a = await type.submit("", { id: "a", after: [b] });
-  const settled = await type.submit("", { id: "s", after: [a], join: "settled" });
-  await assert.rejects(settled.result(), FAILED);
-  isBroken = false;
-  assert.equal(await type.retryFailed(), 4);
-  assert.deepEqual([await a.result(), await settled.result()], [["b"], ["a"]]);
-  assert.deepEqual((await a.status(DETAILS)).after, [{ type: "t", id: "b" }]);
-  assert.deepEqual(failed, new Set("abcs"));
-});
+scenario(
+  "retryFailed() reruns a chain of failed tasks in dependency order, even if their IDs sort in the opposite order",
+  async ({ q }) => {
+    let isBroken = true;
+    const type = q.tasks.define("t", async (_: string, context) =>
+      isBroken ? fail() : (await context.dependencies()).map(({ id }) => id),
+    );
+    const failed = new Set<string>();
+    await using _worker = type.start().on("failed", ({ id }) => failed.add(id));
+    const c = await type.submit("", { id: "c" });
+    const b = await type.submit("x".repeat(300_000), { id: "b", after: [c] });
+    const a = await type.submit("", { id: "a", after: [b] });
+    const settled = await type.submit("", { id: "s", after: [a], join: "settled" });
+    await assert.rejects(settled.result(), FAILED);
+    isBroken = false;
+    assert.equal(await type.retryFailed(), 4);
+    assert.deepEqual([await a.result(), await settled.result()], [["b"], ["a"]]);
+    assert.deepEqual((await a.status(DETAILS)).after, [{ type: "t", id: "b" }]);
+    assert.deepEqual(failed, new Set("abcs"));
+  },
+);
 
 scenario(
   "retryFailed() and removeFailed() obey prefix, limit and maxLength, and handle a failed task that has no stored history",
@@ -162,7 +168,7 @@ scenario("a schema types and validates the input at submission and in the worker
   assert.equal((await unchecked.status(DETAILS)).errors.length, 1);
 });
 
-scenario("list never shows a task that finished during the iteration as waiting", async ({ q }) => {
+scenario("list() reports a task as done, not waiting, if the task finishes during the iteration", async ({ q }) => {
   const type = q.tasks.define("t", () => null);
   const tasks = await type.submitAll(Array.from({ length: 100 }, () => ({ input: null })));
   const listing = type.list();
@@ -219,18 +225,21 @@ scenario(
   },
 );
 
-scenario("a paused type starts nothing, and keeps its rate limit when resumed", async ({ q, sleep }) => {
-  const type = q.tasks.define("t", () => null, { perKey: { rate: { limit: 1, windowMs: 5_000 } } });
-  await using worker = type.start();
-  await q.tasks.type("t").pause();
-  const tasks = await type.submitAll([{ input: 0 }, ...[1, 2, 3].map((input) => ({ input, key: "k" }))]);
-  await sleep(20_000);
-  assert.deepEqual([await type.isPaused(), worker.counts.done], [true, 0]);
-  await type.resume();
-  await sleep(3_000);
-  assert.deepEqual([await type.isPaused(), worker.counts.done], [false, 2]);
-  await Promise.all(tasks.map((task) => task.result()));
-});
+scenario(
+  "a paused task type starts no tasks, and its per-key rate limit still applies after resume()",
+  async ({ q, sleep }) => {
+    const type = q.tasks.define("t", () => null, { perKey: { rate: { limit: 1, windowMs: 5_000 } } });
+    await using worker = type.start();
+    await q.tasks.type("t").pause();
+    const tasks = await type.submitAll([{ input: 0 }, ...[1, 2, 3].map((input) => ({ input, key: "k" }))]);
+    await sleep(20_000);
+    assert.deepEqual([await type.isPaused(), worker.counts.done], [true, 0]);
+    await type.resume();
+    await sleep(3_000);
+    assert.deepEqual([await type.isPaused(), worker.counts.done], [false, 2]);
+    await Promise.all(tasks.map((task) => task.result()));
+  },
+);
 
 test("task calls obey defaultTimeoutMs during an outage", async () => {
   const world = new MemoryWorld();

@@ -53,48 +53,60 @@ scenario(
   },
 );
 
-scenario("a running task does not wait for a dependency that is retried", async ({ type, repair, sleep }) => {
-  const part = await type.submit(1);
-  await assert.rejects(part.result(), FAILED);
-  repair();
-  const report = await type.submit(5_000, { after: [part], join: "settled" });
-  await sleep(2_000);
-  await part.retry();
-  assert.deepEqual([await report.result(LIMIT), await part.result(LIMIT)], [["unknown"], []]);
-});
+scenario(
+  "retrying a dependency does not block a dependent task that is already running",
+  async ({ type, repair, sleep }) => {
+    const part = await type.submit(1);
+    await assert.rejects(part.result(), FAILED);
+    repair();
+    const report = await type.submit(5_000, { after: [part], join: "settled" });
+    await sleep(2_000);
+    await part.retry();
+    assert.deepEqual([await report.result(LIMIT), await part.result(LIMIT)], [["unknown"], []]);
+  },
+);
 
-scenario("a blocked task waits again for a dependency that is retried", async ({ type, repair, sleep }) => {
-  const part = await type.submit(5_000);
-  const other = await type.submit(1, { delayMs: 1e9 });
-  const report = await type.submit(1, { after: [part, other], join: "settled" });
-  await sleep(2_000);
-  repair();
-  assert.equal(await part.retry(), true);
-  await other.cancel();
-  await sleep(2_000);
-  assert.equal((await report.status()).state, "blocked");
-  assert.deepEqual(await report.result(LIMIT), ["done", "cancelled"]);
-});
+scenario(
+  "retrying a failed dependency makes a task that is still blocked wait for the new outcome",
+  async ({ type, repair, sleep }) => {
+    const part = await type.submit(5_000);
+    const other = await type.submit(1, { delayMs: 1e9 });
+    const report = await type.submit(1, { after: [part, other], join: "settled" });
+    await sleep(2_000);
+    repair();
+    assert.equal(await part.retry(), true);
+    await other.cancel();
+    await sleep(2_000);
+    assert.equal((await report.status()).state, "blocked");
+    assert.deepEqual(await report.result(LIMIT), ["done", "cancelled"]);
+  },
+);
 
-scenario("retryFailed follows dependencies, not the order of failures", async ({ type, repair }) => {
-  const first = await type.submit(1, { id: "c" });
-  const second = await type.submit(1, { id: "b", after: [first] });
-  const last = await type.submitAll([1, 2, 3, 4].map((n) => ({ input: 1, id: `a${n}`, after: [second] })));
-  for (const task of last) await assert.rejects(task.result(), FAILED);
-  await second.retry();
-  await assert.rejects(second.result(), FAILED);
-  repair();
-  assert.equal(await type.retryFailed({ limit: 3 }), 3);
-  assert.equal(await type.retryFailed({ prefix: "a" }), 3);
-  for (const task of last) assert.deepEqual(await task.result(LIMIT), ["done"]);
-});
+scenario(
+  "retryFailed() retries dependencies before their dependents, regardless of the order in which they failed",
+  async ({ type, repair }) => {
+    const first = await type.submit(1, { id: "c" });
+    const second = await type.submit(1, { id: "b", after: [first] });
+    const last = await type.submitAll([1, 2, 3, 4].map((n) => ({ input: 1, id: `a${n}`, after: [second] })));
+    for (const task of last) await assert.rejects(task.result(), FAILED);
+    await second.retry();
+    await assert.rejects(second.result(), FAILED);
+    repair();
+    assert.equal(await type.retryFailed({ limit: 3 }), 3);
+    assert.equal(await type.retryFailed({ prefix: "a" }), 3);
+    for (const task of last) assert.deepEqual(await task.result(LIMIT), ["done"]);
+  },
+);
 
-scenario("a task that has run can be retried after its dependency was removed", async ({ type, repair }) => {
-  const part = await type.submit(1);
-  const report = await type.submit(1, { after: [part], join: "settled" });
-  await assert.rejects(report.result(), FAILED);
-  repair();
-  await part.remove();
-  await report.retry();
-  assert.deepEqual(await report.result(LIMIT), ["unknown"]);
-});
+scenario(
+  "a task that ran and failed can be retried even after its dependency was removed",
+  async ({ type, repair }) => {
+    const part = await type.submit(1);
+    const report = await type.submit(1, { after: [part], join: "settled" });
+    await assert.rejects(report.result(), FAILED);
+    repair();
+    await part.remove();
+    await report.retry();
+    assert.deepEqual(await report.result(LIMIT), ["unknown"]);
+  },
+);

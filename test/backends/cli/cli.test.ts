@@ -59,7 +59,7 @@ describe("the CLI on Redis", { skip: missing(REDIS), timeout }, () => {
     assert.match((await exits(69, env(await freePort()), "lock a")).stderr, /Redis at .*ECONNREFUSED/);
   });
 
-  test("a global CLI finds the client in the current project, or prints the install command", async () => {
+  test("a globally installed CLI loads @redis/client from the current project, or prints the install command if it is missing", async () => {
     const global = { ...env(), NODE_OPTIONS: `--import=${import.meta.resolve("./without-peers.ts")}` };
     const runIn = (cwd: string) => quorate(["counter", "get", "unset", "--command-timeout=1m"], { env: global, cwd });
     assert.equal((await runIn(import.meta.dirname)).stdout, "0\n");
@@ -115,7 +115,7 @@ describe("the CLI on Consul", { skip: missing(CONSUL), timeout }, () => {
   lockAndElectionTests(() => env);
   semaphoreAndCounterTests(() => env);
 
-  test("--take 2 is rejected with an error that names the flag", async () => {
+  test("semaphore --take 2 is rejected as unsupported, with an error that names the flag", async () => {
     assert.match((await exits(2, env, "semaphore s --permits 3 --take 2")).stderr, /--take 2 is not supported/);
   });
 

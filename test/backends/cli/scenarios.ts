@@ -49,7 +49,7 @@ export function lockAndElectionTests(env: () => Variables): void {
     assert.ok(BigInt(second) > BigInt(first));
   });
 
-  test("elect --observe follows the leader", async () => {
+  test("elect --observe prints the current leader, and reports when that leader resigns", async () => {
     const leader = start(env(), `elect primary --value alpha ${LONG_TTL}`);
     const observer = start(env(), "elect primary --observe");
     const [, fence] = await leader.waitForOutput(/^(\d+)\n/);

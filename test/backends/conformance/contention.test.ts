@@ -23,7 +23,7 @@ function contendWith(acquire: string, progressWithinMs = 30_000): Promise<unknow
   });
 }
 
-test("accepts consecutive holds, large tokens and independent locks", () => {
+test("accepts lock holds that do not overlap, fencing tokens above 2^53, and overlapping holds of different locks", () => {
   assert.deepEqual(kindsOf(hold(2n ** 60n + 1n, 3, 4), hold(2n ** 60n, 1, 2), hold(1n, 0, 9, "b")), []);
 });
 

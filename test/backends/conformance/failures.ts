@@ -16,16 +16,20 @@ export function failures(suite: SuiteContext): void {
   processFailures(suite);
   networkFailures(suite);
   for (const kind of EXCLUSIVE) {
-    suite.test(kind, "a healthy holder and its waiter outlive the TTL", async (name) => {
-      await using q = await suite.connect({ sessionTtlMs: RENEWED_TTL_MS });
-      await using waiter = await suite.connect({ sessionTtlMs: RENEWED_TTL_MS });
-      const hold = await acquire(q, kind, name);
-      const waiting = acquire(waiter, kind, name);
-      assert.equal(await Promise.race([waiting, delay(q.capabilities.takeoverMs, "waiting")]), "waiting");
-      hold.assertHeld();
-      await hold.release(LIMIT);
-      assert.equal((await waiting).held, true);
-    });
+    suite.test(
+      kind,
+      "a connected holder keeps its hold, and a waiter keeps waiting, for longer than the session TTL",
+      async (name) => {
+        await using q = await suite.connect({ sessionTtlMs: RENEWED_TTL_MS });
+        await using waiter = await suite.connect({ sessionTtlMs: RENEWED_TTL_MS });
+        const hold = await acquire(q, kind, name);
+        const waiting = acquire(waiter, kind, name);
+        assert.equal(await Promise.race([waiting, delay(q.capabilities.takeoverMs, "waiting")]), "waiting");
+        hold.assertHeld();
+        await hold.release(LIMIT);
+        assert.equal((await waiting).held, true);
+      },
+    );
   }
 }
 
@@ -81,23 +85,27 @@ function networkFailures(suite: SuiteContext): void {
   const short = { sessionTtlMs: suite.fixture.shortTtlMs };
 
   for (const kind of EXCLUSIVE) {
-    suite.test(kind, "a partitioned holder is aborted before it is replaced, and recovers", async (name) => {
-      using proxy = await suite.proxy();
-      await using q = await suite.connect(short, proxy.port);
-      const { signal, fence } = await acquire(q, kind, name);
-      proxy.freeze();
-      const next = await acquire(suite.b, kind, name);
-      // After a stall, the event loop can deliver the response before a timer that was due earlier.
-      await delay(1);
-      assert.throws(() => signal.throwIfAborted(), { code: "SESSION_LOST" });
-      assertIncreasing(fence, next.fence);
+    suite.test(
+      kind,
+      "a partitioned holder's signal aborts before another client takes over, and its client can acquire again after the partition heals",
+      async (name) => {
+        using proxy = await suite.proxy();
+        await using q = await suite.connect(short, proxy.port);
+        const { signal, fence } = await acquire(q, kind, name);
+        proxy.freeze();
+        const next = await acquire(suite.b, kind, name);
+        // After a stall, the event loop can deliver the response before a timer that was due earlier.
+        await delay(1);
+        assert.throws(() => signal.throwIfAborted(), { code: "SESSION_LOST" });
+        assertIncreasing(fence, next.fence);
 
-      proxy.heal();
-      await acquire(q, kind, `${name}-2`);
-      await assertTaken(suite.a, kind, name);
-      await next.release(LIMIT);
-      assertIncreasing(next.fence, (await acquire(q, kind, name)).fence);
-    });
+        proxy.heal();
+        await acquire(q, kind, `${name}-2`);
+        await assertTaken(suite.a, kind, name);
+        await next.release(LIMIT);
+        assertIncreasing(next.fence, (await acquire(q, kind, name)).fence);
+      },
+    );
 
     suite.test(kind, "a holder and a waiter survive a cut connection", async (name) => {
       using proxy = await suite.proxy();

@@ -9,7 +9,7 @@ const CLOSED = { code: /^(SESSION_)?CLOSED$/ };
 
 export function lifecycle(suite: SuiteContext): void {
   for (const kind of EXCLUSIVE) {
-    suite.test(kind, "a waiter that times out or is aborted blocks no one", async (name) => {
+    suite.test(kind, "a waiter that times out or is aborted does not block later waiters", async (name) => {
       const holder = await acquire(suite.a, kind, name);
       await assert.rejects(acquire(suite.b, kind, name, { timeoutMs: 100 }), { code: "TIMEOUT" });
       await assert.rejects(acquire(suite.b, kind, name, { signal: AbortSignal.abort() }), { code: "ABORTED" });
@@ -42,23 +42,27 @@ export function lifecycle(suite: SuiteContext): void {
       },
     );
 
-    suite.test(kind, "close releases holds and cancels waiters", async (name) => {
-      await using q = await suite.connect();
-      const ours = await acquire(q, kind, name);
-      const { signal } = ours;
-      const theirs = await acquire(suite.a, kind, `${name}-2`);
-      const canceled = assert.rejects(acquire(q, kind, `${name}-2`), CLOSED);
-      await roundTrips(q);
-      await q.close(LIMIT);
-      await canceled;
-      assert.throws(() => signal.throwIfAborted(), CLOSED);
-      await assert.rejects(async () => acquire(q, kind, name), CLOSED);
-      await assertTaken(suite.b, kind, `${name}-2`);
-      await theirs.release(LIMIT);
-      await using next = await acquire(suite.b, kind, name);
-      await using _other = await acquire(suite.b, kind, `${name}-2`);
-      assertIncreasing(ours.fence, next.fence);
-    });
+    suite.test(
+      kind,
+      "close() releases everything that the client holds and rejects its pending acquire calls",
+      async (name) => {
+        await using q = await suite.connect();
+        const ours = await acquire(q, kind, name);
+        const { signal } = ours;
+        const theirs = await acquire(suite.a, kind, `${name}-2`);
+        const canceled = assert.rejects(acquire(q, kind, `${name}-2`), CLOSED);
+        await roundTrips(q);
+        await q.close(LIMIT);
+        await canceled;
+        assert.throws(() => signal.throwIfAborted(), CLOSED);
+        await assert.rejects(async () => acquire(q, kind, name), CLOSED);
+        await assertTaken(suite.b, kind, `${name}-2`);
+        await theirs.release(LIMIT);
+        await using next = await acquire(suite.b, kind, name);
+        await using _other = await acquire(suite.b, kind, `${name}-2`);
+        assertIncreasing(ours.fence, next.fence);
+      },
+    );
   }
 
   suite.test("lock", "close returns even if the server does not respond", async (name) => {

@@ -54,13 +54,16 @@ export function lostResponses(suite: SuiteContext): void {
     );
   }
 
-  suite.test("election", "proclaim keeps the leadership and its token", () =>
-    forEachResponse(suite, async (q, name, withLoss) => {
-      await using leadership = await q.election(name).campaign("old", LIMIT);
-      await withLoss(() => leadership.proclaim("new", LIMIT));
-      const leader = await suite.b.election(name).leader(LIMIT);
-      assert.deepEqual([leader?.value, leader?.fence, leadership.held], ["new", leadership.fence, true]);
-    }),
+  suite.test(
+    "election",
+    "proclaim() updates the value and keeps the leadership and fencing token despite a lost response",
+    () =>
+      forEachResponse(suite, async (q, name, withLoss) => {
+        await using leadership = await q.election(name).campaign("old", LIMIT);
+        await withLoss(() => leadership.proclaim("new", LIMIT));
+        const leader = await suite.b.election(name).leader(LIMIT);
+        assert.deepEqual([leader?.value, leader?.fence, leadership.held], ["new", leadership.fence, true]);
+      }),
   );
 
   suite.test(
@@ -73,7 +76,8 @@ export function lostResponses(suite: SuiteContext): void {
           if (q.capabilities.exactlyOnceAdds || error.code !== "OUTCOME_UNKNOWN") throw error;
           return null;
         });
-        // Another client's adds keep a driver from inferring the outcome from the value.
+        // Another client also increments the counter, so that the driver cannot infer the outcome from the counter's
+        // value.
         const theirs = [await other.add(1, LIMIT), await other.add(1, LIMIT), await other.add(1, LIMIT)];
         const ours = await adding;
         const total = await other.get(LIMIT);

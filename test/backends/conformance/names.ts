@@ -41,7 +41,7 @@ export function names(suite: SuiteContext): void {
     });
   });
 
-  suite.test("lock", "a parent path is free while its descendants are held", async (name) => {
+  suite.test("lock", "a lock can be acquired while locks on paths below its name are held", async (name) => {
     await using holds = new AsyncDisposableStack();
     for (const suffix of ["/b-lock-0000000000", "/b__lock__0000000000", "/.lock", "/b/c", "/b", ""]) {
       assert.ok(
@@ -51,7 +51,7 @@ export function names(suite: SuiteContext): void {
     }
   });
 
-  suite.test("rateLimiter", "unusual names have separate windows", async () => {
+  suite.test("rateLimiter", "limiters with different unusual names do not share a limit", async () => {
     const options = { limit: 1, windowMs: 600_000 };
     for (const expected of [true, false]) {
       await forEachName(async (name) => {

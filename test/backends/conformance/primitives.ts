@@ -6,7 +6,7 @@ import type { SuiteContext } from "./context.ts";
 import { acquire, assertIncreasing, assertTaken, EXCLUSIVE, LIMIT, observed, roundTrips } from "./steps.ts";
 
 export function primitives(suite: SuiteContext): void {
-  test("guard and services exist only if the capabilities list them", () => {
+  test("the client has the guard and services properties only if its capabilities list them", () => {
     assert.equal("guard" in suite.a, suite.a.capabilities.guard);
     assert.equal("services" in suite.a, suite.a.capabilities.services);
   });
@@ -35,7 +35,7 @@ function exclusion(suite: SuiteContext): void {
       await assertTaken(suite.a, kind, name);
     });
 
-    suite.test(kind, "contenders hold it one at a time, with increasing tokens", async (name) => {
+    suite.test(kind, "contending clients acquire one at a time, and get increasing fencing tokens", async (name) => {
       let holders = 0;
       let lastFence = 0n;
       const contenders = [suite.a, suite.b, suite.a, suite.b].map(async (q) => {
@@ -107,17 +107,21 @@ function sharedHolds(suite: SuiteContext): void {
     assert.equal(await reading, false);
   });
 
-  suite.test("semaphore", "grants its permits and no more, and any release admits a waiter", async (name) => {
-    const [ours, theirs] = [suite.a.semaphore(name, { permits: 3 }), suite.b.semaphore(name, { permits: 3 })];
-    await using first = await ours.acquire(LIMIT);
-    const second = await theirs.acquire(LIMIT);
-    await using third = await ours.acquire(LIMIT);
-    assert.equal(await theirs.tryAcquire(LIMIT), null);
-    const waiting = ours.run(async () => [first.held, second.held, third.held], LIMIT);
-    await roundTrips(suite.a);
-    await second.release(LIMIT);
-    assert.deepEqual(await waiting, [true, false, true]);
-  });
+  suite.test(
+    "semaphore",
+    "admits as many holders as it has permits, and admits a waiter when a holder other than the oldest releases",
+    async (name) => {
+      const [ours, theirs] = [suite.a.semaphore(name, { permits: 3 }), suite.b.semaphore(name, { permits: 3 })];
+      await using first = await ours.acquire(LIMIT);
+      const second = await theirs.acquire(LIMIT);
+      await using third = await ours.acquire(LIMIT);
+      assert.equal(await theirs.tryAcquire(LIMIT), null);
+      const waiting = ours.run(async () => [first.held, second.held, third.held], LIMIT);
+      await roundTrips(suite.a);
+      await second.release(LIMIT);
+      assert.deepEqual(await waiting, [true, false, true]);
+    },
+  );
 
   suite.test("semaphore", "rejects a permit count that differs from the current holder's", async (name) => {
     await using _permit = await suite.a.semaphore(name, { permits: 2 }).acquire(LIMIT);
@@ -151,28 +155,32 @@ function elections(suite: SuiteContext): void {
     assert.equal(new Set(fences).size, 2);
   });
 
-  suite.test("election", "publishes the leader's value and token", async (name) => {
-    const election = suite.b.election(name);
-    await using leaders = election.observe();
-    assert.equal((await leaders.next()).value, null);
-    const leadership = await suite.a.election(name).campaign("first", LIMIT);
-    await observed(leaders, "first");
-    for (const value of ['é 🔒 "quoted":\n{}', ""]) {
-      await leadership.proclaim(value, LIMIT);
-      await observed(leaders, value);
-      const leader = await election.leader(LIMIT);
-      assert.deepEqual([leader?.value, leader?.fence], [value, leadership.fence]);
-    }
-    const successor = election.run(() => observed(leaders, "second"), "second", LIMIT);
-    await Promise.all([leadership.resign(LIMIT), successor]);
-    await observed(leaders, null);
-    await assert.rejects(leadership.proclaim("late", LIMIT), { code: "RELEASED" });
-    assert.equal(await election.leader(LIMIT), null);
-  });
+  suite.test(
+    "election",
+    "other clients see the leader's current value and fencing token, and no leader after it resigns",
+    async (name) => {
+      const election = suite.b.election(name);
+      await using leaders = election.observe();
+      assert.equal((await leaders.next()).value, null);
+      const leadership = await suite.a.election(name).campaign("first", LIMIT);
+      await observed(leaders, "first");
+      for (const value of ['é 🔒 "quoted":\n{}', ""]) {
+        await leadership.proclaim(value, LIMIT);
+        await observed(leaders, value);
+        const leader = await election.leader(LIMIT);
+        assert.deepEqual([leader?.value, leader?.fence], [value, leadership.fence]);
+      }
+      const successor = election.run(() => observed(leaders, "second"), "second", LIMIT);
+      await Promise.all([leadership.resign(LIMIT), successor]);
+      await observed(leaders, null);
+      await assert.rejects(leadership.proclaim("late", LIMIT), { code: "RELEASED" });
+      assert.equal(await election.leader(LIMIT), null);
+    },
+  );
 }
 
 function counters(suite: SuiteContext): void {
-  suite.test("counter", "adds and sets without rounding", async (name) => {
+  suite.test("counter", "add() and set() are exact for values above 2^53", async (name) => {
     const counter = suite.a.counter(name);
     assert.equal(await counter.get(LIMIT), 0n);
     assert.equal(await counter.add(undefined, LIMIT), 1n);
@@ -196,9 +204,13 @@ function counters(suite: SuiteContext): void {
     await assert.rejects(suite.a.rateLimiter(name, options).acquire({ timeoutMs: 0 }), { code: "TIMEOUT" });
   });
 
-  suite.test("rateLimiter", "admits a waiter in the next window", async (name) => {
-    const limiter = suite.a.rateLimiter(name, { limit: 1, windowMs: 1_000 });
-    assert.equal(await limiter.tryAcquire(LIMIT), true);
-    await assert.doesNotReject(limiter.acquire(LIMIT));
-  });
+  suite.test(
+    "rateLimiter",
+    "acquire() waits for the next window and succeeds when the current window's limit is used up",
+    async (name) => {
+      const limiter = suite.a.rateLimiter(name, { limit: 1, windowMs: 1_000 });
+      assert.equal(await limiter.tryAcquire(LIMIT), true);
+      await assert.doesNotReject(limiter.acquire(LIMIT));
+    },
+  );
 }

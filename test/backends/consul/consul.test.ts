@@ -167,7 +167,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     assert.equal((await q.election("large").leader(SLOW))?.value, value);
   });
 
-  test("the documented ACL policy is sufficient, and the error for a missing permission names it", async () => {
+  test("the documented ACL policy permits locks, semaphores, elections and counters, and errors name the denied key or missing rule", async () => {
     const clientWith = async (Rules: string): Promise<ConsulClient> => {
       const Name = randomUUID();
       await server.call("PUT", "acl/policy", { Name, Rules });
@@ -188,7 +188,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     await assert.rejects(sessionless.lock("app/l").acquire(), { code: "PERMISSION_DENIED", message: /session_prefix/ });
   });
 
-  test("mTLS works, and the error for each wrong setting names it", async () => {
+  test("the client connects with mTLS, and each TLS misconfiguration fails with an error that identifies the cause", async () => {
     const url = `consuls://127.0.0.1:${server.httpsPort}`;
     const identity = { cert: readFileSync(certificate.cert), key: readFileSync(certificate.key) };
     const [ca, serverName] = [readFileSync(authority.cacert), "agent.test"];

@@ -61,7 +61,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
   }
 
   describe("with the server running", { concurrency: true }, () => {
-    test("fields and states round-trip, and native clients see only instances that are up", async () => {
+    test("an instance is listed with its registered fields and current state, and Consul stops reporting it as passing when it is not up", async () => {
       const fields = { ...AT, service: "shop", id: "a", weight: 0.5, zone: "z", tags: ["v1"], metadata: { k: "é" } };
       let failure = "";
       const check = { name: "db", everyMs: 50, ...CALL, probe: async () => assert.ok(failure === "", failure) };
@@ -94,7 +94,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       assert.deepEqual(await server.call("GET", "health/checks/steady"), checks);
     });
 
-    test("IDs are per service and case-sensitive, and registering a live ID fails with TAKEN", async () => {
+    test("instance IDs are case-sensitive and scoped to their service, and registering an ID that is in use fails with TAKEN", async () => {
       await using other = await connect(server.url, OPTIONS);
       const ids = ["../é ?\0", "A", "a", "a:state"];
       for (const service of ["ids", "ids/é %41?"]) {
@@ -109,7 +109,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       assert.equal((await services.list(CALL)).get("ids")?.length, ids.length);
     });
 
-    test("closing deregisters instances and ends watches", async () => {
+    test("closing a client deregisters its instances and ends its watches", async () => {
       const other = await connect(server.url, OPTIONS);
       const instance = await other.services.register({ ...AT, service: "closing" }, CALL);
       const views = other.services.watch("never");
@@ -122,7 +122,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       await assert.rejects(other.services.list(), { code: "CLOSED" });
     });
 
-    test("lists native services with node addresses, duplicate IDs, large weights and health check states", async () => {
+    test("services registered directly in Consul are listed with their node's address, unique IDs, scaled weights and health state", async () => {
       for (const [Node, Status, Warning] of [
         ["n1", "passing", 1],
         ["n2", "warning", 500],
@@ -145,7 +145,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       ]);
     });
 
-    test("the HTTP adapters balance across Quorate's and native instances, and skip a dead one", async (t) => {
+    test("the HTTP adapters balance across instances registered through Quorate and directly in Consul, and skip an unreachable instance", async (t) => {
       await services.register({ ...AT, service: "api", port: await httpServer(t, "ours") }, CALL);
       await native("api", { Port: await httpServer(t, "native") });
       await native("api", { ID: "dead", Port: await freePort() });
@@ -158,7 +158,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       assert.ok(bodies.has(await (await fetch("http://api/", { dispatcher })).text()));
     });
 
-    test("serveDns follows new services and their health", async () => {
+    test("serveDns() picks up a newly registered service, and returns its address only once its health check passes", async () => {
       await using dns = await serveDns(services);
       const resolver = new Resolver();
       resolver.setServers([`127.0.0.1:${dns.address.port}`]);
@@ -193,7 +193,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
       await listed("limits", [{ zone: "z", metadata: entries(58) }]);
     });
 
-    test("a token registers only the services that it may write", async () => {
+    test("a client can register only the services for which its ACL token has write permission", async () => {
       const Rules = 'service "allowed" { policy = "write" } node_prefix "" { policy = "read" }';
       await server.call("PUT", "acl/policy", { Name: "allowed", Rules });
       const token = await server.call<{ SecretID: string }>("PUT", "acl/token", { Policies: [{ Name: "allowed" }] });

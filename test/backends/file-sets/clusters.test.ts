@@ -30,7 +30,7 @@ test("an embedded single member keeps files in its data directory across a resta
   assert.equal((await files.gc({ graceMs: 0 })).deleted, 1);
 });
 
-test("a member that accepts peers has no default storage", async () => {
+test("a member that listens for peers has no default file storage", async () => {
   const [port] = await freePorts(1);
   await using q = await start({
     dataDir: join(root, "peer"),
@@ -40,7 +40,7 @@ test("a member that accepts peers has no default storage", async () => {
   await assert.rejects(q.files("set").put("a", ""), NO_STORAGE);
 });
 
-test("a restored cluster reads the backed-up files, and its gc deletes the original cluster's objects only with inherited: true", async () => {
+test("a restored cluster reads the backed-up files, and its gc() deletes the original cluster's objects only with inherited: true", async () => {
   await using resources = new AsyncDisposableStack();
   const storage = directory(join(root, "shared"));
   const open = async () => {

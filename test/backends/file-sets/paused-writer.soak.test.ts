@@ -25,7 +25,9 @@ for (const target of ["quorate", "etcd"] as const) {
     after(() => cluster?.stop());
 
     for (const pausePoint of ["upload", "commit", "delete", "rename"]) {
-      test(`is fenced after a pause in its ${pausePoint}`, { timeout: 180_000 }, async (t) => {
+      test(`fails with FENCED and leaves the file unchanged when it resumes from a pause in its ${pausePoint}`, {
+        timeout: 180_000,
+      }, async (t) => {
         await using q = await connect(cluster.endpoints, { timeoutMs: 60_000, sessionTtlMs: 120_000 });
         const files = q.files(pausePoint, { storage: directory(root) });
         await files.put("a", "current");

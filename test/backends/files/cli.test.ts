@@ -58,7 +58,7 @@ test("put and get transfer binary contents through pipes, and the library reads 
   assertBytes(Buffer.from((await quorate(["files", "get", ...words], { env })).stdout, "latin1"), bytes);
 });
 
-test("local files are transferred with a progress bar only on a terminal", async () => {
+test("put and get transfer local files, and show a progress bar only if stderr is a terminal", async () => {
   writeFileSync("in", bytes);
   writeFileSync("out", "old", { mode: 0o600 });
   for (const line of ["put local a in --storage s", "get local a out --storage s"]) {
@@ -83,7 +83,7 @@ test("a failed get leaves the destination file unchanged, and verify --repair re
   assert.deepEqual(await json(`verify damage ${both}`), { files: 1, bytes: bytes.length, problems: [] });
 });
 
-test("ls paginates and escapes names", async () => {
+test("ls paginates with --limit and --after, and escapes control characters in file names", async () => {
   const first = await json("put names a\u001b[2J\n\t\u009b --storage s");
   const second = await json("put names b/ü --storage s");
   assert.deepEqual(await json("ls names --limit 1"), { files: [first] });
@@ -116,7 +116,7 @@ test("Ctrl-C ends an upload from an open pipe and stores nothing", { timeout: 24
   assert.equal(await q.files("cancel").stat("a"), null);
 });
 
-test("an unreachable cluster or unmounted volume exits with 69", async () => {
+test("commands exit with code 69 if the cluster is unreachable or the storage volume is not mounted", async () => {
   await cli(69, `ls offline --endpoints ${await freeUrl()} --dial-timeout 200ms --command-timeout 200ms`);
   await json("put offline a --storage s");
   for (const line of ["put offline a", "get offline a", "verify offline", "gc offline"]) {

@@ -41,7 +41,9 @@ test("a write to a full disk fails and frees its space", { skip }, async () => {
   assert.equal(await writeToTmpfs("size=1m"), "DISK_FULL\nwritten\n");
 });
 
-test("a read-only file system and another user's directory deny writes", { skip }, async () => {
+test("writes fail with PERMISSION_DENIED on a read-only file system and in another user's directory", {
+  skip,
+}, async () => {
   assert.equal(await writeToTmpfs("ro"), "PERMISSION_DENIED\n".repeat(2));
   assert.equal(await writeToTmpfs("mode=755", 65534), "PERMISSION_DENIED\n".repeat(2));
 });

@@ -24,7 +24,7 @@ import {
 } from "./context.ts";
 
 export function uploadFailureTests(fresh: () => Subject): void {
-  test("put rejects with the source's own error if the source fails, and keeps the old file", async () => {
+  test("put() rejects with the source stream's own error if the stream fails, and keeps the old file", async () => {
     const subject = fresh();
     const old = await subject.files.put("a", "old");
     const error = Object.assign(new Error("the source failed"), { code: "ENOENT" });
@@ -50,7 +50,7 @@ export function uploadFailureTests(fresh: () => Subject): void {
     await assertOnlyOldRemains(subject, old);
   });
 
-  test("a writer that lost its lock changes nothing", async () => {
+  test("put(), delete() and rename() fail with FENCED and change nothing if the writer has lost its lock", async () => {
     const subject = fresh();
     const { q, name, files, storage } = subject;
     const lock = await q.lock(name).acquire();
@@ -63,7 +63,7 @@ export function uploadFailureTests(fresh: () => Subject): void {
   });
 
   for (const pausePoint of ["while uploading", "before the commit"]) {
-    test(`a process killed ${pausePoint} changes nothing`, async () => {
+    test(`the old file stays unchanged if the process that replaces it is killed ${pausePoint}`, async () => {
       const subject = fresh();
       const { q, url, name, recipe, files } = subject;
       const old = await files.put("a", "old");
@@ -107,7 +107,7 @@ export function damageTests(fresh: () => Subject): void {
     "a missing copy": null,
   };
   for (const [title, contents] of Object.entries(copies)) {
-    test(`reads succeed from a second storage despite ${title}, which verify reports and repairs`, async () => {
+    test(`reads succeed from a second storage despite ${title}, which verify() reports and repairs`, async () => {
       const { q, name, storage, mirror } = fresh();
       const files = q.files(name, { storage: [storage, mirror] });
       const info = await files.put("a", bytes);
@@ -131,7 +131,7 @@ export function damageTests(fresh: () => Subject): void {
     for (const one of [storage, mirror]) assertBytes(await collect(one.read(info.object)), bytes);
   });
 
-  test("without a good copy, damaged bytes are never returned and the rest stays readable", async () => {
+  test("without an intact copy, reading damaged bytes fails with DATA_CORRUPT, and the bytes before the damage stay readable", async () => {
     const { files, storage } = fresh();
     const info = await files.put("a", bytes);
     await damage(storage, info, flipped(MIB));
@@ -169,7 +169,7 @@ export function garbageTests(fresh: () => Subject): void {
     assertBytes(await bytesOf(files, "a"), bytes);
   });
 
-  test("gc does not delete the contents of other file sets in the same storage", async () => {
+  test("gc() does not delete the contents of other file sets in the same storage", async () => {
     const { q, name, files, storage } = fresh();
     const others = [`${name}/a`, `../${name}`, name.toUpperCase()].map((other) => q.files(other, { storage }));
     for (const one of [files, ...others]) await one.put("a", "kept");

@@ -66,7 +66,7 @@ describe("GlusterFS", { skip: missingGluster(), timeout: 900_000 }, () => {
     await assertUnavailable(on(mount, "crashed"), /mount .* again/);
   });
 
-  test("a brick crash fails the running write and keeps finished ones", async (t) => {
+  test("a brick crash fails the write in progress with UNAVAILABLE, and a completed write is readable after the brick restarts", async (t) => {
     const own = await GlusterVolume.start();
     t.after(() => own.stop());
     const storage = on(await own.mount(), "brick");

@@ -36,7 +36,7 @@ export function storageTests(fresh: () => Subject): void {
     await assert.rejects(collect(storage.read("f/a")), { code: "NOT_FOUND" });
   });
 
-  test("a failed replacement keeps the object", async () => {
+  test("a write that fails while replacing an object leaves the old contents intact", async () => {
     const { storage } = fresh();
     await storage.write("f/a", chunked(Buffer.from("old")));
     await assert.rejects(storage.write("f/a", failing(new Error("source failed")), { replace: true }), /source failed/);
@@ -77,7 +77,7 @@ export function contentTests(fresh: () => Subject): void {
     });
   }
 
-  test("a source may reuse its buffer", async () => {
+  test("put() stores the correct contents if the source stream reuses one buffer for all chunks", async () => {
     const { files } = fresh();
     const buffer = Buffer.alloc(MIB);
     async function* source(): AsyncGenerator<Uint8Array> {
@@ -122,7 +122,7 @@ export function contentTests(fresh: () => Subject): void {
 }
 
 export function metadataTests(fresh: () => Subject): void {
-  test("a deleted file is absent", async () => {
+  test("after a file is deleted, get() and stat() return null and a second delete() returns false", async () => {
     const { files } = fresh();
     await files.put("a", "1");
     assert.equal(await files.delete("a"), true);
@@ -152,7 +152,7 @@ export function metadataTests(fresh: () => Subject): void {
     assert.deepEqual(await list({ prefix: "b/", after: "c" }), []);
   });
 
-  test("exactly one concurrent compare-and-swap wins", async () => {
+  test("exactly one of several concurrent put() calls with the same ifRevision succeeds, and the others fail with CONFLICT", async () => {
     const { files } = fresh();
     const { revision: ifRevision } = await files.put("a", "first", { ifRevision: 0 });
     const attempt = (text: string): Promise<string> =>
@@ -167,7 +167,7 @@ export function metadataTests(fresh: () => Subject): void {
     assert.deepEqual(outcomes.sort(), ["CONFLICT", "CONFLICT", await textOf(files, "a")]);
   });
 
-  test("a watcher sees a rename as one revision", async () => {
+  test("a watcher sees a rename as a delete and a put with the same revision", async () => {
     const { files } = fresh();
     await files.put("b", "old");
     const { revision: from } = await files.put("a", "new");

@@ -65,7 +65,7 @@ describe("HDFS", { skip: missing(HADOOP) }, () => {
     assert.deepEqual(listed.sort(), names.sort());
   });
 
-  test("reports a full directory and an exhausted quota", async () => {
+  test("a write fails with DISK_FULL if the directory has reached its item limit or its space quota", async () => {
     for (let index = 0; index < ITEM_LIMIT; index++) await cluster.call("PUT", `/full/${index}`, "op=MKDIRS");
     await assert.rejects(open("/full").write("f/a", chunked("x")), {
       code: "DISK_FULL",

@@ -30,7 +30,7 @@ export function consuming(context: () => Context): void {
     assert.deepEqual([(await next(consumer)).key, (await next(consumer)).key], ["hot", "cold"]);
   });
 
-  test("a rebalance aborts a held message before it is redelivered", async () => {
+  test("a rebalance aborts the signal of an unacknowledged message before the message is redelivered", async () => {
     const topic = context().client.topic("rebalance", { partitions: 1 });
     await topic.publish("slow");
     await using first = topic.group("rebalance").consumer();
@@ -61,7 +61,7 @@ export function consuming(context: () => Context): void {
     await becomes("the partitions", () => consumer.partitions, [0, 1]);
   });
 
-  test("a group that is active on one topic can be created and dropped on another", async () => {
+  test("a consumer group that is active on one topic can be created and dropped on another topic", async () => {
     const [one, other] = [context().client.topic("one"), context().client.topic("other")];
     const seen = new Set<string>();
     await using _ = one.group("shared").process(async ({ value }) => seen.add(value));

@@ -154,7 +154,7 @@ export function interoperability(context: () => Context): void {
     assert.equal((await topic.publishAll(numbered(10).map((value) => value.padEnd(900)))).at(-1)?.offset, "0:9");
   });
 
-  test("a new topic has unlimited retention time and its share of retainBytes per partition; an unsatisfiable replicationFactor fails", async () => {
+  test("a new topic has no retention time limit and splits retainBytes among its partitions; a replicationFactor above the broker count fails", async () => {
     const { admin, client } = context();
     await client.topic("settings", { retainBytes: 8_000 }).publish("x");
     const configurationKeys = ["retention.ms", "retention.bytes"];

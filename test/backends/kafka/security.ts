@@ -12,7 +12,7 @@ export function security(context: () => Context): void {
   const trusting = (): KafkaOptions => ({ ...LONG_TIMEOUTS, tls: { ca: context().tls.ca } });
 
   for (const mechanism of ["PLAIN", "SCRAM-SHA-256", "scram-sha-512"]) {
-    test(`SASL ${mechanism} over TLS`, async () => {
+    test(`SASL ${mechanism} over TLS authenticates the client, and a wrong password fails with AUTH_FAILED without being shown`, async () => {
       await using client = await connect(`${saslUrl(`app:${PASSWORD}@`)}?mechanism=${mechanism}`, trusting());
       const topic = client.topic(mechanism, { partitions: 1 });
       await topic.publish("hello");

@@ -69,10 +69,10 @@ describe("Kubernetes with client-go", { skip: missing(GO) || missingApiServer(),
     });
   };
 
-  describe("exclusion", { concurrency: true }, () => {
+  describe("mutual exclusion", { concurrency: true }, () => {
     for (const [primitive, acquire] of Object.entries(PRIMITIVES)) {
       for (const end of ["release", "partition"]) {
-        it(`${primitive}: excludes client-go until a ${end}`, async () => {
+        it(`${primitive}: client-go cannot become leader until Quorate's hold on the Lease is ended by a ${end}`, async () => {
           const name = `${primitive}-${end}`;
           using proxy = await FaultProxy.start(server.port);
           await using q = await connectTo(server, through(proxy), { sessionTtlMs: DURATION_MS });
@@ -95,7 +95,7 @@ describe("Kubernetes with client-go", { skip: missing(GO) || missingApiServer(),
       }
 
       for (const end of ["resign", "kill"] as const) {
-        it(`${primitive}: waits for client-go (${end})`, async () => {
+        it(`${primitive}: Quorate acquires the Lease only after client-go's leadership has ended (${end})`, async () => {
           const name = `${primitive}-${end}`;
           await using q = await connectTo(server);
           const earlier = await acquire(q, name, CALL);

@@ -72,7 +72,7 @@ export function configurationTests(server: ApiServer, authority: CertificateAuth
     await fails(namespaceOf("kubernetes://"), "CONFIG", /no kubeconfig at .*typo/);
   });
 
-  it("uses the in-cluster configuration and follows its rotating token", async () => {
+  it("uses the in-cluster configuration, and reloads the service account token when it is rotated", async () => {
     const options = { ...LONG_LIMITS, serviceAccountDir: home };
     await fails(connect("kubernetes://", options), "CONFIG", /token does not exist.*automountServiceAccountToken/);
     copyFileSync(server.caFile, join(home, "ca.crt"));
@@ -96,7 +96,7 @@ export function configurationTests(server: ApiServer, authority: CertificateAuth
     assert.equal(await q.election("unused").leader(CALL), null);
   });
 
-  it("authenticates with a client certificate, and follows its rotation", async () => {
+  it("authenticates with a client certificate, and reloads the certificate when it is rotated", async () => {
     const [first, second] = [await authority.sign("first"), await authority.sign("second")];
     await grant(server, "first");
     await using q = await connectTo(server, { user: { "client-certificate": first.cert, "client-key": first.key } });
@@ -117,7 +117,7 @@ export function configurationTests(server: ApiServer, authority: CertificateAuth
     assert.equal(readFileSync(join(home, "runs"), "utf8"), input.repeat(2));
   });
 
-  it("impersonates and rejects proxy-url even if the library drops those fields, as version 1.0 does", async () => {
+  it("applies a kubeconfig's impersonation and rejects its proxy-url, even if the Kubernetes client library drops both fields, as 1.0 does", async () => {
     class KubeConfig extends library.KubeConfig {
       override loadFromString(text: string): void {
         super.loadFromString(text.replace(/"(as|proxy-url)":/g, '"dropped":'));

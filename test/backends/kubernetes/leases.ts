@@ -40,7 +40,7 @@ export function leaseTests(server: ApiServer): void {
     await assert.rejects(read(name), /: 404 /);
   });
 
-  it("keeps another program's Lease and annotations", async () => {
+  it("releasing a lock does not delete a Lease that another program created, or that program's annotations", async () => {
     await server.call("POST", LEASES, { metadata: { name: "theirs" } });
     await using q = await connectTo(server);
     await q.lock("theirs").run(() => patch("theirs", { metadata: { annotations: { team: "a" } } }), CALL);
@@ -61,7 +61,7 @@ export function leaseTests(server: ApiServer): void {
     assert.deepEqual(await q.election("both").leader(CALL), { fence: leadership.fence, value: "leader" });
   });
 
-  it("notices a takeover or deletion, and does not undo it", async () => {
+  it("a leader detects that another program took over or deleted its Lease, and does not restore the Lease", async () => {
     await using q = await connectTo(server);
     const leaderships = await Promise.all(["taken", "deleted"].map((name) => q.election(name).campaign("a", CALL)));
     await patch("taken", { spec: { holderIdentity: "native" } });
@@ -74,12 +74,12 @@ export function leaseTests(server: ApiServer): void {
     await assert.rejects(read("deleted"), /: 404 /);
   });
 
-  it("lets one tryAcquire of a new client replace a dead native holder", async () => {
+  it("a new client acquires the expired Lease of a native Kubernetes client with a single tryAcquire() call", async () => {
     await holdNatively("dead-native", 1);
     await untilTrue("a new client acquires", () => tryWithNewClient("dead-native"));
   });
 
-  it("lets one tryAcquire of a new client replace a dead lock holder while the election's leader renews", async () => {
+  it("a new client takes over a dead holder's lock with a single tryAcquire() call, while an election leader keeps renewing the same Lease", async () => {
     const written = Promise.withResolvers<unknown>();
     let isDead = false;
     using proxy = await startHttpProxy(server, (incoming) => {
@@ -134,7 +134,7 @@ export function leaseTests(server: ApiServer): void {
     assert.deepEqual(requests, ["read", "read", "watch", "read", "read", "watch", "read", "watch"]);
   });
 
-  it("invalidates the delayed write of an aborted acquisition", async () => {
+  it("an aborted acquire() does not take the lock even if its write reaches the API server late", async () => {
     const abort = new AbortController();
     let delayed = {};
     using proxy = await startHttpProxy(server, (incoming, response) => {

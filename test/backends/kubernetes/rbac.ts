@@ -51,7 +51,7 @@ export function rbacTests(server: ApiServer): void {
   });
 
   for (const verb of without("delete")) {
-    it(`reports that the Role lacks the verb ${verb}`, async () => {
+    it(`reports that the Role lacks the verb "${verb}"`, async () => {
       const message = new RegExp(`forbidden to ${verb} leases`);
       await assert.rejects(connectWith(`no-${verb}`, [{ verbs: without(verb) }]), {
         code: "PERMISSION_DENIED",
@@ -60,7 +60,7 @@ export function rbacTests(server: ApiServer): void {
     });
   }
 
-  it("releases a lock without the verb delete, and warns", async (t) => {
+  it('releases a lock and emits a warning if the Role lacks the verb "delete"', async (t) => {
     const warn = t.mock.method(process, "emitWarning", () => {});
     await using q = await connectWith("no-delete", [{ verbs: without("delete") }]);
     await q.lock("kept").run(async () => {}, CALL);

@@ -5,7 +5,7 @@ import { createAccount, grant } from "./accounts.ts";
 import { LONG_LIMITS } from "./clients.ts";
 import { ApiServer, missingApiServer } from "./server.ts";
 
-test("8 processes with a service account contend while the API server is killed", {
+test("8 processes with a service account contend for locks while the API server is killed", {
   skip: missingApiServer(),
 }, async (t) => {
   const server = await ApiServer.start();

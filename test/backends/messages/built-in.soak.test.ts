@@ -5,7 +5,7 @@ import { soak } from "./soak.ts";
 const module = new URL("../../../src/client/api/connect.ts", import.meta.url);
 
 for (const kind of ["queue", "topic"] as const) {
-  test(`the built-in ${kind} loses no confirmed message in a restart with a killed consumer`, async (t) => {
+  test(`the built-in ${kind} loses no confirmed message when the server restarts and a consumer is killed`, async (t) => {
     const server = await startEmbedded();
     t.after(() => server.stop());
     const { url } = server.address(server.port);

@@ -7,24 +7,27 @@ import type { MessageSuite } from "./context.ts";
 import { becomes, countsBecome, INVALID, LIMIT, latch, next, numbered, take, valuesOf } from "./steps.ts";
 
 export function delivery(suite: MessageSuite): void {
-  suite.test("a message keeps its value, headers and ID, and is settled once", async (name) => {
-    const channel = openChannel(suite.client, suite.kind, name, { codec: json<object>() });
-    const value = { id: 42, lines: ["日本語🔒", null] };
-    const headers = { trace: "a b", Trace: "7", empty: "", größe: "日本語", constructor: "x" };
-    const sent = await channel.send(value, { ...LIMIT, headers });
-    await using consumer = channel.consumer();
-    const message = await next(consumer);
-    assert.deepEqual([message.value, { ...message.headers }, idOf(message)], [value, headers, idOf(sent)]);
-    assert.deepEqual([message.attempt, message.held, message.signal.aborted], [1, true, false]);
-    assert.equal("fence" in message, channel.capabilities.transactionalAck);
-    await message.ack();
-    assert.deepEqual([message.held, message.signal.aborted], [false, true]);
-    await assert.rejects(message.ack(), { code: "FENCED" });
-    await assert.rejects(message.retry(), { code: "FENCED" });
-    await assert.rejects(message.reject("too late"), { code: "FENCED" });
-    await consumer.close();
-    await countsBecome(channel, 0);
-  });
+  suite.test(
+    "a message keeps its value, headers and ID; after ack(), a further ack(), retry() or reject() fails with FENCED",
+    async (name) => {
+      const channel = openChannel(suite.client, suite.kind, name, { codec: json<object>() });
+      const value = { id: 42, lines: ["日本語🔒", null] };
+      const headers = { trace: "a b", Trace: "7", empty: "", größe: "日本語", constructor: "x" };
+      const sent = await channel.send(value, { ...LIMIT, headers });
+      await using consumer = channel.consumer();
+      const message = await next(consumer);
+      assert.deepEqual([message.value, { ...message.headers }, idOf(message)], [value, headers, idOf(sent)]);
+      assert.deepEqual([message.attempt, message.held, message.signal.aborted], [1, true, false]);
+      assert.equal("fence" in message, channel.capabilities.transactionalAck);
+      await message.ack();
+      assert.deepEqual([message.held, message.signal.aborted], [false, true]);
+      await assert.rejects(message.ack(), { code: "FENCED" });
+      await assert.rejects(message.retry(), { code: "FENCED" });
+      await assert.rejects(message.reject("too late"), { code: "FENCED" });
+      await consumer.close();
+      await countsBecome(channel, 0);
+    },
+  );
 
   suite.test("empty, binary and large bodies arrive unchanged", async (name) => {
     const channel = openChannel(suite.client, suite.kind, name, { codec: bytes });
@@ -52,7 +55,7 @@ export function delivery(suite: MessageSuite): void {
     await countsBecome(channel, 0);
   });
 
-  suite.test("a receive that timed out or was aborted takes no message", async (name) => {
+  suite.test("a receive() call that timed out or was aborted takes no message", async (name) => {
     const channel = suite.open(name);
     await using consumer = channel.consumer();
     await assert.rejects(consumer.receive({ timeoutMs: 50 }), { code: "TIMEOUT" });
@@ -71,7 +74,7 @@ export function delivery(suite: MessageSuite): void {
   });
 
   suite.test(
-    "concurrency limits the running handlers, and drain waits for them and leaves the other messages available",
+    "the concurrency option limits the running handlers; drain() waits for them and leaves the other messages available",
     async (name) => {
       const channel = suite.open(name);
       const values = numbered(20);

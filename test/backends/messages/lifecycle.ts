@@ -9,19 +9,22 @@ import { collect, countsBecome, LIMIT, next, numbered, take, valuesOf } from "./
 const RECEIVER = new URL("./programs/receiver.ts", import.meta.url);
 
 export function lifecycle(suite: MessageSuite): void {
-  suite.test("close ends a waiting receive, and a received message can still be acknowledged", async (name) => {
-    const channel = suite.open(name);
-    await channel.send("held", LIMIT);
-    await using consumer = channel.consumer();
-    const message = await next(consumer);
-    const waiting = consumer.receive(LIMIT);
-    await consumer.close();
-    assert.deepEqual(await waiting, []);
-    await message.ack();
-    await channel.send("next", LIMIT);
-    assert.deepEqual(valuesOf(await take(channel, 1)), ["next"]);
-    await countsBecome(channel, 0);
-  });
+  suite.test(
+    "close() ends a waiting receive() with no messages, and a message received earlier can still be acknowledged",
+    async (name) => {
+      const channel = suite.open(name);
+      await channel.send("held", LIMIT);
+      await using consumer = channel.consumer();
+      const message = await next(consumer);
+      const waiting = consumer.receive(LIMIT);
+      await consumer.close();
+      assert.deepEqual(await waiting, []);
+      await message.ack();
+      await channel.send("next", LIMIT);
+      assert.deepEqual(valuesOf(await take(channel, 1)), ["next"]);
+      await countsBecome(channel, 0);
+    },
+  );
 
   suite.test("disposing of a consumer or closing its client releases unsettled messages", async (name) => {
     await using client = await suite.connect();

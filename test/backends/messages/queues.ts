@@ -4,7 +4,7 @@ import type { MessageSuite } from "./context.ts";
 import { becomes, HOUR_MS, INVALID, LIMIT, next, numbered, take, valuesOf } from "./steps.ts";
 
 export function queues(suite: MessageSuite): void {
-  suite.test("length separates ready, delayed and dead messages", async (name) => {
+  suite.test("length() counts ready, delayed and dead-lettered messages separately", async (name) => {
     const queue = suite.client.queue(name);
     const length = (): Promise<number[]> =>
       queue.length(LIMIT).then(({ ready, delayed, dead }) => [ready, delayed, dead]);

@@ -38,7 +38,7 @@ export function retries(suite: MessageSuite): void {
   });
 
   suite.test(
-    "a message that is waiting out a long retry backoff blocks neither other messages nor drain, and stays pending",
+    "a message that is waiting out a long retry backoff blocks neither other messages nor drain(), and stays pending",
     async (name) => {
       const channel = suite.open(name);
       await channel.send("fails", LIMIT);
@@ -58,38 +58,44 @@ export function retries(suite: MessageSuite): void {
     },
   );
 
-  suite.test("explicit retries count towards the default of five attempts", async (name) => {
-    const channel = suite.open(name);
-    await channel.send("order", LIMIT);
-    const attempts: number[] = [];
-    await using _processor = channel.process(async (message) => {
-      attempts.push(message.attempt);
-      await message.retry();
-    });
-    await countsBecome(channel, 0, 1);
-    assert.deepEqual(attempts, [1, 2, 3, 4, 5]);
-  });
+  suite.test(
+    "a message whose handler always calls retry() is dead-lettered after the default of five attempts",
+    async (name) => {
+      const channel = suite.open(name);
+      await channel.send("order", LIMIT);
+      const attempts: number[] = [];
+      await using _processor = channel.process(async (message) => {
+        attempts.push(message.attempt);
+        await message.retry();
+      });
+      await countsBecome(channel, 0, 1);
+      assert.deepEqual(attempts, [1, 2, 3, 4, 5]);
+    },
+  );
 
-  suite.test("listing does not remove dead letters, and drop and replay affect only the selected one", async (name) => {
-    const channel = suite.open(name);
-    const list = async (): Promise<string[]> =>
-      (await Array.fromAsync(channel.deadLetters.list(LIMIT), ({ value, reason }) => `${value}: ${reason}`)).sort();
-    assert.deepEqual(await list(), []);
-    const [, b = "", c = ""] = (await channel.sendAll(["a", "b", "c"], LIMIT)).map(idOf);
-    await using consumer = channel.consumer();
-    for (let count = 0; count < 3; count++) await (await next(consumer)).reject("ungültig");
-    await countsBecome(channel, 0, 3);
-    for await (const _letter of channel.deadLetters.list(LIMIT)) break;
-    assert.deepEqual(await list(), ["a: ungültig", "b: ungültig", "c: ungültig"]);
-    assert.equal(await channel.deadLetters.drop(b), true);
-    assert.equal(await channel.deadLetters.drop(b), false);
-    for await (const letter of channel.deadLetters.list(LIMIT)) {
-      if (idOf(letter) === c) assert.equal(await channel.deadLetters.replay(c), true);
-    }
-    assert.deepEqual(await list(), ["a: ungültig"]);
-    await (await next(consumer)).reject("again");
-    await becomes("the dead letters", list, ["a: ungültig", "c: again"]);
-  });
+  suite.test(
+    "list() does not remove dead letters, and drop() and replay() affect only the selected dead letter",
+    async (name) => {
+      const channel = suite.open(name);
+      const list = async (): Promise<string[]> =>
+        (await Array.fromAsync(channel.deadLetters.list(LIMIT), ({ value, reason }) => `${value}: ${reason}`)).sort();
+      assert.deepEqual(await list(), []);
+      const [, b = "", c = ""] = (await channel.sendAll(["a", "b", "c"], LIMIT)).map(idOf);
+      await using consumer = channel.consumer();
+      for (let count = 0; count < 3; count++) await (await next(consumer)).reject("ungültig");
+      await countsBecome(channel, 0, 3);
+      for await (const _letter of channel.deadLetters.list(LIMIT)) break;
+      assert.deepEqual(await list(), ["a: ungültig", "b: ungültig", "c: ungültig"]);
+      assert.equal(await channel.deadLetters.drop(b), true);
+      assert.equal(await channel.deadLetters.drop(b), false);
+      for await (const letter of channel.deadLetters.list(LIMIT)) {
+        if (idOf(letter) === c) assert.equal(await channel.deadLetters.replay(c), true);
+      }
+      assert.deepEqual(await list(), ["a: ungültig"]);
+      await (await next(consumer)).reject("again");
+      await becomes("the dead letters", list, ["a: ungültig", "c: again"]);
+    },
+  );
 
   suite.test("an undecodable message becomes a dead letter that keeps its body", async (name) => {
     await suite.open(name).sendAll(["{not json", '"valid"'], LIMIT);

@@ -47,7 +47,7 @@ export function topics(suite: MessageSuite): void {
     assert.deepEqual([message?.value, message?.key], ["new", null]);
   });
 
-  suite.test("seek accepts the earliest position, the latest position, an offset and a time", async (name) => {
+  suite.test("seek() accepts the earliest position, the latest position, an offset and a time", async (name) => {
     const topic = suite.client.topic(name, { partitions: 1 });
     const group = topic.group(name);
     await topic.publish("a", LIMIT);
@@ -73,7 +73,7 @@ export function topics(suite: MessageSuite): void {
   });
 
   suite.test(
-    "seek repositions a running member, or fails with an error that asks the caller to stop it first",
+    "seek() repositions a running group member, or fails with an error that asks the caller to stop the member first",
     async (name) => {
       const topic = suite.client.topic(name, { partitions: 1 });
       const group = topic.group(name);
@@ -88,7 +88,7 @@ export function topics(suite: MessageSuite): void {
   );
 
   suite.test("members share the partitions, and take over those of one that leaves", async (name) => {
-    // The built-in topic assigns by hash, so with few partitions a member could get none.
+    // Quorate's own topics assign partitions by hash, so with few partitions a group member could get none.
     const partitions = 24;
     const topic = suite.client.topic(name, { partitions });
     await using other = await suite.connect();

@@ -9,7 +9,7 @@ import { freePort } from "../../support/ports.ts";
 import { hasLength, next, open, PASSWORD, type Setup, VHOST } from "./setup.ts";
 
 export function connectionTests(setup: () => Setup): void {
-  test("verifies the server's certificate and presents its own", async (t) => {
+  test("verifies the server's certificate and presents a client certificate (mTLS)", async (t) => {
     const { authority, tlsPort, server } = setup();
     const { cert, key } = await authority.sign("client");
     const ca = readFileSync(authority.cacert);
@@ -60,7 +60,7 @@ export function connectionTests(setup: () => Setup): void {
     await assert.rejects(first.ack(), { code: "FENCED" });
   });
 
-  test("missed heartbeats abort a held message", async (t) => {
+  test("missed heartbeats abort the signal of an unacknowledged message, and its ack() fails with FENCED", async (t) => {
     const { port, url } = setup().server;
     using proxy = await FaultProxy.start(port);
     await (await open(t, url)).queue("silence").send("x");

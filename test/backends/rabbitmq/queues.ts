@@ -100,7 +100,7 @@ export function queueTests(setup: () => Setup): void {
     await hasLength(queue, { dead: 1 });
   });
 
-  test("sendAll keeps each message ID with its body across batches", async (t) => {
+  test("sendAll() keeps each message ID with its body across batches", async (t) => {
     const queue = (await open(t, url())).queue("batches");
     const values = ["", ...numbers(2_100)];
     const sent = await queue.sendAll(values);
@@ -118,7 +118,7 @@ export function queueTests(setup: () => Setup): void {
   });
 
   for (const limiter of ["client", "broker"]) {
-    test(`sendAll resends only what exceeded the ${limiter}'s length limit`, async (t) => {
+    test(`sendAll() delivers each message once if the batch exceeds a queue length limit set by the ${limiter}`, async (t) => {
       t.mock.method(process, "emitWarning", () => undefined);
       const name = `limited-by-${limiter}`;
       const native = await nativeChannel(t, url());
@@ -136,7 +136,7 @@ export function queueTests(setup: () => Setup): void {
     });
   }
 
-  test("draining under load neither repeats a message nor costs an attempt", async (t) => {
+  test("draining a processor under load neither delivers a message twice nor uses up a message's attempts", async (t) => {
     const queue = (await open(t, url())).queue("drains", { attempts: 1 });
     await queue.sendAll(numbers(3_000));
     const handled: string[] = [];

@@ -45,7 +45,7 @@ describe("the documented ACL", { skip: missing(REDIS), concurrency: true }, () =
     assert.deepEqual(new Set(granted), new Set([...used, "+eval", "+evalsha", "+subscribe", "+unsubscribe", "+ping"]));
   });
 
-  test("is enough on one server, where waiters subscribe", async () => {
+  test("permits every primitive on a standalone server, including a lock waiter's subscription", async () => {
     await using server = await RedisServer.start({ password: "admin" });
     await server.cli(...CREATE_USER);
     await useEveryPrimitive(server.url);
@@ -57,7 +57,7 @@ describe("the documented ACL", { skip: missing(REDIS), concurrency: true }, () =
     await waiting;
   });
 
-  test("is enough without Pub/Sub channel permissions, but not without EVAL", async () => {
+  test("permits every primitive even without Pub/Sub channel permissions, but connect() fails if EVAL is denied", async () => {
     await using server = await RedisServer.start();
     await server.cli(...CREATE_USER, "resetchannels");
     await useEveryPrimitive(server.url);
@@ -65,13 +65,13 @@ describe("the documented ACL", { skip: missing(REDIS), concurrency: true }, () =
     await assert.rejects(connect(server.url, OPTIONS), { code: "PERMISSION_DENIED", message: /eval/ });
   });
 
-  test("is enough on a Cluster", async () => {
+  test("permits every primitive on a Redis Cluster", async () => {
     await using cluster = await RedisCluster.start(2);
     for (const node of cluster.nodes) await node.cli(...CREATE_USER, "+cluster|slots", "+asking");
     await useEveryPrimitive(cluster.url);
   });
 
-  test("is enough through Sentinel", async () => {
+  test("permits every primitive when the client connects through Sentinel", async () => {
     await using group = await startSentinelGroup();
     await group.primary.cli(...CREATE_USER, "+select");
     await group.sentinel.cli("ACL", "SETUSER", "finder", "on", ">pw", "+sentinel|get-master-addr-by-name");

@@ -77,7 +77,7 @@ describe("a Redis connection", { skip: missing(REDIS), concurrency: 4 }, () => {
       await untilOutput(server, "INFO clients", /connected_clients:1\b/);
     });
 
-    test(`${kind}: classifies error replies, and recovers`, async (t) => {
+    test(`${kind}: maps Redis error replies to error codes, and works again once the cause is removed`, async (t) => {
       await using server = await RedisServer.start();
       const connection = await open(t, target(server.url));
       await set(connection, "a", "key");
@@ -123,7 +123,7 @@ describe("a Redis connection", { skip: missing(REDIS), concurrency: 4 }, () => {
     }
   });
 
-  test("with ioredis, does not load node-redis, and lets the program end without close()", async () => {
+  test("does not load node-redis when given an ioredis client, and lets the process exit without close()", async () => {
     await using server = await RedisServer.start();
     const program = `
       import { registerHooks } from "node:module";
@@ -155,7 +155,7 @@ describe("a Redis connection", { skip: missing(REDIS), concurrency: 4 }, () => {
     assert.deepEqual(await set(await opening, "v", "key"), ["v", 1]);
   });
 
-  test("a denied channel stays inactive and does not disturb the others", async (t) => {
+  test("a subscription that the ACL denies stays inactive and does not affect subscriptions to other channels", async (t) => {
     await using server = await RedisServer.start({ config: ["user app on >pw ~* &allowed +@all"] });
     const connection = await open(t, server.url, { username: "app", password: "pw" });
     const denied = connection.subscribe("denied", { onMessage() {}, onSubscribed() {} });
@@ -164,7 +164,7 @@ describe("a Redis connection", { skip: missing(REDIS), concurrency: 4 }, () => {
     assert.equal(denied.active, false);
   });
 
-  test("verifies the server's certificate and presents its own", async (t) => {
+  test("verifies the server's certificate and presents a client certificate (mTLS)", async (t) => {
     await using authority = await CertificateAuthority.create();
     const { cert, key } = await authority.sign("redis");
     const port = await freePort();

@@ -50,7 +50,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
   const scriptCalls = async (): Promise<number> =>
     Number(/cmdstat_evalsha:calls=(\d+)/.exec(await redis.info("commandstats"))?.[1]);
 
-  test("a client's later contenders do not overtake another client's waiter", async () => {
+  test("a client's later lock requests do not overtake another client's request that is already waiting", async () => {
     await using a = await client();
     await using b = await client();
     const held = await a.lock("order").acquire();
@@ -187,7 +187,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     assert.equal(await countFields("quorate:counter:pruned", "writer:"), 1);
   });
 
-  test("repeated and delayed requests have no further effect", async () => {
+  test("a duplicated or delayed request to a counter, rate limiter or election has no further effect", async () => {
     for (const sequence of [1, 1, 2, 1, 2]) {
       await run(ADD, ["sum"], "c.1", sequence, 5);
       assert.equal(await run(ADMIT, ["window"], "c.1", sequence, 2, TTL_MS), "0");

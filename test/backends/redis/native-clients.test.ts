@@ -66,7 +66,7 @@ describe("native Redis locks", { skip: missing(REDIS) || missing(REDIS_PY), time
 
   for (const open of [redisPy, redlock]) {
     for (const name of [`${open.name}/42`, `${open.name}:{Zoë} 1`]) {
-      test(`both clients exclude each other on ${name}`, async () => {
+      test(`Quorate and the native client exclude each other on the lock ${name}`, async () => {
         await using q = await connect(server.url, { sessionTtlMs: TTL_MS, connectTimeoutMs: 60_000 });
         using native = open(server.port, name);
 

@@ -62,7 +62,7 @@ describe("a busy Redis lock", { skip: missing(REDIS), timeout: 300_000 }, () => 
     assert.deepEqual((await redis.hkeys(queue)).sort(), ["expires", "fence", "next:", "prev:"]);
   }
 
-  test("a restart loses only the unsaved waiters, which can join again", async () => {
+  test("a Redis restart loses only the waiters that were not persisted yet, and they can rejoin the wait queue", async () => {
     await fill();
     await restart();
     for (const n of [4, 3, 2, 1]) await acquire(n);

@@ -6,7 +6,9 @@ import { RedisCluster, untilOutput } from "./topologies.ts";
 
 const NAMES = ["invoice/42", "a}b"];
 
-test("8 processes contend while a Cluster gains a node and reshards", { skip: missing(REDIS) }, async (t) => {
+test("8 processes contend for locks while a Redis Cluster gains a node and reshards", {
+  skip: missing(REDIS),
+}, async (t) => {
   await using cluster = await RedisCluster.start(3);
   const moveLocksTo = async (target: RedisServer): Promise<void> => {
     for (const name of NAMES) {
@@ -14,7 +16,7 @@ test("8 processes contend while a Cluster gains a node and reshards", { skip: mi
       if (owner === target) continue;
       await owner.cli("CONFIG", "RESETSTAT");
       const migration = await cluster.migrate(name, target);
-      // Keep the lock and its queue on different nodes until a contender has encountered the split.
+      // Keep the lock key and its wait queue on different nodes until a contender has received a TRYAGAIN or ASK reply.
       await migration.moveKeys(1);
       await untilOutput(owner, "INFO errorstats", /TRYAGAIN|ASK/);
       await migration.finish();

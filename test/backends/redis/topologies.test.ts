@@ -31,7 +31,7 @@ const SENTINEL_TARGETS: Record<string, (port: number) => RedisTarget> = {
 
 describe("Redis topologies", { skip: missing(REDIS), concurrency: 4 }, () => {
   for (const [kind, target] of Object.entries(CLUSTER_TARGETS)) {
-    test(`Cluster, ${kind}: follows a slot through its migration, and survives a restart`, async (t) => {
+    test(`Cluster, ${kind}: requests reach a slot's new node after a migration, and subscriptions survive a restart of all nodes`, async (t) => {
       await using cluster = await RedisCluster.start(2);
       const { owner } = await cluster.locate("a");
       const connection = await open(t, target(owner.port));
@@ -74,7 +74,7 @@ describe("Redis topologies", { skip: missing(REDIS), concurrency: 4 }, () => {
   }
 
   for (const [kind, target] of Object.entries(SENTINEL_TARGETS)) {
-    test(`Sentinel, ${kind}: follows a failover`, async (t) => {
+    test(`Sentinel, ${kind}: writes and subscriptions move to the new primary after a failover`, async (t) => {
       await using group = await startSentinelGroup();
       const connection = await open(t, target(group.sentinel.port));
       const channel = listen(connection, "news");
@@ -120,7 +120,7 @@ describe("Redis topologies", { skip: missing(REDIS), concurrency: 4 }, () => {
     assert.equal(await replica.cli("GET", "key"), "new");
   });
 
-  test("Cluster: computes slots as Redis does, and reports a script that a migration interrupts", async (t) => {
+  test("Cluster: computes hash slots as Redis does, and a script that a slot migration interrupts fails with OUTCOME_UNKNOWN", async (t) => {
     await using cluster = await RedisCluster.start(2);
     for (const key of ["123456789", "é🔒", "x{y}z", "{}x{y}", "a}b{c", "{{a}}", "{a}{b}"]) {
       assert.equal(String(slotOf(key)), (await cluster.locate(key)).slot, key);

@@ -61,7 +61,7 @@ describe("S3", { skip: missing(MINIO) }, () => {
 
   filesConformance({ name: "S3", storage: (label) => ["s3", optionsOf(label)] });
 
-  test("uploads streams of unknown length around the part size, at the documented key", async () => {
+  test("uploads streams of unknown length that end at or near a multipart boundary, and stores them under the documented key", async () => {
     const storage = open("a b+%é/c/");
     for (const size of [0, 8 * MIB, 8 * MIB + 1, 16 * MIB, contents.length]) {
       await storage.write(`f/${size}`, chunked(contents.subarray(0, size), 3 * MIB + 7));
@@ -101,7 +101,7 @@ describe("S3", { skip: missing(MINIO) }, () => {
     assert.deepEqual(await namesIn(storage, "f"), []);
   });
 
-  test("reads at most three parts ahead of a part that fails", async (t) => {
+  test("an upload whose parts are rejected reads at most three parts from its source, and is aborted", async (t) => {
     const storage = intercepted(t, "ahead", (input) => assert.ok(!("PartNumber" in input), "part rejected"));
     let chunks = 0;
     async function* endless(): AsyncGenerator<Uint8Array> {
@@ -112,7 +112,7 @@ describe("S3", { skip: missing(MINIO) }, () => {
     assert.equal(await uploadsOf("ahead/f/a"), 0);
   });
 
-  test("removes an abandoned upload, but not the object of that name or another folder's upload", async () => {
+  test("deletes an abandoned multipart upload, but keeps the object with the same name and the uploads of other folders", async () => {
     const storage = open("abandoned");
     await storage.write("f/a", chunked("kept"));
     const keys = ["abandoned/f/a", "abandoned/f/b", "abandoned/f2/a"];

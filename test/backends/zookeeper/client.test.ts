@@ -71,14 +71,14 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
     assert.equal(await q.lock("moving").tryAcquire(LIMIT), null);
   });
 
-  test("the negotiated session timeout applies and is reported", async (t) => {
+  test("the client uses the session timeout that the server negotiated, and warns that it differs from the requested timeout", async (t) => {
     const warn = t.mock.method(process, "emitWarning", () => undefined);
     await using client = await connect(server.url, { ...LONG_TIMEOUTS, sessionTtlMs: 5_000_000 });
     assert.equal(client.capabilities.takeoverMs, 1.75 * 600_000);
     assert.match(String(warn.mock.calls[0]?.arguments[0]), /600000 ms, not 5000000/);
   });
 
-  test("deleting a holder's znode aborts its signal, also after a reconnect", async () => {
+  test("deleting a lock holder's znode aborts the lock's signal, even if the holder has to reconnect", async () => {
     using proxy = await FaultProxy.start(server.port);
     await using client = await connect(`zookeeper://127.0.0.1:${proxy.port}`, LONG_TIMEOUTS);
     const { signal } = await client.lock("evicted").acquire(LIMIT);
@@ -115,7 +115,7 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
     });
   }
 
-  test("an overflow fails only its own update", async () => {
+  test("a counter update that overflows fails with OUT_OF_RANGE, and concurrent updates still succeed", async () => {
     const counter = q.counter("overflow");
     const [, , value] = await Promise.all([
       counter.set(2n ** 63n - 1n, LIMIT),
@@ -133,14 +133,14 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
     assert.equal((await q.election("large").leader(LIMIT))?.value, value);
   });
 
-  test("another program's ephemeral znode at the path is a mismatch", async () => {
+  test("locks and counters fail with MISMATCH if another program has an ephemeral znode on their path", async () => {
     await create("/foreign", [anyone(Permission.ALL)], CreateMode.EPHEMERAL);
     await assert.rejects(q.lock("foreign").acquire(LIMIT), { code: "MISMATCH" });
     await assert.rejects(q.lock("foreign/a/b").acquire(LIMIT), { code: "MISMATCH" });
     await assert.rejects(q.counter("foreign").add(1, LIMIT), { code: "MISMATCH" });
   });
 
-  test("an authenticated client's znodes are private unless acl is open", async () => {
+  test("an authenticated client's znodes are inaccessible to other clients unless its URL has acl=open", async () => {
     const options = { ...LONG_TIMEOUTS, username: "app", password: "p:w" };
     await using owner = await connect(`${server.url}/private`, options);
     await owner.lock("a").acquire(LIMIT);

@@ -71,7 +71,7 @@ describe("native ZooKeeper clients", { skip: missing(ZOOKEEPER) || missing(KAZOO
         });
       }
 
-      test("readers share a lock", async () => {
+      test("Quorate and the native client can hold the same read lock at the same time", async () => {
         await using first = await acquire(q, "read", "shared");
         await acquireNatively("read", "shared");
         await using second = await acquire(q, "read", "shared");
@@ -88,7 +88,7 @@ describe("native ZooKeeper clients", { skip: missing(ZOOKEEPER) || missing(KAZOO
         assert.equal(await native.call("leader", "leader"), "second");
       });
 
-      test("concurrent additions to a counter all count", async () => {
+      test("no addition is lost when Quorate and the native client add to a counter concurrently", async () => {
         const counter = q.counter("counters/hits");
         for (let round = 0; round < 20; round++) {
           await Promise.all([counter.add(1, LIMIT), native.call("add", counter.name, -100), counter.add(2, LIMIT)]);

@@ -26,7 +26,7 @@ describe("holdings", () => {
     assert.equal(holdings.newest("lock")?.fence, 9);
   });
 
-  test("detects a grant that is held within the interval of another", () => {
+  test("reports a limit violation if a lock is granted while another grant of it is still held", () => {
     const holdings = new Holdings();
     for (const at of [10, 40]) holdings.record(grant(4), at);
     holdings.record(grant(9), 20);

@@ -35,7 +35,7 @@ export async function fuzz(name: string, options: FuzzOptions): Promise<FuzzResu
       writeFileSync(join(corpus, `seed-${selector}-${number}`), concat([selector], seed));
     }
   }
-  // Besides past findings, these include invalid inputs that mutation rarely produces.
+  // Add the regression inputs to the corpus: past findings, and invalid inputs that mutation rarely produces.
   const cwd = join(import.meta.dirname, "../regressions");
   for (const file of globSync(`${name}-*`, { cwd })) copyFileSync(join(cwd, file), join(corpus, file));
   const program = join(directory, "fuzz.cjs");

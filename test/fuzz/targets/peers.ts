@@ -96,7 +96,7 @@ function requests(sent: Uint8Array[]): PeerRpc {
 const response: Parser = {
   name: "leader's response",
   seeds() {
-    // A request for operation 1 has the layout of a successful response.
+    // An encoded `renewLease` request has the same layout as a successful response, so it can serve as a seed.
     const sent: Uint8Array[] = [];
     void requests(sent).call(2n, Operation.renewLease, { code: "X", status: 5, message: { toString: 1 } }, 1);
     return sent;

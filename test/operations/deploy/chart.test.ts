@@ -35,7 +35,7 @@ describe("the chart's values", { skip }, () => {
     it(`reject ${JSON.stringify(values)}`, () => assert.rejects(render(values), message));
   }
 
-  it("keep their string type when rendered", async () => {
+  it("stay strings when rendered, even if they look like YAML booleans or numbers", async () => {
     const flag = `--initial-cluster-token=${AWKWARD}`;
     const values = { fullnameOverride: "on", extraArgs: [flag], podAnnotations: { no: AWKWARD } };
     const { metadata, spec } = find(await render(values, "true", "123"), "StatefulSet", "on");
@@ -45,7 +45,7 @@ describe("the chart's values", { skip }, () => {
     assert.equal(expand(spec.template.spec?.containers[0]?.args?.at(-1) ?? "", { POD_NAME: "on-0" }), flag);
   });
 
-  it("allow one disruption, and select members but not jobs", async () => {
+  it("render a disruption budget that allows one pod to be down, and selectors that match member pods but not backup pods", async () => {
     const objects = await render({ replicas: 5, backup: { enabled: true } });
     const budget = find(objects, "PodDisruptionBudget").spec;
     const members = find(objects, "StatefulSet").spec?.template.metadata?.labels;
@@ -58,7 +58,7 @@ describe("the chart's values", { skip }, () => {
 });
 
 describe("the chart's pods", { skip }, () => {
-  it("replace a member that lost its volume after member remove and member add, and pass liveness probes without a quorum", async () => {
+  it("rejoin after losing a volume once the member is removed and added again, and pass liveness probes without a quorum", async () => {
     await using host = new Host();
     const release = await Release.create(host, {});
     await release.start();
@@ -128,7 +128,7 @@ describe("the chart's pods", { skip }, () => {
     await assert.rejects(target.restore(), /--merge/);
   });
 
-  it("back up with a password, delete nothing after a failure, and restore a file of any name", async () => {
+  it("back up with a password, keep the old backup if a new one fails, and restore a file with special characters in its name", async () => {
     await using host = new Host();
     const source = await Release.create(host, { replicas: 1, backup: { enabled: true, keep: 1, userSecret: "login" } });
     await source.start();

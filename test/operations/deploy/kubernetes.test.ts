@@ -68,7 +68,7 @@ describe("kube-apiserver on Quorate", { skip: missing(HELM) || missing(KUBE_APIS
   }
 
   async function rejects(attempt: () => Promise<unknown>, message: RegExp): Promise<void> {
-    // Only other errors are retried: a success fails the test.
+    // Retries only if the error does not match `message`. If the call succeeds, the test fails.
     const accepted = await host.until(`a rejection with ${message}`, () =>
       attempt().then(
         () => true,
@@ -133,7 +133,8 @@ describe("kube-apiserver on Quorate", { skip: missing(HELM) || missing(KUBE_APIS
       return path;
     });
 
-    // Pod Security is enforced on pods, which no controller creates here.
+    // Pod Security admission applies only to pods. No controller runs here, so the test creates them from the
+    // templates.
     const setPath = `/apis/apps/v1/namespaces/${namespace}/statefulsets/quorate`;
     const { spec: set } = await get<V1StatefulSet>(setPath);
     const { spec: cron } = await get<V1CronJob>(`/apis/batch/v1/namespaces/${namespace}/cronjobs/quorate-backup`);

@@ -20,7 +20,7 @@ export type Probe = readonly [
   needs?: "new cluster" | "real time",
 ];
 
-/** The options of each call that a helper makes, and its input. */
+/** The options that a helper passes to each library call, and the input value that it uses. */
 interface Parts {
   readonly define?: object;
   readonly submit?: object;

@@ -86,7 +86,7 @@ export const noOptions: Kind = fc
     ...[0, index, false, "SIGTERM", { traceId: index }].map((given) => edge(given, undefined)),
   ]);
 
-/** An options object that is shared with another call. */
+/** Options objects that were written for a different call, and that the caller expects this call to ignore. */
 export const sharedOptions: Kind = fc.constant(
   [{ timeoutMs: 30_000 }, { attempts: 5 }, { retry: { attempts: 5 } }, { name: "a", description: "b" }].map((given) =>
     edge(given, undefined),

@@ -46,7 +46,7 @@ test("database examples in the guide", { skip: missing(POSTGRES), timeout: 600_0
   });
 
   for (const page of ["transactions.md", "http-participants.md"]) {
-    await t.test(`${page} writes the row and the key`, async () => {
+    await t.test(`the snippet in ${page} writes the order to both PostgreSQL and the key-value store`, async () => {
       await run(snippetOn(page), { ORDERS_SECRET: "a secret for this test only", PORT: new URL(await freeUrl()).port });
       await assertOneOrder();
       assert.equal((await q.kv.get("order/42"))?.value, "placed");
@@ -59,17 +59,21 @@ test("database examples in the guide", { skip: missing(POSTGRES), timeout: 600_0
     await assertOneOrder();
   });
 
-  await t.test("databases.ts sells the last item once", { skip: missing(MARIADB) }, async () => {
-    const mariadb = cleanup.adopt(await MariadbServer.start(), (server) => server.stop());
-    const stock = cleanup.adopt(mariadb.pool(), (pool) => pool.end());
-    await stock.query("create table stock (article int primary key, pieces int)");
-    await stock.query("insert into stock values (7, 1)");
-    const { user, host, port, database } = mariadb.address;
-    const env = { MARIADB_URL: `mysql://${user}@${host}:${port}/${database}` };
-    const program = read("examples/frameworks/databases.ts");
-    assert.equal(await run(program, env), "true\n");
-    assert.equal(await run(program, env), "false\n");
-    await assertOneOrder();
-    assert.equal((await q.kv.get("order/42"))?.value, "placed");
-  });
+  await t.test(
+    "the databases.ts example sells the last item in stock, and refuses a second sale",
+    { skip: missing(MARIADB) },
+    async () => {
+      const mariadb = cleanup.adopt(await MariadbServer.start(), (server) => server.stop());
+      const stock = cleanup.adopt(mariadb.pool(), (pool) => pool.end());
+      await stock.query("create table stock (article int primary key, pieces int)");
+      await stock.query("insert into stock values (7, 1)");
+      const { user, host, port, database } = mariadb.address;
+      const env = { MARIADB_URL: `mysql://${user}@${host}:${port}/${database}` };
+      const program = read("examples/frameworks/databases.ts");
+      assert.equal(await run(program, env), "true\n");
+      assert.equal(await run(program, env), "false\n");
+      await assertOneOrder();
+      assert.equal((await q.kv.get("order/42"))?.value, "placed");
+    },
+  );
 });

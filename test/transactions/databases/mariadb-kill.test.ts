@@ -50,7 +50,7 @@ for (const kind of [MARIADB, MYSQL]) {
       await server?.stop();
     });
 
-    test("cancelling a statement behind a proxy kills the statement's session, not the session with the announced connection ID", async (t) => {
+    test("behind a proxy that reports a wrong connection ID, cancelling a statement kills its own session, not the session with that ID", async (t) => {
       const other = await bystander(t);
       await other.query("do get_lock('busy', 0)");
       const branch = await mariadb("db", announcing(other.threadId)).begin("cancelled", { timeoutMs: 600_000 });
@@ -84,7 +84,7 @@ for (const kind of [MARIADB, MYSQL]) {
       await other.ping();
     });
 
-    test("a branch whose owner holds no named lock, as in earlier versions, is recovered", async (t) => {
+    test("recovery commits a branch prepared by an earlier Quorate version, whose session holds no named lock", async (t) => {
       const owner = await bystander(t);
       const xid = `'old','db#${owner.threadId}',1364348244`;
       const statements = [`xa start ${xid}`, "insert into t values (2)", `xa end ${xid}`, `xa prepare ${xid}`];
@@ -95,7 +95,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.equal(await count("t where id = 2"), 1);
     });
 
-    test("a connection returns to the pool without its named lock, and is not returned while a KILL may be in flight", async (t) => {
+    test("a branch releases its named lock before its connection is reused, and the connection is discarded if a KILL may be in flight", async (t) => {
       const single = server.pool({ connectionLimit: 1 });
       t.after(() => single.end());
       const id = async (): Promise<number> =>

@@ -107,7 +107,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.equal(await count(), 1);
     });
 
-    test("a pool without autocommit can prepare and recover", async (t) => {
+    test("a branch can be prepared, and then committed by another participant instance, on a pool with autocommit disabled", async (t) => {
       const own = server.pool();
       t.after(() => own.end());
       own.pool.on("connection", (connection) => connection.query("set autocommit = 0"));
@@ -122,7 +122,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.deepEqual((await own.query("select @@autocommit a"))[0], [{ a: 0 }]);
     });
 
-    test("a write to a non-transactional table is refused before it runs, and a read is not", async () => {
+    test("a write to a non-transactional table is refused before it runs, but reading that table is allowed", async () => {
       assert.equal(
         await run(db, ["insert into t select * from m", "update m join t using (id) set t.id = 2"]),
         "committed",
@@ -160,7 +160,7 @@ for (const kind of [MARIADB, MYSQL]) {
       });
     }
 
-    test("a procedure that is interrupted after writing to a non-transactional table is reported", async () => {
+    test("cancelling a stored procedure that has written to a non-transactional table fails the transaction with PARTIALLY_COMMITTED", async () => {
       const cancel = new AbortController();
       const outcome = outcomeOf(q.transaction((tx) => tx.on(db).query("call slow()"), { signal: cancel.signal }));
       await eventually(
@@ -172,7 +172,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.equal(await outcome, "PARTIALLY_COMMITTED/ABORTED");
     });
 
-    test("a procedure that loses a deadlock after writing to a non-transactional table is reported", async () => {
+    test("a branch reports irreversibleChanges if its stored procedure writes to a non-transactional table and then deadlocks", async () => {
       const branches = [await db.begin("noted-1", CALL), await db.begin("noted-2", CALL)];
       await Promise.all(
         branches.map(({ handle }, at) => handle.query("update u set n = n + 1 where id = ?", [1 + at])),
@@ -210,7 +210,7 @@ for (const kind of [MARIADB, MYSQL]) {
       assert.equal(await count(), 0);
     });
 
-    test("the isolation level comes from the participant, tx.on or the first statement, and applies only to that transaction", async () => {
+    test("the isolation level can be set on the participant, in tx.on() or by the first statement, and does not leak into the next transaction", async () => {
       const seesNewRow = (
         database: MariadbParticipant,
         first: string,
@@ -255,7 +255,7 @@ for (const kind of [MARIADB, MYSQL]) {
       });
     }
 
-    test("the timeout applies to waiting for a pooled connection, and stricter session limits are kept", async (t) => {
+    test("a transaction times out while waiting for a pooled connection, and keeps a session's shorter lock_wait_timeout", async (t) => {
       const small = server.pool({ connectionLimit: 1 });
       t.after(() => small.end());
       const taken = await small.getConnection();
@@ -279,7 +279,7 @@ for (const kind of [MARIADB, MYSQL]) {
       });
     });
 
-    test("a barrier distinguishes similar keys, and reports work that ended its transaction", async () => {
+    test("a barrier distinguishes similar keys, and rejects with PARTIALLY_COMMITTED if its callback ends the SQL transaction itself", async () => {
       const barrier = barrierOn(pool);
       for (const key of ["甲", "乙", "a", "a "]) assert.equal((await barrier.once(`${key}/try`, () => 1)).did, "done");
       const partial = { code: "PARTIALLY_COMMITTED" };

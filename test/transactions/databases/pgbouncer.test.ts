@@ -94,7 +94,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
   });
 
   for (const mode of ["transaction", "session"] as const) {
-    test(`${mode} mode: transactions commit, abort, read and are recovered`, async (t) => {
+    test(`${mode} mode: transactions can commit, abort or only read, and another participant instance can commit a prepared branch`, async (t) => {
       const db = participant(t, mode, {}, mode);
       assert.equal(await run(db, [ADD]), "committed");
       assert.equal(await run(db, ["table counter"]), "committed");
@@ -225,7 +225,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     assert.equal(await counter(), 9);
   });
 
-  test("one server connection is enough for readers and writers of both protocols", async (t) => {
+  test("read-only and writing transactions commit under both 2PC and 3PC when PgBouncer has only one server connection", async (t) => {
     const db = participant(t, "one", {}, "single");
     for (const protocol of ["2pc", "3pc"] as const) {
       for (const sql of [ADD, "table counter"]) {
@@ -277,7 +277,7 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     assert.equal(await counter(), added);
   });
 
-  test("an SQL barrier runs work once, whichever server connection a call gets", async (t) => {
+  test("concurrent SQL barrier calls with the same key run the callback only once, even on different server connections", async (t) => {
     const pool = poolOf(t, "two");
     const barrier = sqlBarrier<pg.PoolClient>({
       dialect: "postgres",

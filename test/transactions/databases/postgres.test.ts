@@ -67,7 +67,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     assert.equal(await count(), 0);
   });
 
-  test("readers of local and foreign tables leave nothing prepared", async () => {
+  test("transactions that only read a local or foreign table commit without leaving a prepared transaction", async () => {
     for (const sql of ["table t", "table far"]) assert.equal(await run(db, [sql]), "committed");
     assert.equal(await count("pg_prepared_xacts"), 0);
   });
@@ -98,7 +98,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     assert.equal(await count(), 0);
   });
 
-  test("text that only looks like transaction control runs", async () => {
+  test("SQL that only resembles a transaction control statement, such as COMMIT in a string or comment, is allowed", async () => {
     const statements = [
       "select 'C:\\', '; commit', E'\\'; commit', $$; commit$$ as \"; end\" -- ; commit",
       "do $x$ begin perform 1; end $x$",
@@ -127,7 +127,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
     assert.equal(await level(db, INSERT), "read committed");
   });
 
-  test("write skew under serializable isolation is a conflict", async () => {
+  test("write skew under serializable isolation makes the second prepare() fail with CONFLICT", async () => {
     const one = await db.begin("skew-1", CALL, { isolation: "serializable" });
     const two = await db.begin("skew-2", CALL, { isolation: "serializable" });
     for (const sql of ["table t", INSERT]) for (const { handle } of [one, two]) await handle.query(sql);
@@ -163,7 +163,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, () => {
   }
 
   for (const tracking of ["on", "off"]) {
-    test(`a cancelled PREPARE is terminated on a direct connection, with track_activities ${tracking}`, async (t) => {
+    test(`cancelling a blocked prepare() on a direct connection also ends its lock wait on the server, with track_activities ${tracking}`, async (t) => {
       const holder = await pool.connect();
       const own = server.pool({ options: `-c track_activities=${tracking}` });
       t.after(() => holder.release(true));

@@ -31,22 +31,25 @@ export function recordContract(fixture: Fixture): void {
     });
   }
 
-  contract("compare-and-set compares the exact text", async (a, b) => {
-    const text = String.raw`{"a":"it's \' \\ ? :b $1 $& %"}; --`;
-    assert.equal(await a.replace("t", "", "x", CALL), false);
-    assert.equal(await b.read("t", CALL), null);
-    assert.equal(await a.replace("t", null, text, CALL), true);
-    for (const wrong of [null, "", text.toUpperCase(), `${text} `]) {
-      assert.equal(await b.replace("t", wrong, "x", CALL), false);
-    }
-    assert.equal(await b.read("t", CALL), text);
-    assert.equal(await b.replace("t", text, text, CALL), true);
-    assert.equal(await b.replace("t", text, "", CALL), true);
-    assert.equal(await a.read("t", CALL), "");
-    await a.delete(["t", "t", "absent"], CALL);
-    assert.equal(await b.replace("t", "", "x", CALL), false);
-    assert.equal(await b.read("t", CALL), null);
-  });
+  contract(
+    "replace() succeeds only if the expected text matches the stored record exactly, including case and trailing spaces",
+    async (a, b) => {
+      const text = String.raw`{"a":"it's \' \\ ? :b $1 $& %"}; --`;
+      assert.equal(await a.replace("t", "", "x", CALL), false);
+      assert.equal(await b.read("t", CALL), null);
+      assert.equal(await a.replace("t", null, text, CALL), true);
+      for (const wrong of [null, "", text.toUpperCase(), `${text} `]) {
+        assert.equal(await b.replace("t", wrong, "x", CALL), false);
+      }
+      assert.equal(await b.read("t", CALL), text);
+      assert.equal(await b.replace("t", text, text, CALL), true);
+      assert.equal(await b.replace("t", text, "", CALL), true);
+      assert.equal(await a.read("t", CALL), "");
+      await a.delete(["t", "t", "absent"], CALL);
+      assert.equal(await b.replace("t", "", "x", CALL), false);
+      assert.equal(await b.read("t", CALL), null);
+    },
+  );
 
   contract("exactly one concurrent writer wins each record", async (a, b) => {
     const names = Array.from({ length: 20 }, (_, at) => `t-${at}`);
@@ -65,13 +68,16 @@ export function recordContract(fixture: Fixture): void {
     }
   });
 
-  contract("acknowledged writes survive kill -9, and more than a batch can be listed and deleted", async (a, b) => {
-    const all = new Map(Array.from({ length: 140 }, (_, at) => [`t-${at}`, `${at}`.padEnd(100, ".")]));
-    await Promise.all([...all].map(([name, record]) => a.replace(name, null, record, CALL)));
-    await fixture.crash();
-    const listed = await eventually("the server responds", () => b.list(CALL), { withinMs: CALL.timeoutMs });
-    assert.deepEqual(listed, all);
-    await b.delete([...all.keys()], CALL);
-    assert.equal((await b.list(CALL)).size, 0);
-  });
+  contract(
+    "140 acknowledged records survive kill -9 of the server, and can all be listed and deleted in one call each",
+    async (a, b) => {
+      const all = new Map(Array.from({ length: 140 }, (_, at) => [`t-${at}`, `${at}`.padEnd(100, ".")]));
+      await Promise.all([...all].map(([name, record]) => a.replace(name, null, record, CALL)));
+      await fixture.crash();
+      const listed = await eventually("the server responds", () => b.list(CALL), { withinMs: CALL.timeoutMs });
+      assert.deepEqual(listed, all);
+      await b.delete([...all.keys()], CALL);
+      assert.equal((await b.list(CALL)).size, 0);
+    },
+  );
 }

@@ -48,7 +48,7 @@ function sqlContract(database: Database, makeVolatile: string): void {
   beforeEach(() => database.admin("DROP TABLE IF EXISTS quorate_3pc"));
   recordContract(database);
 
-  test("only ready() creates the table, also after it was dropped", async () => {
+  test("only ready() creates the records table, and it recreates the table if it was dropped", async () => {
     await using orders = database.open();
     const records = recordsOf(orders);
     assert.equal((await records.list(CALL)).size, 0);
@@ -97,7 +97,7 @@ function sqlContract(database: Database, makeVolatile: string): void {
     assert.equal(await recordsOf(orders).read("a", CALL), "y");
   });
 
-  test("concurrent three-phase transactions commit on pools of one connection", async () => {
+  test("concurrent three-phase transactions commit even if each participant's pool has only one connection", async () => {
     await using first = database.open("first");
     await using second = database.open("second");
     await using q = await start({ dataDir: temporaryDirectory(), transactions: { takeoverMs: 600_000 } });
@@ -167,14 +167,14 @@ describe("PostgreSQL", { skip: missing(POSTGRES) }, () => {
     assert.equal(await recordsOf(other).read("a", CALL), "\\'");
   });
 
-  test("a connection that the pool's listener makes read-only is rejected", async (t) => {
+  test('three-phase operations are rejected if the pool\'s "connect" listener makes its connections read-only', async (t) => {
     const pool = server.pool().on("connect", (client) => void client.query("SET default_transaction_read_only = on"));
     t.after(() => pool.end());
     await using orders = postgres("orders", pool);
     await assertRejected(orders, "read-only");
   });
 
-  test("a pool wrapper stores records", async (t) => {
+  test("records can be stored through a pool wrapper that exposes only connect()", async (t) => {
     const pool = server.pool();
     t.after(() => pool.end());
     await using orders = postgres("orders", { connect: () => pool.connect() });
@@ -234,7 +234,7 @@ for (const kind of [MARIADB, MYSQL]) {
       await assertRejected(orders, "read-only");
     });
 
-    test("a pool with another row format, and a wrapper of it, store records", async (t) => {
+    test("records can be stored through a pool with rowsAsArray, both directly and through a wrapper that exposes only getConnection()", async (t) => {
       const pool = server.pool({ rowsAsArray: true, namedPlaceholders: true, flags: ["-FOUND_ROWS"] });
       t.after(() => pool.end());
       await using direct = mariadb("direct", pool);

@@ -59,7 +59,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
 
     recordContract({ open, crash });
 
-    test("a list continues past its first page", async () => {
+    test("list() returns all records when they span more than one page", async () => {
       await using stock = await open();
       const records = recordsOf(stock);
       const names = Array.from({ length: 1_001 }, (_, at) => `page-${at}`);
@@ -106,11 +106,13 @@ describe("a service that cannot store records is rejected with an error that nam
     assert.equal((await records.list(CALL)).size, 0);
   }
 
-  test("a participant without record storage", () => assertRejected(participantHandler(twoPhaseOnly, SERVICE)));
+  test("when the service's participant has no record storage", () =>
+    assertRejected(participantHandler(twoPhaseOnly, SERVICE)));
 
-  test("a framework's unsigned 404", () => assertRejected(async () => new Response("Not Found", { status: 404 })));
+  test("when the service's web framework responds with an unsigned 404", () =>
+    assertRejected(async () => new Response("Not Found", { status: 404 })));
 
-  test("release e0cf9c7", { skip: missingHistory("e0cf9c7") }, async () => {
+  test("when the service runs the older release e0cf9c7", { skip: missingHistory("e0cf9c7") }, async () => {
     const checkout = checkOut("e0cf9c7", ["package.json", "src"]);
     const released = await importEntryPoint<{ participantHandler: typeof participantHandler }>(checkout, ".");
     await assertRejected(released.participantHandler(twoPhaseOnly, SERVICE));

@@ -131,7 +131,8 @@ describe("three-phase commit without the coordinator and its cluster", { skip, t
     const exited = once(child, "exit");
     const [names]: unknown[] = await Promise.race([once(child, "message"), exited]);
     assert.ok(Array.isArray(names), "the coordinator exited before its kill points");
-    // A client must have read its cluster's ID to abort half-prepared transactions without that cluster.
+    // list() makes the client read its cluster's ID, which it needs to abort partly prepared transactions once the
+    // cluster is down.
     await third.transactions.list().finally(() => child.kill("SIGKILL"));
     await Promise.all([exited, ...cluster.members.map((member) => member.end("SIGKILL"))]);
     return transfers.map((transfer, index) => ({ ...transfer, name: String(names[index]) }));
@@ -186,7 +187,7 @@ describe("three-phase commit without the coordinator and its cluster", { skip, t
     await assertAtomic(transfers);
   });
 
-  test("a client of the killed cluster resolves the database branches when that cluster is the third participant", async (t) => {
+  test("if the killed cluster is itself a participant, its client resolves the PostgreSQL and MariaDB branches while the cluster is down", async (t) => {
     const cluster = await startCluster(t);
     await using q = await connect(cluster.endpoints, { ...CLIENT, transactions: BACKGROUND });
     const transfers = await crash(cluster, EVERY_PHASE, q);
@@ -245,7 +246,7 @@ describe("three-phase commit without the coordinator and its cluster", { skip, t
     await assertAtomic(transfers, q);
   });
 
-  test("a minority of participants waits, a majority decides, and a restarted participant adopts the decision", async (t) => {
+  test("recovery waits while only a minority of participants is up, decides once a majority is, and applies the decision to the last one to restart", async (t) => {
     const transfers = await crash(await startCluster(t), IN_DOUBT_EVERYWHERE);
     await Promise.all([servers.postgres.kill(), servers.mariadb.kill()]);
     await using recovery = threePhaseRecovery([postgres, mariadb, store], BACKGROUND);
