@@ -173,7 +173,7 @@ test("reports a tree without sources", async () => {
   assert.match((await checkImports(root)).problems.join(), /there are no sources/);
 });
 
-test("the same-layer imports in the table have no cycle and stay within one layer", () => {
+test("the sameLayer entries in MODULES form no cycle, and name only modules of the same layer", () => {
   const reach = (name, seen) => {
     assert.ok(!seen.includes(name), `${[...seen, name].join(" -> ")} is a cycle`);
     for (const next of MODULES[name].sameLayer ?? []) {

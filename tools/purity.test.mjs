@@ -57,7 +57,7 @@ test("environment.ts may use the Promise type, but not create a promise", () => 
   assert.equal(findImpurities("src/environment.ts", "export const p = Promise.resolve();").length, 1);
 });
 
-test("an exception applies only to its file and global, and is reported if unused", () => {
+test("an entry in EXCEPTIONS allows only the listed global in the listed file, and is reported if it is unused", () => {
   const text = "export const g: unknown = globalThis;";
   assert.deepEqual(findImpurities("src/shared/wire/byte-string.ts", text), []);
   assert.equal(findImpurities("src/shared/wire/other.ts", text).length, 1);
