@@ -84,7 +84,7 @@ suite("regressions found by the simulator", () => {
       assertTraceMatches(result, [
         /m2 +is killed/,
         /operator +promote m3: done/,
-        /m3 +leads epoch/,
+        /m3 +committed the first entry of epoch/,
         /m2 +starts, incarnation 2/,
       ]);
     }
