@@ -1,4 +1,7 @@
-/** Compares the packed package with etcd 3.7, BullMQ and redlock. bench/README.md describes the options. */
+/**
+ * Benchmarks Quorate, installed from its npm tarball, against etcd 3.7, BullMQ and redlock. bench/README.md describes
+ * the options.
+ */
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism, loadavg, tmpdir } from "node:os";
 import { join, resolve } from "node:path";

@@ -39,7 +39,8 @@ try {
   await using dashboard = await startDashboard({ endpoints });
   await populate(dashboard.q);
   await using browser = await launchBrowser();
-  // Not timed: in a checkout, the first request builds the application.
+  // The first page load is not reported, because in a source checkout the first request builds the dashboard
+  // application.
   const { page, problems } = await openPage(browser, dashboard.url);
   await waitForLoad(page);
 
@@ -50,7 +51,7 @@ try {
   };
   await collectLinks();
   const rows = [["page", "median ms", "max ms", "slowest request ms"]];
-  // Also visits the views that are added during the loop.
+  // The loop also visits the views that `collectLinks` adds while it runs.
   for (const hash of views.values()) {
     const samples: Sample[] = [];
     for (let run = 0; run < runs; run++) samples.push(await open(page, dashboard.url + hash));

@@ -8,7 +8,10 @@ export function median(times: readonly number[]): number {
 
 /** The maximum probability that the true median lies beyond one end of the confidence interval. */
 const TAIL = 0.05;
-/** The maximum relative error of a median. At this precision, two independent medians are within 15% of each other. */
+/**
+ * The maximum half-width of a median's confidence interval, relative to the median. At this precision, two
+ * independently measured medians are likely to be within 15% of each other.
+ */
 const MAX_ERROR = 0.1;
 
 /**
@@ -26,7 +29,9 @@ export function medianInterval(values: readonly number[]): readonly [number, num
   }
 }
 
-/** Whether the confidence interval is narrow enough that a second measurement would agree within 15%. */
+/**
+ * Whether the median's confidence interval is narrow enough that a second measurement is likely to agree within 15%.
+ */
 export function isPrecise(values: readonly number[]): boolean {
   const [low, high] = medianInterval(values);
   return 0.5 ** values.length <= TAIL && high - low <= 2 * MAX_ERROR * median(values);

@@ -14,7 +14,10 @@ import { installPacked } from "./packed.ts";
 import { formatNumber, table } from "./table.ts";
 
 const FACTOR = 10;
-/** Allows for the default history budget, the log and the queues, plus headroom for the garbage collector. */
+/**
+ * The limit on a member's RSS. It allows for the default history budget, the log and the queues, plus headroom for the
+ * garbage collector.
+ */
 const MAX_RSS_MIB = 2_048;
 const SAMPLE_MS = 500;
 
@@ -27,8 +30,8 @@ interface Load {
 }
 
 /**
- * If the load generator shares cores with the members, only `txn` reliably reaches the full rate, because rejecting a
- * plain put costs about as much as applying it.
+ * The loads to run. If the load generator shares cores with the members, only `txn` reliably reaches ten times the
+ * sustainable rate, because rejecting a plain put costs about as much as applying it.
  */
 const loads: readonly Load[] = [
   { id: "put-256", keys: 1_000, valueBytes: 256, guarded: false },
@@ -73,7 +76,8 @@ async function survives(cluster: ClusterUnderTest, { id, keys, valueBytes, guard
     return (1_000 * operations) / elapsedMs;
   };
   await goLoad(cluster, { ...closedLoop, workload: "fill", clients: Math.ceil(keys / 20) });
-  // Pipelined requests are cheaper than closed-loop requests, so raise the rate until the cluster falls behind.
+  // Finds the sustainable rate. A closed-loop run underestimates it, because pipelined requests are cheaper, so the
+  // loop raises the rate until the cluster falls behind.
   let sustained = await throughput({ ...closedLoop, workload: guarded ? "guarded" : "put" });
   for (let tried = 0; sustained >= 0.9 * tried; ) {
     tried = 3 * sustained;

@@ -1,4 +1,4 @@
-/** Installs the packed package, so that benchmarks measure what users run. */
+/** Installs Quorate from its npm tarball, so that benchmarks measure what users run. */
 import { execFile } from "node:child_process";
 import { cpSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";

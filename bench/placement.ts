@@ -49,8 +49,8 @@ interface Subject {
   /** Builds a lookup function for the nodes, in the given order. */
   build(nodes: readonly string[]): Lookup;
   /**
-   * Returns lookup functions for before and after removing the last node. Removes it in place if the library supports
-   * that.
+   * Returns lookup functions for before and after removing the last node. Uses the library's own method for removing a
+   * node, if it has one.
    */
   withoutLast(nodes: readonly string[]): { readonly before: Lookup; readonly after: Lookup };
 }

@@ -1,5 +1,5 @@
 /**
- * Measures the start-up cost of the packed package, as ratios of CPU time to ioredis, BullMQ and an empty Node.
+ * Measures the start-up cost of the installed package, as CPU time relative to ioredis, BullMQ and an empty script.
  *
  *   npm run bench -- startup [--rounds 21] [--check] [--tarball FILE]
  *

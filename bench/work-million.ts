@@ -119,7 +119,7 @@ async function connectToQueue(endpoint: string) {
   return { store: q.store, queue: q.queue(QUEUE), close: () => q.close() };
 }
 
-/** Sends a number of messages and receives the same number, so that the queue depth stays about constant. */
+/** Sends `messagesPerRun` messages and receives the same number, so that the queue depth stays about constant. */
 async function measureRun(
   { depth, cluster, subject, enqueued, dequeued, cpuUs }: FilledQueue,
   repetition: number,

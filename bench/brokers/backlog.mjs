@@ -1,6 +1,6 @@
 /**
- * Fills or drains a backlog and prints the peak RSS in MiB. It is JavaScript and imports the built package, because
- * loading TypeScript takes memory that users do not need.
+ * Fills or drains a backlog and prints the peak RSS in MiB. This script is JavaScript and imports the built package,
+ * because loading TypeScript sources would add memory that a user's process does not use.
  */
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
@@ -39,5 +39,6 @@ async function drain() {
 
 await (action === "send" ? Promise.all(Array.from({ length: CONCURRENT_BATCHES }, send)) : drain());
 await client.close();
-// resourceUsage().maxRSS would include the parent's memory at the time of the fork.
+// Reads the peak RSS from /proc, because resourceUsage().maxRSS would include the parent's memory at the time of the
+// fork.
 console.log(/VmHWM:\s*(\d+)/.exec(readFileSync("/proc/self/status", "utf8"))[1] / 1024);

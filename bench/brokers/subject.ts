@@ -13,7 +13,10 @@ export const BATCH = 500;
 export interface Subject {
   /** Sends `count` messages in one call, and resolves when all are confirmed. */
   send(count: number): Promise<unknown>;
-  /** Starts a consumer that acknowledges each message after `handle`. Disposal stores the acknowledgements and stops it. */
+  /**
+   * Starts a consumer that acknowledges each message after `handle` resolves. Disposing of the result flushes the
+   * acknowledgements and stops the consumer.
+   */
   consume(handle: () => Promise<void>): Promise<AsyncDisposable>;
 }
 

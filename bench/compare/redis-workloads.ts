@@ -19,8 +19,8 @@ import { type Setup, startCluster, type Workload } from "./workload.ts";
 
 const MESSAGES_PER_SECOND_OF_RUN = 8_000;
 /**
- * Members take a snapshot and compact about every 100,000 messages. Runs are lengthened so that each one includes that
- * cost.
+ * The `stretch` of the backlog workloads. Members take a snapshot and compact about every 100,000 messages, so runs are
+ * lengthened until each one includes that cost.
  */
 const BACKLOG_STRETCH = 4;
 

@@ -3,7 +3,9 @@ import { isPrecise, median, medianInterval } from "../median.ts";
 import { formatNumber } from "../table.ts";
 import type { Run, Workload } from "./workload.ts";
 
-/** The maximum factor by which CPU time per operation may grow at ten times the size. */
+/**
+ * The maximum factor by which server CPU time per operation may grow when the workload is scaled to ten times its size.
+ */
 const MAX_GROWTH = 1.5;
 
 export interface Result {

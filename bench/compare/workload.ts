@@ -4,7 +4,7 @@ import type * as library from "../../src/index.ts";
 import { ClusterUnderTest } from "../../test/support/cluster.ts";
 
 export interface Build {
-  /** An installed package or a checkout. */
+  /** The directory of an installed Quorate package or of a source checkout. */
   readonly directory: string;
   readonly library: typeof library;
   /** Where the members write CPU profiles. */
@@ -42,7 +42,10 @@ export interface Workload {
   readonly scales?: string;
   /** If true, each run starts its own servers, so there is no warm-up. */
   readonly cold?: boolean;
-  /** Runs are this many times longer, and fewer, so that each includes the servers' periodic work. */
+  /**
+   * The factor by which runs are lengthened, so that each includes the servers' periodic work. The number of warm-up
+   * runs and the maximum number of runs are divided by it.
+   */
   readonly stretch?: number;
   /** Prepares one system, and returns the function that measures one run. */
   open(setup: Setup): Promise<() => Promise<Run>>;

@@ -1,6 +1,6 @@
 /**
- * Uploads or downloads one file and prints the peak RSS in MiB. It is JavaScript and imports the built package,
- * because loading TypeScript takes memory that users do not need.
+ * Uploads or downloads one file and prints the peak RSS in MiB. This script is JavaScript and imports the built
+ * package, because loading TypeScript sources would add memory that a user's process does not use.
  */
 import assert from "node:assert/strict";
 import { createReadStream, readFileSync } from "node:fs";
@@ -18,5 +18,6 @@ if (action === "put") bytes = (await files.put("large", createReadStream(source)
 else for await (const chunk of (await files.get("large")).stream()) bytes += chunk.length;
 assert.equal(bytes, size);
 await q.close();
-// resourceUsage().maxRSS would include the parent's memory at the time of the fork.
+// Reads the peak RSS from /proc, because resourceUsage().maxRSS would include the parent's memory at the time of the
+// fork.
 console.log(/VmHWM:\s*(\d+)/.exec(readFileSync("/proc/self/status", "utf8"))[1] / 1024);

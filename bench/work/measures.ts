@@ -79,7 +79,10 @@ const enqueueInBatches: Workload = {
     }),
 };
 
-/** Drains a backlog. The time runs from `onStart`, before the workers start, until all messages are acknowledged. */
+/**
+ * Creates a workload that drains a backlog. Timing starts when `onStart` is called, just before the workers start, and
+ * ends when they have handled every message and closed.
+ */
 export function processing(workers: number, concurrency: number, onStart?: () => void): Workload {
   const each = workers === 1 ? `${concurrency} at a time` : `${concurrency} each`;
   return {

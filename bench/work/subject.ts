@@ -11,7 +11,7 @@ export const TEXT: string = "x".repeat(80);
 /** A producer with its own connection. */
 export interface Sender {
   send(work: Payload): Promise<void>;
-  /** Sends a batch of messages in one call. */
+  /** Sends a batch of messages. */
   sendAll(payloads: readonly Payload[]): Promise<void>;
   close(): Promise<void>;
 }
