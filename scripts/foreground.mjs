@@ -18,8 +18,8 @@ export function runInForeground(command, args, options = {}) {
   const child = spawn(command, args, { ...options, stdio: "inherit" });
   for (const signal of FORWARDED) {
     process.on(signal, () => {
-      // The terminal sends Ctrl-C to the whole foreground process group. The child would mistake a forwarded copy for a
-      // second Ctrl-C.
+      // The terminal sends Ctrl-C to the whole foreground process group, so the child already has this signal. It would
+      // mistake a forwarded copy for a second Ctrl-C.
       if (signal === "SIGINT" && process.stdin.isTTY) return;
       child.kill(signal);
     });

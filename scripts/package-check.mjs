@@ -41,7 +41,7 @@ const tarball = join(temporary, filename);
 app.install([tarball]);
 const sizes = await measureSizes(app.directory);
 
-// The package `node` installs its binary from these packages.
+// Installs the platform-specific packages from which the npm package `node` takes its binary.
 const binary = process.platform === "darwin" && process.arch === "arm64" ? "node-bin" : "node";
 const nodePackages = Object.entries(NODE_VERSIONS).map(
   ([role, version]) => `node-${role}@npm:${binary}-${process.platform}-${process.arch}@${version}`,
@@ -73,7 +73,7 @@ test("the documented sizes are current", (t) => {
   compareWithDocs(sizes);
 });
 
-test("import and require() return the same module, whose exports and their class and function names match the sources", async () => {
+test("import and require() return the same module, whose export, class and function names match the sources", async () => {
   const require = createRequire(app.path("package.json"));
   const names = (module) => Object.entries(module).map(([key, value]) => [key, value?.name]);
   for (const [index, entry] of libraryEntries.entries()) {
@@ -149,7 +149,7 @@ for (const [format, file, minify] of [
   ["esm", "main.mjs", false],
   ["cjs", "main.cjs", true],
 ]) {
-  test(`esbuild, ${format} output: runs without node_modules, beside the application's worker.js`, async () => {
+  test(`an esbuild bundle in ${format} format runs without node_modules, and does not load the application's own worker.js`, async () => {
     const cwd = join(temporary, format);
     const options = { bundle: true, platform: "node", format, minify, outfile: join(cwd, file) };
     const { warnings } = await requireTool("esbuild").build({ entryPoints: [app.path("main.mjs")], ...options });

@@ -25,7 +25,7 @@ if (script !== undefined) {
   const node = projectNode(root);
   const target = resolve(root, script);
   // On a terminal, this process gets Ctrl-C twice: from the terminal and from npm. A child process gets it only once.
-  // Without a terminal, the script can run in this process.
+  // The script therefore runs in this process only if there is no terminal and this is already the pinned Node.
   if (realpathSync(process.execPath) === realpathSync(node) && !process.stdin.isTTY) {
     process.argv.splice(1, process.argv.length - 1, target, ...rest);
     await import(pathToFileURL(target).href);
@@ -41,7 +41,7 @@ function install(folder, description) {
   process.stderr.write(`quorate: installing the pinned ${description} in ${folder} (${problem})\n`);
   // Override the flags that a parent npm passes through the environment: `npm pack --dry-run`, `--omit`, `-g`.
   const overrides = ["--include=dev", "--include=optional", "--dry-run=false", "--global=false"];
-  // npm skips the tools' native binaries if it runs on a Node that is too old for them.
+  // Install the tools with the pinned Node, because npm skips their native binaries if its Node is too old for them.
   const PATH = folder === root ? pathWithoutProject() : dirname(projectNode(root)) + delimiter + process.env.PATH;
   const npm = spawnSync("npm", ["ci", ...overrides, "--loglevel=error", "--no-audit", "--no-fund"], {
     cwd: folder,

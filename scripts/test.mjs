@@ -10,9 +10,10 @@ import { findStages, select, withPackage } from "./tests/stages.mjs";
 import { SUITES, selectSuite } from "./tests/suites.mjs";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-// This variable is set when a test starts the runner. run() would then assume a nested call and silently run nothing.
+// NODE_TEST_CONTEXT is set when a test starts this runner. With it, `run()` of node:test would assume a nested call and
+// silently run nothing.
 delete process.env.NODE_TEST_CONTEXT;
-// The tests start thousands of processes, which would each compile the same sources.
+// Share a compile cache, because the tests start thousands of processes that would each compile the same sources.
 process.env.NODE_COMPILE_CACHE ??= join(root, "node_modules", ".cache", "compile");
 
 const { engineNames } = await import("../src/server/consensus/engine-names.ts");

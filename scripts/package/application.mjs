@@ -6,10 +6,10 @@ import { delimiter, dirname, join } from "node:path";
 import { freeUrl } from "../../test/support/ports.ts";
 import { root } from "./project.mjs";
 
-/** This timeout only guards against a hang. */
+/** The timeout for child processes. It is long because it only guards against a hang. */
 export const TIMEOUT_MS = 600_000;
 
-/** The environment, without the variables of the `npm run` that started this process. */
+/** The environment, without the project-specific variables set by the `npm run` that started this process. */
 const inherited = Object.entries(process.env).filter(
   ([name]) => !/^npm_(config_(local_prefix|allow_scripts)|package)/.test(name),
 );

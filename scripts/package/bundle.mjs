@@ -11,7 +11,7 @@ const { build } = requireTool("rolldown");
 const src = join(root, "src");
 const sourceOf = (entry) => join(src, `${entry}.ts`);
 
-/** Dependencies that only `serve` and `template` load. The others are bundled. */
+/** The dependencies that are not bundled. Only `serve` and `template` load them. */
 const EXTERNAL = ["eta", "pino", "yaml"];
 const CLI_ENTRIES = ["cli/main", "cli/simulate/worker"];
 const BACKEND_ENTRIES = libraryEntries.filter((entry) => entry.startsWith("client/backends/"));
@@ -41,8 +41,8 @@ const PROTOBUF_JSON = ["from-json", "to-json"].map((name) =>
 );
 
 /**
- * Code that rejects an old Node. It runs first in each entry file and client chunk. It tests features because other
- * runtimes report old Node versions.
+ * Code that rejects an old Node. It runs first in each entry file and client chunk. It tests for features instead of
+ * the version number, because other runtimes report old Node versions.
  */
 const NODE_CHECK = `if (globalThis.process?.versions?.node && !(Promise.withResolvers && process.getBuiltinModule))
 	throw new Error(\`quorate: Node \${process.versions.node} is too old: install Node ${manifest.engines.node.slice(2)} or newer\`);`;
@@ -69,7 +69,7 @@ async function compile(entries, plugins, output) {
   const result = await build({
     cwd: root,
     input: Object.fromEntries(entries.map((entry) => [entry, sourceOf(entry)])),
-    // "node" would add an import of node:module to the helpers that quorate/core shares.
+    // The platform "node" would add an import of node:module to the bundler's helpers, which quorate/core also loads.
     platform: "neutral",
     resolve: { mainFields: ["main"] },
     external: EXTERNAL,
@@ -83,7 +83,7 @@ async function compile(entries, plugins, output) {
       strict: true,
       minifyInternalExports: false,
       comments: { jsdoc: false },
-      // V8 stores and scans ASCII source at one byte per character.
+      // Emit only ASCII, because V8 stores and scans such source at one byte per character.
       minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
       ...output,
     },
@@ -95,7 +95,7 @@ function chunked(format, dir) {
   let useCases;
   let usedByBackends;
   const name = (id, graph) => {
-    // A CommonJS entry that shares a chunk would export all internals of that chunk.
+    // Keep CommonJS entries out of shared chunks, because such an entry would export all internals of its chunk.
     if (format === "cjs" && graph.getModuleInfo(id).isEntry) return null;
     if (PROTOBUF_JSON.includes(id)) return "protobuf-json";
     useCases ??= Object.entries(USE_CASES).map(([label, entries]) => ({ label, ids: imported(entries, graph) }));

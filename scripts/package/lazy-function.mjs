@@ -1,4 +1,4 @@
-// Bundled into the package by `lazyBuiltins` in lazy-loading.mjs.
+// A run-time helper that `lazyBuiltins` in lazy-loading.mjs bundles into the package.
 
 /**
  * Returns a proxy for the class or function that `load` returns. `load` is not called until the proxy is called or

@@ -1,4 +1,4 @@
-// Bundled into the package by `lazyDescriptors` in lazy-loading.mjs.
+// A run-time helper that `lazyDescriptors` in lazy-loading.mjs bundles into the package.
 
 const TRAPS = ["get", "set", "has", "ownKeys", "getOwnPropertyDescriptor", "defineProperty", "deleteProperty"];
 

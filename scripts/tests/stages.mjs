@@ -6,7 +6,10 @@ const MINUTE_MS = 60_000;
 const CPU_BOUND_STAGES = ["simulation", "mutation"];
 /** These stages run once per consensus engine. The name without a suffix uses the default engine. */
 const ENGINE_STAGES = ["conformance", "interop", "behaviour", "chaos"];
-/** The other engines run fewer chaos rounds, unless the user sets QUORATE_TEST_ENGINE. */
+/**
+ * The number of chaos rounds on the non-default engines, unless the user sets QUORATE_CHAOS_ROUNDS or
+ * QUORATE_TEST_ENGINE.
+ */
 const ROUNDS_OF_OTHER_ENGINES = "6";
 /** The behaviour suite also runs on an embedded member, on etcd 3.4 and on etcd 3.7. */
 const OTHER_TARGETS = ["embedded", "etcd", "etcd-current"];

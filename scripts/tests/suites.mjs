@@ -23,8 +23,8 @@ export const RULES = [
   ["quick", "test/interop/etcd3-npm.test.ts"],
   ["quick", "test/simulation/partition-latency.test.ts"],
 
-  // These need more than npm provides: etcd, a database, a proxy, Chromium, openssl, script(1), root, tools/ or git
-  // history.
+  // Tests that need more than `npm ci` provides, such as etcd, a database, a proxy, Chromium, openssl, script(1), root,
+  // tools/ or git history.
   ["integration", "{backends,conformance,etcd,interop,operations,release,store,transactions}"],
   ["integration", "test/e2e/cli-{backup,input,output,permissions,secure}.test.ts"],
   ["integration", "test/e2e/{encrypted-cluster,oversize-writes,restore}.test.ts"],
@@ -36,7 +36,7 @@ export const RULES = [
   ["integration", "src/cli/replace-file.test.ts"],
   ["integration", "src/client/connection/grpc/grpc-dialler.test.ts"],
 
-  // Too slow for the quick suite.
+  // Tests that are too slow for the quick suite.
   ["integration", "{behaviour,behaviour-*,chaos,simulation}"],
   ["integration", "test/e2e/cli-{dev,hold,repair,serve,services,task-management,transactions,commands,work}.test.ts"],
   ["integration", "test/{e2e/users,embedded/exhaustion,embedded/failure,embedded/shared,sagas/processes}.test.ts"],

@@ -1,4 +1,4 @@
-// The installed dashboard serves its prebuilt application and its API, without esbuild or React installed.
+// Tests that the installed dashboard serves its prebuilt application and its API without esbuild or React installed.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtempSync } from "node:fs";

@@ -1,4 +1,5 @@
-// serviceDispatcher wraps Node's own undici, but an application may call it through another version.
+// Tests `serviceDispatcher` with Node's fetch and with undici 6 and 7. It wraps Node's own undici, but an application
+// may call it through another version.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtempSync } from "node:fs";

@@ -33,7 +33,7 @@ async function useEmbeddedMember({ start, connect, serveDns, QuorateError }) {
   const dns = await serveDns(remote.services, { port: 0 });
   const resolver = new Resolver();
   resolver.setServers([`127.0.0.1:${dns.address.port}`]);
-  // The server responds with SERVFAIL until it has loaded the registry.
+  // Retry the lookup, because the DNS server responds with SERVFAIL until it has loaded the service registry.
   const lookUp = (retries) =>
     resolver.resolve4("shop.service.quorate").catch(async (error) => {
       if (error.code !== "ESERVFAIL" || retries === 0) throw error;
