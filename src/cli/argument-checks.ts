@@ -6,9 +6,10 @@ import { usageError } from "./failure.ts";
 import { type Terminal, warn } from "./terminal.ts";
 
 /**
- * Checks arguments and environment variables for invalid UTF-8, which Node.js replaces with U+FFFD. It is an error if
- * the original bytes (available on Linux) are invalid. Otherwise it is a warning, because the character may be
- * intended, or a launcher such as npx may have inserted it. Values are not printed, because they may be passwords.
+ * Checks arguments and `QUORATE_*` environment variables for invalid UTF-8, which Node.js replaces with U+FFFD. It is
+ * an error if the original bytes (available on Linux) are invalid. Otherwise U+FFFD causes a warning, because the
+ * character may be intended, or a launcher such as npx may have inserted it. Values are not printed, because they may
+ * be passwords.
  */
 export function checkArgumentEncoding(args: readonly string[], terminal: Terminal): void {
   const check = (name: string, text: string, file: "cmdline" | "environ"): void => {
@@ -47,7 +48,10 @@ export function warnOnReplacedOptions(command: Command, terminal: Terminal): voi
   }
 }
 
-/** Warns about each of `flags` that was given. `condition` says when it has no effect: "without --wait". */
+/**
+ * Warns that each of `flags` that was given on the command line has no effect. `condition` says when, such as "without
+ * --wait".
+ */
 export function warnIgnored(terminal: Terminal, command: Command, flags: readonly string[], condition: string): void {
   for (const option of command.options) {
     if (flags.includes(option.long ?? "") && command.getOptionValueSource(option.attributeName()) === "cli")

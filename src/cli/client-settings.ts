@@ -122,8 +122,8 @@ export function addClientOptions(command: Command, hidden = false): Command {
   };
   for (const option of clientOptions) add(option, false);
   for (const option of clientSwitches) add(option, true);
-  // This option has no environment variable: QUORATE_DATA_DIR configures `serve`, and is often set for client commands
-  // too.
+  // `--data-dir` has no environment variable, because QUORATE_DATA_DIR configures `serve`, and is often also set in the
+  // environment in which client commands run.
   const dataDir = new Option(
     "--data-dir <path>",
     "attach to a directory opened with shared: true, instead of --endpoints",
@@ -158,7 +158,7 @@ export function dataDirOf(command: Command): string | null {
 
 export interface NamedBackend extends BackendEntry {
   readonly url: string;
-  /** `--endpoints` or `QUORATE_ENDPOINTS`. */
+  /** Where the URL came from: `--endpoints` or `QUORATE_ENDPOINTS`. */
   readonly source: string;
 }
 

@@ -23,8 +23,8 @@ const LINES_LIMIT: SizeLimit = { maxBytes: 64 * MIB, remedy: "split the input an
 const MAX_LINES = 1_000_000;
 
 /**
- * How long to wait for the first byte of optional input. Node.js gives child processes a socket as standard input, and
- * leaves it open by default.
+ * How long to wait for the first byte of optional input. The wait is limited because the input may never end: for
+ * example, Node.js gives child processes a socket as standard input, and leaves it open by default.
  */
 const FIRST_BYTE_TIMEOUT_MS = { pipe: 3_000, socket: 1_000 };
 

@@ -2,7 +2,10 @@
 import { oneLine, usageError } from "./failure.ts";
 import type { Json } from "./format/json.ts";
 
-/** Values are encoded recursively; much deeper nesting overflows the stack. */
+/**
+ * The maximum nesting depth of JSON input. Values are encoded recursively, so much deeper nesting would overflow the
+ * stack.
+ */
 const MAX_DEPTH = 1_000;
 
 /**
@@ -80,7 +83,8 @@ function isExact(literal: string): boolean {
   if (!Number.isFinite(value)) return false;
   const digits = significantDigits(literal);
   if (digits === significantDigits(String(value))) return true;
-  // Many programs print doubles with more digits than needed: 0.1 as 0.10000000000000001.
+  // Accept a double that is printed with more digits than needed, as many programs do: for example, 0.1 as
+  // 0.10000000000000001.
   return (
     /[.e]/i.test(literal) && digits.length <= 100 && digits === significantDigits(value.toPrecision(digits.length))
   );

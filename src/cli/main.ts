@@ -19,7 +19,8 @@ if (args[0]?.startsWith("-")) {
     subcommands.map(({ name }) => name),
   );
 }
-// This may replace the process, so it runs before the other imports, which would otherwise be loaded twice.
+// `prepareServerProcess` may replace the process, so it runs before the other imports, which would otherwise be loaded
+// twice.
 if (args.includes("serve")) await (await import("./serve/launch.ts")).prepareServerProcess();
 const { run } = await import("./program.ts");
 const { processTerminal } = await import("./terminal.ts");

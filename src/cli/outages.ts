@@ -2,8 +2,8 @@ import type { Quorate } from "../client/api/quorate.ts";
 import type { ConsulLibrary } from "./template/backend.ts";
 
 /**
- * Reports the cause when an outage starts, and null when it ends. Watches resume silently, so users would otherwise not
- * notice an outage.
+ * Calls `report` with the cause when an outage starts, and with null when it ends. Watches resume silently, so users
+ * would otherwise not notice an outage.
  */
 export async function followOutages(
   q: Quorate | ConsulLibrary,

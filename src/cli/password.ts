@@ -35,6 +35,6 @@ async function editLine(keys: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
     }
     if (line.length > LIMIT.maxBytes) throw inputTooLarge(NAME, LIMIT);
   }
-  // The terminal closed before Enter: a partial password must not be set.
+  // The terminal closed before Enter. Return an empty line, so that a partial password is never used.
   return new Uint8Array(0);
 }

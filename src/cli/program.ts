@@ -37,7 +37,7 @@ export async function createProgram(
     command.exitOverride().configureOutput({
       writeOut: (text) => terminal.out(text),
       writeErr: (text) => terminal.err(text),
-      // `run` prints the error instead, on one line.
+      // Suppress Commander's own error output, because `run` prints the error on one line.
       outputError: () => undefined,
     }),
   );

@@ -1,7 +1,7 @@
 /** Removes temporary files when the process exits, or is ended by a signal that the command does not handle. */
 import { rmSync } from "node:fs";
 
-/** SIGHUP is omitted, because a listener for it would defeat `nohup`. */
+/** The signals that trigger the cleanup. SIGHUP is omitted, because a listener for it would defeat `nohup`. */
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 const paths = new Set<string>();
 

@@ -1,9 +1,10 @@
 /**
- * Distinguishes `producer | quorate task submit t` from `producer | while read id; do quorate task submit t; done`.
+ * Detects whether standard input is meant for this command, as in `producer | quorate task submit t`, or belongs to a
+ * shell loop, as in `producer | while read id; do quorate task submit t; done`.
  *
- * A pipe cannot be inspected without consuming it, so this looks at the ancestors that have the same standard input.
- * Sharing alone proves nothing: `npx`, `timeout` and shell functions pass on input that is meant for the command.
- * It needs Linux's /proc, and reports "own" elsewhere.
+ * A pipe cannot be inspected without consuming it, so the check looks at the ancestor processes that have the same
+ * standard input. Sharing alone proves nothing: `npx`, `timeout` and shell functions pass on input that is meant for
+ * the command. The check needs Linux's /proc, and reports "own" elsewhere.
  */
 import { readFileSync, readlinkSync, statSync } from "node:fs";
 import { resolve } from "node:path";

@@ -39,8 +39,8 @@ export function processTerminal(): Terminal {
   process.stderr.on("error", (error: NodeJS.ErrnoException) => {
     if (error.code !== "EPIPE") throw error;
   });
-  // When writing to a file, `process.stdout` ignores short writes, so output that fills the disk would be truncated
-  // silently.
+  // Output to a file is written directly, because `process.stdout` ignores short writes to a file, and would silently
+  // truncate output that fills the disk.
   const isFile = fstatSync(process.stdout.fd).isFile();
   const isTTY = process.stdout.isTTY === true && process.env["NO_COLOR"] === undefined;
   const isErrTTY = process.stderr.isTTY === true && process.env["TERM"] !== "dumb";

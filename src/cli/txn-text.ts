@@ -44,7 +44,9 @@ interface ParsedOperation {
   readonly display: PlainOptions;
 }
 
-/** Enough for three sections at the highest `--max-txn-ops`, 10,000. */
+/**
+ * The maximum number of lines in a transaction. It is enough for three sections at the highest `--max-txn-ops`, 10,000.
+ */
 const MAX_LINES = 32_000;
 
 /** @throws usageError naming the invalid line */
@@ -157,7 +159,10 @@ function leaseOf(value: ByteString): bigint {
   return BigInt.asIntN(64, BigInt(`0x${value.replace(/^0x/i, "")}`));
 }
 
-/** Returns a parser for `get`, `put` and `del` lines. Building it costs much more than parsing a line. */
+/**
+ * Returns a parser for `get`, `put` and `del` lines. Reuse the parser, because building it costs much more than parsing
+ * a line.
+ */
 export function operationParser(hex: boolean): (line: string) => ParsedOperation {
   let parsed: ParsedOperation | null = null;
   const root = new Command().exitOverride().configureOutput({ writeErr: () => undefined, writeOut: () => undefined });

@@ -30,7 +30,7 @@ export interface SavedUser {
 
 export interface SavedRole {
   readonly role: string;
-  /** Keys are in base64. */
+  /** The role's permissions. `key` and `rangeEnd` are base64-encoded. */
   readonly permissions: readonly { readonly access: Access; readonly key: string; readonly rangeEnd: string }[];
 }
 

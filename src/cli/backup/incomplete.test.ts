@@ -9,7 +9,7 @@ import { after, before, test } from "node:test";
 import { start } from "../../client/api/start.ts";
 import { run } from "../program.ts";
 
-// Keeps the commands from replacing this process to raise its heap limit.
+// An explicit heap limit keeps the commands under test from replacing this process to raise the limit.
 process.env["NODE_OPTIONS"] = "--max-old-space-size=1024";
 
 const root = mkdtempSync(join(tmpdir(), "quorate-incomplete-"));

@@ -23,8 +23,8 @@ export function countsByVersion({ key, value, lease }: SavedKey): boolean {
 }
 
 /**
- * Returns the wait queue of a holder's or waiter's key, or null for any other key. Such keys are named after their
- * lease and ordered by create revision.
+ * Returns the name of the wait queue that a holder's or waiter's key belongs to, or null for any other key. Holder and
+ * waiter keys are named after their lease and ordered by create revision.
  */
 export function waitQueueOf({ key, lease }: SavedKey): ByteString | null {
   if (lease === 0n) return null;

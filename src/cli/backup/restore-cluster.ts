@@ -74,8 +74,8 @@ async function chooseRevision(
 
 async function automaticRevision(target: Target, backup: BackupMetadata, merge: boolean): Promise<number> {
   const { revision: current } = await Kv.on(target.store).if().commit();
-  // The backup's source cluster issued all the fencing tokens itself, so a merge into it needs no bump, which would
-  // interrupt watches.
+  // A merge into the backup's source cluster does not need to raise the revision, because that cluster issued all the
+  // fencing tokens itself. Raising it would interrupt watches.
   if (merge && current >= backup.revision && (await isSourceOf(target, backup))) return 0;
   const now = Date.now();
   const revision = defaultRevision(backup, now);
@@ -99,7 +99,7 @@ async function isSourceOf({ client }: Target, backup: BackupMetadata): Promise<b
 async function requireNewCluster({ client, store }: Target): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const { members } = await client.call(memberList, { linearizable: true });
-    // A member publishes its name soon after it starts.
+    // A member without a name has not started: each member publishes its name soon after it starts.
     const missing = members.find(({ name }) => name === "");
     if (missing === undefined) break;
     const member = `member ${hexId(missing.ID)} at ${missing.peerURLs.join(",")}`;

@@ -125,8 +125,8 @@ class KeyWriter {
     const success = batch.map(({ key, value, lease }): RequestOp => {
       const put = putOp(key, value, lease);
       if (!overwrite || lease === 0n) return put;
-      // An existing key may be a held lock. Moving it to another lease could make it expire while the holder still uses
-      // it.
+      // Do not overwrite an existing key with a leased one. The existing key may be a held lock, and moving it to
+      // another lease could make it expire while the holder still uses it.
       return { type: "txn", request: { compare: [isAbsent(key)], success: [put], failure: [] } };
     });
     const compare = overwrite ? [] : batch.map(({ key }) => isAbsent(key));

@@ -12,7 +12,7 @@ test("the default revision has at most 14 digits until 2055, and grows by 100,00
   assert.equal(defaultRevision({ revision: 200 }, NOW), defaultRevision(file, NOW));
 });
 
-test("any sequence of backups and restores raises the revision, and keeps it within 14 digits", () => {
+test("each restore in a sequence of backups and restores raises the revision, and keeps it within 14 digits", () => {
   const files = [{ revision: 200, savedAt: NOW }];
   let highest = 200;
   for (let step = 1, now = NOW; step <= 500; step++) {
@@ -28,7 +28,7 @@ test("any sequence of backups and restores raises the revision, and keeps it wit
 test("if a backup's revision exceeds the clock-based revision, each later restore gets a higher revision of at most 14 digits", () => {
   const revision = defaultRevision({ revision: 1, savedAt: NOW }, NOW) + 1e12;
   for (const file of [{ revision, savedAt: NOW }, { revision }]) {
-    // The clock passes the file's revision after 116 days.
+    // The clock-based revision passes the file's revision after 116 days.
     const revisions = [0, 1, 115, 117, 1_000].map((days) => defaultRevision(file, NOW + days * DAY_MS));
     assert.ok(revisions.every((one, at) => one > (revisions[at - 1] ?? revision + 1e9) && one < LONG_REVISION));
   }

@@ -8,15 +8,15 @@ import { rangeRequest } from "../../shared/wire/range-request.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import { type Admin, hasStatus } from "./admin.ts";
 
-/** An earlier time means that the system clock has not been set. */
+/** The earliest plausible time. A system clock that reports an earlier time has not been set. */
 const EARLIEST_MS = Date.UTC(2025, 0);
 /**
  * Clients that print numbers with 14 significant digits, such as Lua's cjson, round revisions at or above this value.
  */
 export const LONG_REVISION = 1e14;
 /**
- * Changing `ORIGIN_MS` or `REVISIONS_PER_MS` could make fencing tokens go backwards. `clockRevision` stays below
- * `LONG_REVISION` until 2055.
+ * The time at which `clockRevision` is 0. Changing `ORIGIN_MS` or `REVISIONS_PER_MS` could make fencing tokens go
+ * backwards. With these values, `clockRevision` stays below `LONG_REVISION` until 2055.
  */
 const ORIGIN_MS = Date.UTC(2024, 0);
 const REVISIONS_PER_MS = 100;

@@ -103,7 +103,8 @@ async function addUser({ client }: Admin, { user: name, passwordHash }: SavedUse
     (await nullOn(client.call(importUser, { name, passwordHash }), GrpcStatus.unimplemented)) !== null
   )
     return true;
-  // A user who is added without a password can never be given one.
+  // A user who is added without a password can never be given one, so use a random password unless the saved user had
+  // none.
   const noPassword = passwordHash === "";
   await client.call(auth.userAdd, {
     name,

@@ -62,7 +62,7 @@ function parseHost(text: string, argument: string): string {
   const address = text.replace(/^\[(.*)\]$/, "$1");
   if (isIP(address) !== 0) return address;
   const name = /[/\\?#]/.test(text) ? "" : domainToASCII(text.replace(/\.$/, ""));
-  // domainToASCII reads "10.0.1" as the address 10.0.0.1.
+  // Reject a name that has turned into an IP address: domainToASCII reads "10.0.1" as 10.0.0.1.
   if (isIP(name) === 0 && name.length <= 253 && /^(?:\*\.)?[\w-]{1,63}(?:\.[\w-]{1,63})*$/.test(name)) return name;
   throw usageError(
     `--member ${JSON.stringify(argument)}: ${JSON.stringify(text)} is not a host name or IP address; use NAME=HOST,HOST without a scheme or port, and repeat --member for each member`,

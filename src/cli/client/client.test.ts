@@ -110,7 +110,7 @@ describe("with several endpoints", () => {
     assert.deepEqual([leaderless.requests, good.requests], [["r"], ["r"]]);
   });
 
-  test("a write that may have taken effect is never sent twice", async () => {
+  test("a write that fails with no leader is not retried at the next endpoint, because it may have taken effect", async () => {
     const leaderless = await serve(() => unavailable);
     const good = await serve(() => "value");
     const call = clientOf([leaderless.endpoint, good.endpoint]).call(write, "w");

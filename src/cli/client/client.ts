@@ -23,10 +23,10 @@ import { callError } from "../failure.ts";
 import type { Endpoint } from "./endpoints.ts";
 import { responsesOf } from "./responses.ts";
 
-/** `endpoints` must not be empty. They are tried in order. */
+/** The connection settings of a `ClusterClient`. `endpoints` must not be empty, and its entries are tried in order. */
 export type ClientOptions = Pick<Connection, "endpoints" | "dialTimeoutMs" | "commandTimeoutMs" | "tls" | "user">;
 
-/** The maximum number of retries of one call when a shared data directory's host changes. */
+/** Limits the retries of one call when another process takes over as the host of a shared data directory. */
 const MAX_TAKEOVERS = 10;
 
 export class ClusterClient {

@@ -32,8 +32,8 @@ export async function attach(dataDir: string, settings: Settings, signal?: Abort
     throw usageError(`${flag} is not shared: start the application with shared: true, or use --endpoints for a server`);
   }
   try {
-    // Without this check, the command would mistake a paused host that still accepts connections for one that is
-    // starting, and wait for it.
+    // Dial the host first, and fail if it does not respond. Otherwise the command would mistake a paused host that
+    // still accepts connections for one that is starting, and wait for it.
     await dialHost(dataDir, timeoutMs, signal).then(
       (channel) => channel.close(),
       (error: unknown) => {
@@ -52,7 +52,7 @@ export function hostEndpoint({ dataDir }: SharedStore, timeoutMs: number): Endpo
   return { text, authority: text, host: "", port: 0, scheme: null, dial: () => awaitHost(dataDir, timeoutMs) };
 }
 
-/** Whether a process hosts the directory now. */
+/** Whether a process hosts the directory and responds within `timeoutMs`. */
 export async function hasHost(dataDir: string, timeoutMs: number): Promise<boolean> {
   const channel = await dialHost(dataDir, timeoutMs).catch(() => null);
   channel?.close();

@@ -14,7 +14,7 @@ export interface Endpoint extends NetworkEndpoint {
  * @throws usageError naming the invalid endpoint
  */
 export function parseEndpoints(list: string, source = "--endpoints"): Endpoint[] {
-  // No valid list has these characters. Check before splitting, because a password may contain a comma.
+  // A valid list never contains "@" or "?". Check before splitting, because a password in a URL may contain a comma.
   if (/[@?]/.test(list)) {
     throw usageError(
       `${source} ${JSON.stringify(redactUrl(list))} is not host:port or a single URL of a supported backend: check the scheme, and pass a cluster's credentials with --user`,

@@ -49,7 +49,7 @@ function print(context: ClientContext, { header, alarms }: AlarmResponse): void 
   const name = ({ alarm }: AlarmMember): string =>
     Object.entries(AlarmType).find(([, number]) => number === alarm)?.[0] ?? String(alarm);
   context.print({
-    // Matches etcdctl, which prints member IDs in decimal only here.
+    // Print member IDs in decimal, as etcdctl does for alarms. Its other commands print them in hex.
     plain: () => alarms.map((entry) => `memberID:${entry.memberID} alarm:${name(entry)} \n`).join(""),
     table: () =>
       table(

@@ -56,8 +56,8 @@ export function addElect(program: Command, terminal: Terminal): void {
         acquire: (q, call) => q.election(name).campaign(value, call),
       });
     }
-    // The challenger takes over after this time, so it must cover the grace period and the time for SIGKILL to take
-    // effect.
+    // A higher-ranked candidate takes over after `handOverMs`, so that time must cover the command's grace period and
+    // the time for SIGKILL to take effect.
     const handOverMs = graceOf(options) + KILL_MARGIN_FRACTION * options.ttl;
     await holdAndRun(terminal, command, argv, options, {
       name,

@@ -120,8 +120,8 @@ function addAdd(member: Command, terminal: Terminal): void {
 }
 
 /**
- * Quotes a value for a shell. Users paste the printed variables into a shell, and they contain names chosen by other
- * members.
+ * Quotes a value for a shell. Users paste the output of `member add` into a shell, and that output contains names that
+ * other members chose.
  */
 function shellQuoted(value: string): string {
   return /["$`\\!]/.test(value) ? `'${value.replaceAll("'", "'\\''")}'` : `"${value}"`;

@@ -236,7 +236,8 @@ function addReceive(queue: Command, terminal: Terminal): void {
           const messages = await consumer.receive({ max: Math.min(remaining, RECEIVE_BATCH), ...call });
           for (const message of messages) {
             print(messageOutput(message));
-            // Yield so that a closed output pipe exits the process before the ack. The message is then redelivered.
+            // Yield to the event loop, so that if the output pipe is closed, the process exits before it acknowledges
+            // the message. The message is then redelivered.
             await nextIteration();
             await message.ack();
           }

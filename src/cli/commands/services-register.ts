@@ -47,7 +47,7 @@ interface RegisterOptions {
  * draining.
  */
 const GRACE_MS = 5_000;
-/** How much longer than its TTL to wait for a previous instance's session to expire. */
+/** The time, in addition to `--ttl`, to wait for a previous instance with the same ID to expire. */
 const TTL_SLACK_MS = 5_000;
 const TAKEN_RETRY_MS = 250;
 
@@ -191,7 +191,8 @@ async function waitForExit(
   const ended = group?.ended ?? new Promise<number>(() => undefined);
   const code = await Promise.race([ended, interrupted]);
   if (typeof code === "number") return code;
-  // An unreachable cluster must not prevent the command from being stopped.
+  // Limit the drain's duration and ignore its errors, so that the command is stopped even if the cluster is
+  // unreachable.
   await registration.drain("stopping", { timeoutMs: GRACE_MS }).catch(() => undefined);
   const { promise: lingered, resolve: endLinger } = Promise.withResolvers<void>();
   const timer = setTimeout(endLinger, lingerMs);

@@ -3,7 +3,10 @@ import type { TaskDetails } from "../../client/work/tasks/handle.ts";
 import type { TaskError } from "../../client/work/tasks/task-error.ts";
 import { escapeText, jsonText } from "./work-arguments.ts";
 
-/** Returns a task's details as field and value pairs. The lines of a stack trace have an empty field. */
+/**
+ * Returns a task's details as rows of a field name and a value. Each line of a stack trace is a row with an empty field
+ * name.
+ */
 export function detailRows(details: TaskDetails<unknown>): string[][] {
   const rows = [["input", "input" in details ? escapeText(jsonText(details.input)) : "(not retained)"]];
   for (const event of ["submitted", "due", "started", "finished"] as const) {

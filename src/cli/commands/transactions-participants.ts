@@ -61,8 +61,9 @@ export async function withParticipants<T>(
 }
 
 /**
- * Loads the participants that `file` exports. A factory function that fails is skipped, because `connect()` rejects
- * while its store is down, and the other participants may still form a majority.
+ * Loads the participants that `file` exports. An entry may be a factory function, which is skipped with a warning if it
+ * fails: a participant's `connect()` rejects while its database is down, and the other participants may still form a
+ * majority.
  */
 async function loadParticipants(file: string, terminal: Terminal): Promise<Map<string, Participant<object>>> {
   const entries = await defaultExportOf(file, EXPECTED);

@@ -242,8 +242,9 @@ export function addRole(program: Command, terminal: Terminal): void {
           throw usageError(`${JSON.stringify(access)} is not a permission: use read, write or readwrite`);
         const range = rangeOf(keys, options);
         const { header } = await client.call(methods.roleGrantPermission, { name, perm: { permType, ...range } });
-        // A grant replaces the previous grant on its range. Earlier releases stored this range with an empty start key,
-        // which servers treat as a separate grant, so revoke that one too: it may allow more access.
+        // A grant replaces the previous grant on its range. Earlier releases stored an empty start key as "" instead of
+        // "\0", and servers treat that form as a separate grant. Revoke it too, because it may allow more access than
+        // the new grant.
         if (keys[0] === "")
           await client
             .call(methods.roleRevokePermission, { role: name, ...withEmptyKey(range) })
@@ -311,8 +312,8 @@ function rangeOf([key = "", end]: readonly string[], options: Readonly<Record<st
 }
 
 /**
- * Returns the range with an empty start key, which is how earlier releases stored it. Servers treat that form as a
- * separate grant.
+ * Returns the range with an empty start key instead of "\0", which is how earlier releases stored a range that starts
+ * at the lowest key. Servers treat that form as a separate grant.
  */
 function withEmptyKey({ rangeEnd }: PermissionRange): PermissionRange {
   return { key: new Uint8Array(0), rangeEnd };

@@ -32,7 +32,10 @@ interface WorkerFlags {
   readonly schedules?: boolean;
 }
 
-/** Interval between updates of the task counts on a terminal. Without a terminal, only the final totals are printed. */
+/**
+ * The interval between updates of the task counts on a terminal. Without a terminal, the counts are printed only once,
+ * at exit.
+ */
 const REFRESH_INTERVAL_MS = 200;
 
 export function addWorker(program: Command, terminal: Terminal): void {

@@ -114,8 +114,8 @@ export function prepareDataDir(settings: DevSettings): void {
 }
 
 /**
- * Creates a directory and its parents. Node's recursive `mkdir` loops forever where the OS refuses to create a
- * directory with ENOENT, as in /proc.
+ * Creates a directory and its parents. Does not use Node's recursive `mkdir`, which loops forever where the OS refuses
+ * to create a directory with ENOENT, as in /proc.
  */
 function makeDirectory(path: string): void {
   if (existsSync(path)) {

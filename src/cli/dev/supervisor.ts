@@ -41,7 +41,7 @@ const INITIAL_BACKOFF_MS = 500;
 const MAX_BACKOFF_MS = 10_000;
 /** The restart backoff is reset if the member ran for at least this long. */
 const BACKOFF_RESET_MS = 30_000;
-/** Longer than a member's own shutdown timeout. */
+/** How long `stop()` waits before it kills a member. It is longer than a member's own shutdown timeout. */
 const STOP_TIMEOUT_MS = 20_000;
 /** The exit code of a member that could not start because of its configuration. */
 const CONFIG_ERROR_EXIT_CODE = 2;
@@ -131,7 +131,8 @@ export class Supervisor {
         member.hasStarted = true;
         break;
       case "leadership":
-        // A member that was down or disconnected may report the leader of an earlier term.
+        // Ignore a report with no leader or from an earlier term, such as one from a member that was down or
+        // disconnected.
         if (report.leader === "0" || report.epoch < this.#epoch) return;
         if (report.leader === this.#leader && report.epoch === this.#epoch) break;
         this.#updateLeader(report.leader, report.epoch);

@@ -29,7 +29,8 @@ export async function withFiles(
 ): Promise<void> {
   using interrupt = new Interrupt();
   const { signal } = interrupt;
-  // A second signal ends the process, even if a system call is blocked.
+  // Remove the signal handlers after the first signal, so that a second one ends the process even if a system call is
+  // blocked.
   signal.addEventListener("abort", () => interrupt[Symbol.dispose]());
   searchPeersIn(process.cwd());
   try {

@@ -26,7 +26,8 @@ export async function upload(
   const { chunks, size } = source;
   using progress = new Progress(terminal);
   const onProgress = (bytes: number): void => progress.show(bytes, bytes <= size ? size : undefined);
-  // Files in /proc and /sys report a size of 0 or one page, whatever they contain.
+  // Pass the expected size only if it exceeds one chunk, because files in /proc and /sys report a size of 0 or one
+  // page, whatever they contain.
   return await files.put(path, chunks, { ...conditions, ...(size > CHUNK_BYTES && { size }), signal, onProgress });
 }
 
@@ -74,7 +75,8 @@ async function* chunksOf(file: FileHandle): AsyncGenerator<Uint8Array> {
 export async function download({ files, terminal, signal }: FilesContext, path: string, to: string): Promise<FileInfo> {
   const file = await files.get(path, { signal });
   if (file === null) throw noSuchFile(files, path);
-  // Redrawing the bar would erase contents that go to the same terminal, directly or through a pipe.
+  // Show no progress bar when writing to standard output. Redrawing it would erase file contents that reach the same
+  // terminal, directly or through a pipe.
   using progress = to === "-" ? null : new Progress(terminal);
   const copy = async (write: (chunk: Uint8Array) => Promise<void>): Promise<void> => {
     let bytes = 0;

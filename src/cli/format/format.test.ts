@@ -84,7 +84,7 @@ describe("plain output writes raw bytes", () => {
     );
   });
 
-  test("puts, deletes, transactions and watch events print their result, followed by any keys and values", () => {
+  test("the output of a put, delete, transaction or watch event is its result, followed by any keys and values", () => {
     assert.equal(putPlain({ prevKv: foo }, plainDefaults), "OK\nfoo\nbar\xff\n");
     assert.equal(deletePlain({ deleted: 2, prevKvs: [leased] }, plainDefaults), "2\nx\n\n");
     const txn: TxnResult = {

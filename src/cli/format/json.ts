@@ -1,6 +1,6 @@
 /**
  * Formats `-w json` output as etcdctl does: the same field names, base64 keys and values, no empty fields, and 64-bit
- * integers as unquoted numbers. As with etcdctl, `JSON.parse` loses precision on those integers.
+ * integers as unquoted numbers. As with etcdctl's output, `JSON.parse` loses precision on integers above 2^53.
  */
 import type { WatchBatch } from "../../client/connection/store.ts";
 import type { ResponseHeader as WireHeader } from "../../shared/wire/gen/etcdserverpb/header_pb.ts";
@@ -51,7 +51,8 @@ export function base64(bytes: ByteString): string {
 }
 
 /**
- * Converts a response header from either codec. Returns undefined if there is no header, so that the field is omitted.
+ * Converts a response header, from either the custom KV codec or the generated protobuf code, to JSON. Returns
+ * undefined if there is no header, so that the field is omitted.
  */
 export function headerJson(header: ResponseHeader | WireHeader | undefined): JsonObject | undefined {
   if (header === undefined) return undefined;

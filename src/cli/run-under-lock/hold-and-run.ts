@@ -61,7 +61,8 @@ export async function holdAndRun<Q, H extends HeldLock>(
         const note = (line: string): void => terminal.err(`${line}\n`);
         const code = await runWhileHeld(ownership, [file, ...args], {
           env,
-          // A backend may grant less than --ttl. The full grace period would then start before the first renewal.
+          // Scale the grace period down if the backend granted a shorter TTL than --ttl. The full grace period could
+          // otherwise start before the first renewal.
           graceMs: graceMs * Math.min(1, ownership.lease.ttlMs / options.ttl),
           note,
           ...(releaseRequested === undefined ? {} : { releaseRequested }),
@@ -130,7 +131,7 @@ async function holdUntilInterrupted(
   interrupt.signal.addEventListener("abort", () => resolve(null), { once: true });
   hold.signal.addEventListener("abort", () => resolve(oneLine(hold.signal.reason)), { once: true });
   onEviction?.(finished.signal, resolve);
-  // Neither signal handlers nor lease renewals keep the process alive.
+  // Keep the process alive explicitly, because neither signal handlers nor lease renewals do.
   const lossReason = await stayAlive(promise);
   finished.abort();
   if (lossReason !== null) throw new ExitWith(ExitCode.lost, `quorate: ${lossReason}`);

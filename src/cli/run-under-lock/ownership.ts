@@ -11,7 +11,7 @@ export interface Ownership {
   readonly hold: HeldLock;
   /** The name given on the command line. */
   readonly name: string;
-  /** The key and lease ID on a cluster. On other backends, the name and 0. */
+  /** The hold's key on a Quorate or etcd cluster. On other backends, `key` is the name and `leaseId` is 0. */
   readonly key: string;
   readonly leaseId: bigint;
   readonly lease: BackendHold["lease"];
@@ -24,7 +24,7 @@ export interface Ownership {
 }
 
 export function ownershipOf(name: string, held: HeldLock): Ownership {
-  // Avoids `instanceof`, which would load both implementations.
+  // The code below tells the two types apart by a property, because `instanceof` would load both implementations.
   const hold = held as Hold | BackendHold;
   if (!("session" in hold)) return { hold, name, key: name, leaseId: 0n, lease: hold.lease, clock: nodeClock };
   const { session } = hold;

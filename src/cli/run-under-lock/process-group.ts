@@ -56,7 +56,7 @@ export class ProcessGroup {
     try {
       process.kill(-this.id, 0);
     } catch (error) {
-      // On systems other than Linux, a group that contains only zombies fails with EPERM.
+      // On systems other than Linux, signalling a group that contains only zombies fails with EPERM.
       const { code } = error as NodeJS.ErrnoException;
       return code !== "EPERM" || process.platform !== "linux";
     }

@@ -52,7 +52,10 @@ export async function runWhileHeld(
   const killTimers: NodeJS.Timeout[] = [];
   const finished = new AbortController();
   let isLost = false;
-  /** @param signal if SIGTERM, SIGKILL follows after the grace period */
+  /**
+   * Sends `signal` to the command's group and marks ownership as lost. After SIGTERM, SIGKILL follows when the grace
+   * period ends.
+   */
   const terminate = (why: string, signal: "SIGTERM" | "SIGKILL"): void => {
     if (finished.signal.aborted) return;
     if (!isLost) note(`quorate: ${why}: terminating the command`);

@@ -52,7 +52,8 @@ export function withImpliedServe(args: readonly string[], subcommands: readonly 
   const { flags, operands } = parseCommandLine(args);
   const first = flags[0]?.[0] ?? "";
   if (first !== CONFIG_FILE_FLAG && settingName(first) === undefined) return args;
-  // Client commands can start with --data-dir too, and the subcommand may follow one of their switches.
+  // Client commands can also start with --data-dir. A subcommand that follows one of their boolean flags is parsed as
+  // that flag's value, so look for it there too.
   const hasSubcommand = flags.some(([name, value]) => settingName(name) === undefined && subcommands.includes(value));
   if (hasSubcommand || operands.some((word) => first === "data-dir" || subcommands.includes(word))) return args;
   return ["serve", `--${AS_ETCD}`, ...args];

@@ -103,7 +103,7 @@ export function parseConfigFile(
     const merged: FileEntry[] = [];
     const entries = map.items.flatMap(({ key, value }) => {
       if (!isScalar(key)) throw usageError(`${path}: setting names must be strings`);
-      // Go matches keys without regard to case.
+      // Lowercase the key, because etcd matches keys case-insensitively.
       const written = prefix + String(key.value).toLowerCase();
       const name = RENAMED.get(written) ?? written;
       const line = lineOf(key.range?.[0] ?? 0);
@@ -132,7 +132,7 @@ export function parseConfigFile(
   return [...entriesOf(contents, ""), ...rest];
 }
 
-/** Replaces the parser's message where it hides the cause. */
+/** Returns the message for a YAML error in `line`. Uses a clearer one where the parser's message hides the cause. */
 function explain(message: string, line: string): string {
   if (line.startsWith("```")) return "a Markdown code fence is not YAML: remove the line";
   if (/(?:^ *|:)\u00a0/.test(line))
@@ -142,11 +142,12 @@ function explain(message: string, line: string): string {
 }
 
 function parse(path: string, text: string, lineCounter: LineCounter): Document {
-  // The parser creates an Error for each bad token, and their stack traces would dominate its time and memory.
+  // Disable stack traces: the parser creates an Error for each bad token, and their traces would dominate its time and
+  // memory.
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   try {
-    // The parser's check for duplicate keys takes quadratic time.
+    // Turn off the parser's check for duplicate keys, which takes quadratic time.
     return parseDocument(text, { lineCounter, prettyErrors: false, strict: true, uniqueKeys: false });
   } catch (error) {
     throw usageError(`${path}: ${explain(oneLine(error), "")}`);

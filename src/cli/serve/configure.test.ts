@@ -115,7 +115,7 @@ for (const [text, expected, warning] of files) {
   });
 }
 
-test("nested access restrictions are applied or refused, never dropped", async () => {
+test("access restrictions in the config file's nested sections are applied or refused, and an empty --host-whitelist is refused", async () => {
   write(
     "f",
     "peer-transport-security: {allowed-cn: [a, b]}\nclient-transport-security: {allowed-hostname: [c], allowed-cn: [d]}",

@@ -85,7 +85,7 @@ function withEtcdPrecedence(sources: SettingSources, report: Report): SettingSou
 
 async function readFile(path: string | undefined, report: Report): Promise<NonNullable<SettingSources["file"]>> {
   if (path === undefined) return [];
-  // The YAML parser is slow to load.
+  // Imported only when there is a config file, because the YAML parser is slow to load.
   const { readConfigFile } = await import("./config-file.ts");
   const entries = attempt(report, () => readConfigFile(path, `--${CONFIG_FILE_FLAG}`));
   if (entries?.length === 0) report.notify("warn", `${path} contains no settings`);
@@ -97,7 +97,8 @@ function holdsEtcdData(directory: string): boolean {
     try {
       return readdirSync(join(directory, "member", name)).length > 0;
     } catch (error) {
-      // etcd's directories are readable only by the user that runs etcd.
+      // etcd's directories are readable only by the user that runs etcd, so assume that an unreadable one holds its
+      // data.
       return (error as NodeJS.ErrnoException).code === "EACCES" && existsSync(join(directory, "member"));
     }
   });

@@ -47,7 +47,7 @@ export async function membersFromSrv(domain: string, suffix: string, self: Initi
 async function srvUrls(scheme: string, record: string): Promise<string[]> {
   const found = await dns.resolveSrv(record).catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOTFOUND" || error.code === "ENODATA") return [];
-    // A partial list would bootstrap a different cluster than the other members do.
+    // Fail on any other error: with a partial list, this member would bootstrap a different cluster than the others.
     throw usageError(`--discovery-srv: cannot look up ${record}: ${oneLine(error)}; check the DNS server`);
   });
   return found.flatMap(({ name, port }) => parseUrls(record, `${scheme}://${name.replace(/\.$/, "")}:${port}`));

@@ -18,7 +18,10 @@ const RETRY_MS = 2_000;
 /** The statuses that are retried. Registering is idempotent, so a write with an unknown outcome is retried too. */
 const TRANSIENT: readonly GrpcStatus[] = [GrpcStatus.unavailable, GrpcStatus.deadlineExceeded];
 
-/** Waits without a time limit for the discovery service and for the other members. */
+/**
+ * Registers this member with the discovery service and returns the initial members. Waits without a time limit for the
+ * service and for the other members.
+ */
 export async function membersFromService(
   read: SettingReader,
   self: InitialMember,

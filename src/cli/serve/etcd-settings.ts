@@ -49,8 +49,8 @@ export async function withEtcdSettings(own: Settings, sources: SettingSources, r
   for (const [name, { source }] of merged) {
     if (own.has(name)) continue;
     if (flagNamed(name) === undefined) {
-      // For a new member, `serveConfig` decides whether this is an error. An existing member that has run with the
-      // variable must still start.
+      // The variable names a flag that Quorate does not implement. For a new member, `serveConfig` decides whether that
+      // is an error. An existing member that has run with the variable must still start.
       if (existing === null) continue;
       merged.delete(name);
       notify("warn", `${source} is ignored: ${ignoredFlag(name)?.reason}`);
@@ -78,7 +78,7 @@ async function readEtcdSettings(sources: SettingSources, report: Report): Promis
   }
   for (const [variable, text = ""] of Object.entries(env)) {
     if (!variable.startsWith("ETCD_") || variable === "ETCD_CONFIG_FILE" || isServiceLink(variable)) continue;
-    // `docker run --link etcd` sets ETCD_NAME=/container/etcd.
+    // Skip the ETCD_NAME=/container/etcd that `docker run --link etcd` sets.
     if (variable === "ETCD_NAME" && /^\/[^/]+\/etcd$/.test(text)) continue;
     const name = settingName(nameOf(variable));
     if (name !== undefined) settings.push([name, { text, source: variable, forEtcd: true }]);
@@ -98,7 +98,8 @@ async function existingMember(own: Settings, merged: Settings): Promise<Existing
   const [ownDir, mergedDir] = [dataDirOf(own), dataDirOf(merged)];
   const ownData = await readIdentityFile(nodeDisk, ownDir);
   const data = await readIdentityFile(nodeDisk, mergedDir).catch((error: unknown) => {
-    // ETCD_DATA_DIR may be the private directory of an etcd on this machine.
+    // Ignore the error if this member has data in its own directory, because ETCD_DATA_DIR may be the private directory
+    // of an etcd on this machine.
     if (ownData === "missing") throw error;
     return "missing" as const;
   });

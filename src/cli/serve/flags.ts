@@ -50,7 +50,7 @@ const clamped = (
   accepts: IntegerKind["accepts"] = [0, 2 ** 64],
 ): IntegerKind => ({ ...integer(min, max, unit), accepts });
 const SIGNED = [-(2 ** 63), 2 ** 63] as const;
-/** The maximum is 24 days, which is within the range of a timer. */
+/** Returns the kind of a duration flag. Its maximum is 24 days, which is within the range of a timer. */
 const duration = (minMs: number): FlagKind => ({ type: "duration", minMs, maxMs: 24 * 86_400_000 });
 const list: FlagKind = { type: "list" };
 const text: FlagKind = { type: "text" };

@@ -14,14 +14,14 @@ const MIB = 1024 * 1024;
  */
 const SEMI_SPACE_MIB = 8;
 /**
- * With fewer cores, parallel scavenging is disabled, because the main thread would wait for helper threads that have no
- * free core. Measured with a million keys on two busy cores: the 99th percentile of these pauses is below 20 ms instead
- * of 82 ms.
+ * On machines with fewer cores than this, parallel scavenging is disabled, because the main thread would wait for
+ * helper threads that have no free core. Measured with a million keys on two busy cores, disabling it lowers the 99th
+ * percentile of scavenge pauses from 82 ms to below 20 ms.
  */
 const MIN_CORES_FOR_PARALLEL_GC = 4;
 /**
- * V8 options for machines with few cores. Four marking threads would leave the event loop a fifth of the CPU time, and
- * delay heartbeats.
+ * V8 options for machines with few cores. They allow only one marking thread, because four would leave the event loop a
+ * fifth of the CPU time and delay heartbeats.
  */
 const FEW_CORES_OPTIONS: readonly string[] = ["--no-parallel-scavenge", "--concurrent-marking-max-worker-num=1"];
 /** The maximum fraction of memory for the heap. The rest is left for buffers, the OS and its page cache. */
@@ -35,7 +35,10 @@ const RESERVED_MIB = 96;
 const MAX_BUFFERS_MIB = 256;
 const MIN_HEAP_MIB = 64;
 
-/** By default glibc gives each of V8's compiler threads its own arena, and each arena keeps its freed memory. */
+/**
+ * Environment variables that limit glibc's malloc to one arena. By default glibc gives each of V8's compiler threads
+ * its own arena, and each arena keeps its freed memory.
+ */
 export const MALLOC_DEFAULTS: Readonly<Record<string, string>> = { MALLOC_ARENA_MAX: "1" };
 
 /** Returns the old generation's size in MiB for a process that may use `bytes` in total. */

@@ -8,15 +8,18 @@ const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 500;
 const IDLE_UTILIZATION = 0.1;
 const IDLE_CHECKS = 2;
-/** The heap must grow by this factor, so that a member with bursts of traffic does not collect after each one. */
+/**
+ * The factor by which the heap must grow before the next collection, so that a member with bursts of traffic does not
+ * collect after each burst.
+ */
 const GROWTH = 1.5;
 /**
- * Larger heaps are not collected, because the pause would be longer and the young generation is only a small part of
- * them.
+ * The idle collector skips heaps larger than this, because the pause would be longer and the young generation is only a
+ * small part of such a heap.
  */
 const MAX_HEAP_BYTES = 128 * MIB;
 const MIN_HEAP_BYTES = 48 * MIB;
-/** The first collection finds the sparse pages, and the second compacts them. */
+/** The number of collections in one round. The first finds the sparse pages, and the second compacts them. */
 const PASSES = 2;
 /**
  * The size of the allocation that triggers a collection: V8 starts one when external memory grows by 64 MiB. The

@@ -3,7 +3,10 @@
 export interface IgnoredFlags {
   readonly names: readonly string[];
   readonly reason: string;
-  /** Set where ignoring an enabled setting would admit more clients than intended, or split the cluster. */
+  /**
+   * When enabling the setting is an error instead of a warning. Set for settings that cannot be ignored without
+   * admitting more clients than intended, or splitting the cluster.
+   */
   readonly refused?: "always" | "for a new member";
 }
 

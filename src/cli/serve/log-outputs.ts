@@ -82,7 +82,7 @@ export function journalOutput(socketPath: string, stderr: LogOutput): LogOutput 
   const prefixed = (line: string, level: LogLevel): string => `<${SYSLOG_PRIORITIES[level]}>${line}`;
   const { dev, ino } = fstatSync(2);
   if (process.env["JOURNAL_STREAM"] === `${dev}:${ino}`) return (line, level) => stderr(prefixed(line, level), level);
-  // journald closes its sending side at once.
+  // Allow a half-open connection, because journald closes its sending side at once.
   const socket = connect({ path: socketPath, allowHalfOpen: true }).unref();
   // Errors are handled per write, by falling back to `stderr`.
   socket.on("error", () => {});

@@ -24,7 +24,8 @@ export async function waitUntilJoined(
     }
     await statusChange(replica, RETRY_MS);
   }
-  // Committed entries can be applied before this member has synced them. Until then the leader refuses to promote it.
+  // Committed entries can be applied before this member has synced them to disk. The leader refuses to promote a
+  // learner that has not synced them, so wait for the sync.
   const { commit } = replica.status().engine;
   while (replica.status().engine.durableIndex < commit) await statusChange(replica, SYNC_POLL_MS);
 }

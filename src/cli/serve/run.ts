@@ -88,7 +88,7 @@ export async function runServe(
   try {
     member = await startMember({ ...options, logger });
   } catch (error) {
-    // An operator who logs elsewhere may never see standard error.
+    // Also log the error, because an operator who sends logs elsewhere may never see standard error.
     if (config.logOutputs?.some((name) => name !== "default" && name !== "stderr"))
       logger.error({}, formatStartError(error, config));
     return fail(isConfigurationError(error) ? ExitCode.usage : ExitCode.failed, formatStartError(error, config));

@@ -1,4 +1,7 @@
-/** Converts the text of settings to values. An invalid one is reported and read as the default. */
+/**
+ * Converts the text of settings to typed values. An invalid setting is reported, and a fallback value is returned so
+ * that reading can continue.
+ */
 
 import { formatDuration, parseDuration } from "../../shared/arguments/duration.ts";
 import { parseListenUrls, parseUrls } from "../urls.ts";
@@ -17,7 +20,10 @@ export class SettingReader {
     this.report = report;
   }
 
-  /** An empty string or list counts as not set. An empty number, boolean or duration is invalid. */
+  /**
+   * Returns true if the setting was given. An empty string or list counts as not given. An empty number, boolean or
+   * duration counts as given, and is reported as invalid when it is read.
+   */
   has(name: string): boolean {
     const text = this.#settings.get(name)?.text;
     return text !== undefined && (text !== "" || ["integer", "boolean", "duration"].includes(flagOf(name).kind.type));
@@ -59,7 +65,7 @@ export class SettingReader {
       if (this.has(name) && text.trim() === "") this.refuse(name, "is empty: specify a value, or remove the setting");
       return text;
     }
-    // etcd has three log levels above `error`.
+    // etcd has three log levels above `error` (dpanic, panic and fatal). All three are read as `error`.
     const word =
       name === "log-level"
         ? text

@@ -9,9 +9,9 @@ export interface Setting {
   readonly text: string;
   /** Where the setting was given, for error messages: `--name`, `QUORATE_NAME`, `quorate.yaml:3: name`. */
   readonly source: string;
-  /** Whether it is a YAML value. */
+  /** Whether the setting came from a YAML config file. */
   readonly inFile?: boolean;
-  /** Whether it was written for etcd rather than for `quorate serve`. */
+  /** Whether the setting was written for etcd rather than for `quorate serve`. */
   readonly forEtcd?: boolean;
 }
 

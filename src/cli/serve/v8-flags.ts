@@ -12,7 +12,8 @@ const FLAGS: readonly string[] = [
   // Otherwise a burst of compilations leaves tens of MiB in malloc's heap, which stay resident.
   "--no-maglev-destroy-on-background",
   "--max-maglev-inline-depth=3",
-  // After one large transaction survives a collection, V8 would compile the decoder to allocate in the old generation.
+  // Otherwise, once the objects of one large transaction survive a garbage collection, V8 would compile the decoder to
+  // allocate in the old generation.
   "--no-allocation-site-pretenuring",
 ];
 

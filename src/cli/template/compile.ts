@@ -67,7 +67,7 @@ export function compileTemplate(source: string, text: string, names: readonly st
     autoFilter: true,
     filterFunction: toOutputText,
     plugins: [KEEP_CARRIAGE_RETURNS],
-    // Uses `var`, so that a template may redeclare the same names.
+    // Declares the template functions with `var`, so that a template may redeclare their names.
     functionHeader: `var {${names.join(",")}}=it;`,
   });
   eta.readFile = (path: string): string => {

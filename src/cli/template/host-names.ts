@@ -1,4 +1,7 @@
-/** Tracks whether a host name resolves: nginx and HAProxy reject a whole file for one name that does not. */
+/**
+ * Tracks whether a host name resolves. nginx and HAProxy reject a whole config file if one of its host names does not
+ * resolve.
+ */
 import dns from "node:dns/promises";
 import { setTimeout as delay } from "node:timers/promises";
 
@@ -6,7 +9,9 @@ import { setTimeout as delay } from "node:timers/promises";
 const FIRST_LOOKUP_MS = 2_000;
 const RECHECK_MS = 10_000;
 
-/** Reports the first result and each change, until `signal` is aborted. */
+/**
+ * Looks up `host` periodically until `signal` is aborted. Reports whether it resolves, at first and after each change.
+ */
 export async function watchHostName(
   host: string,
   signal: AbortSignal,

@@ -71,7 +71,7 @@ export class Renderer implements Disposable {
    * have been checked.
    */
   #isReloadPending: boolean | null = null;
-  /** The last error printed for each template, file and the command, used to suppress repeats. */
+  /** The last error printed for each template, for each file and for the reload command. Used to suppress repeats. */
   readonly #lastErrors = new Map<string, string>();
   /** Notes about the instances that the last rendering skipped. */
   #skipped: ReadonlySet<string> = new Set();
