@@ -292,7 +292,10 @@ export class Quorate implements AsyncDisposable {
     ).sort();
   }
 
-  /** Returns a set of files, whose contents are in a file system or object store and whose metadata is in the cluster. */
+  /**
+   * Returns a named set of files. Their contents are in a file system or object store, and their metadata is in the
+   * cluster.
+   */
   files(name: string, options?: FilesOptions): Files {
     return new Files(this.#writers, name, options);
   }

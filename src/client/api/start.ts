@@ -54,7 +54,7 @@ const START: Spec<StartOptions> = { ...START_STORE, ...QUORATE, shared: is.boole
 export async function start(options: StartOptions = {}): Promise<Quorate> {
   const checked = checkOptions("start", options, START);
   if (checked.shared === true) {
-    // The working directory may change while the module loads.
+    // Resolve the data directory now, because the working directory may change while the module below loads.
     const settings = { ...pick<StartStoreOptions>(checked, START_STORE), dataDir: dataDirOf(checked) };
     const { startSharedStore } = await import("../../server/member/sharing/shared-store.ts");
     const shared = await startSharedStore(settings);
