@@ -13,11 +13,15 @@ const REQUEST_TIMEOUT_MS = 10_000;
 /** The shorter timeout used with several agents, so that a call has time to try another agent. */
 const FAILOVER_TIMEOUT_MS = 3_000;
 const BLOCKING_WAIT_MS = 10_000;
-/** A starting server rejects valid tokens until it has loaded its ACLs. */
+/**
+ * How long the rejection of a previously accepted ACL token is treated as an outage. A starting server rejects valid
+ * tokens until it has loaded its ACLs.
+ */
 const TOKEN_GRACE_MS = 30_000;
 const RETRY_MS = 200;
 const POLL_MS = 1_000;
-// An agent accepts 200 connections from one IP address by default, and a blocking query occupies one.
+// These limit the number of connections. By default an agent accepts 200 connections from one IP address, and each
+// blocking query occupies one.
 const MAX_REQUESTS = 8;
 const MAX_URGENT_REQUESTS = 4;
 const MAX_BLOCKING_QUERIES = 32;

@@ -2,7 +2,9 @@ import type { Capabilities } from "../../coordination/capabilities.ts";
 
 /** Consul's upper limit for a session's lock delay. */
 export const MAX_LOCK_DELAY_MS = 60_000;
-/** Consul does not announce the end of a lock delay, so waiters poll for it. */
+/**
+ * Added to the takeover time, because Consul does not announce the end of a lock delay and waiters have to poll for it.
+ */
 const POLLING_MARGIN_MS = 1_000;
 
 /** Returns a lock delay that is long enough for a holder's deadline to pass if its session is destroyed early. */

@@ -28,11 +28,14 @@ export interface Layout {
   readonly key: string;
   /** The entry that makes `session` a holder. Its `CreateIndex` is the fencing token. */
   heldBy(state: Snapshot, session: string): Entry | undefined;
-  /** @throws QuorateError MISMATCH for foreign data */
+  /**
+   * Returns true if the lock or a permit is free.
+   * @throws QuorateError MISMATCH if the keys hold data that does not match this layout
+   */
   isAvailable(state: Snapshot): boolean;
   /** Acquires the lock or permit, unless the state has changed. The last entry written is the holder's. */
   take(state: Snapshot, session: string, value: string): Promise<Outcome>;
-  /** Removes the session's keys, so that destroying it starts no lock delay. */
+  /** Removes the session's keys, so that destroying the session starts no lock delay. */
   leave(session: string): Promise<void>;
 }
 

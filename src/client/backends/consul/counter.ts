@@ -95,7 +95,8 @@ export class Counters {
     if (batch.updates.every((update) => update.ctx.isDone)) return true;
     batch.session ??= await this.#currentSession(description);
     const receiptKey = `${key}-${batch.session.id}`;
-    // The counter is read before the receipt, so a write that arrives later makes the swap fail.
+    // The counter is read before the receipt, so if an unresolved write is applied after these reads, the swap below
+    // fails.
     const current = await this.#read(key, description);
     const receipt = unresolved.size === 0 ? undefined : (await read(this.#api, receiptKey)).entries.get(receiptKey);
     const reportApplied = receipt && unresolved.get(textOf(receipt));

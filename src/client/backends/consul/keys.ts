@@ -12,7 +12,7 @@ const UNSAFE_CHARACTER =
 /** Matches the parts of a name that path normalization would change or key validation would reject. */
 const UNSAFE_PATH = /^[ /]|\.{2,}|(?<=^|\/)\.(?=\/|$)/g;
 
-/** Returns the prefix of a name's keys, with its final slash. */
+/** Returns the prefix of a name's keys, including the trailing slash. */
 export function prefixOf(name: string): string {
   const escaped = name.replace(UNSAFE_CHARACTER, escapeBytes).replace(UNSAFE_PATH, escapeBytes);
   if (escaped.length <= MAX_PREFIX_LENGTH) return `${escaped}/`;

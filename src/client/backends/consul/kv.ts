@@ -9,7 +9,7 @@ const MAX_VALUE_BYTES = 256 * 1024;
 
 export interface Entry {
   readonly Key: string;
-  /** Base64. */
+  /** The value, encoded as base64. */
   readonly Value: string | null;
   readonly Flags: string;
   readonly Session?: string;

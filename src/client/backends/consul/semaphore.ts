@@ -19,7 +19,7 @@ const MAX_OPERATIONS = 64;
 interface HolderList {
   readonly limit: number;
   readonly holders: readonly string[];
-  /** 0 if the key does not exist. */
+  /** The `ModifyIndex` of the key that holds the list, or 0 if the key does not exist. */
   readonly index: number;
 }
 

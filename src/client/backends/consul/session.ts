@@ -30,7 +30,7 @@ export class ConsulSession {
       TTL: `${Math.ceil(ttlMs)}ms`,
       LockDelay: `${Math.ceil(lockDelayMs)}ms`,
       Behavior: "delete",
-      // The default health check would end the session before its TTL.
+      // Disable Consul's default node health check, which could end the session before its TTL has passed.
       Checks: [],
       NodeChecks: [],
     };
@@ -51,7 +51,8 @@ export class ConsulSession {
         `${description}: PUT /v1/session/create returned ${status}: check that requests reach a Consul agent`,
       );
     }
-    // Cap the local deadline at the maximum lock delay, because no lock delay could cover a later one.
+    // Cap the TTL that the client assumes at the maximum lock delay. If the session is destroyed early, no lock delay
+    // could keep its keys locked until a later deadline.
     return new ConsulSession(api, description, value.ID, { ttlMs: Math.min(ttlMs, MAX_LOCK_DELAY_MS), sentAt });
   }
 

@@ -123,7 +123,8 @@ function fileOf(env: Environment, name: string, read: (path: string) => string |
     const text = read(path);
     if (text !== null) return text;
   } catch (error) {
-    // Node's message repeats the path, which may be a secret that was set by mistake.
+    // Show only the code of a Node error. Its message repeats the path, which may be a secret that was put in the
+    // variable by mistake.
     problem = error instanceof QuorateError ? error.message : String((error as NodeJS.ErrnoException).code);
   }
   throw invalidArgument(`connect: cannot read the file that ${name} names (${problem}): correct or unset the variable`);

@@ -91,13 +91,13 @@ export function contextOf({ signal }: StorageCall): OperationContext {
 }
 
 /**
- * Awaits a step that depends only on the server, with a timeout. Time spent on a slow source or reader must not count
- * towards it.
+ * Awaits a step that depends only on the server, with a timeout. The step must not include time spent waiting for a
+ * slow upload source or download reader, which would count towards the timeout.
  */
 export async function fromServer<T>(step: Promise<T>, timeoutMs: number, ctx: OperationContext): Promise<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   const expire = (): void => reject(new Error(`no response within ${timeoutMs} ms`));
-  // After an event-loop stall, a response that has already arrived is read first.
+  // `setImmediate` delays the expiry, so that a response that arrived during an event-loop stall is read first.
   const timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, MAX_TIMER_MS));
   step.then(resolve, reject);
   try {
@@ -110,7 +110,7 @@ export async function fromServer<T>(step: Promise<T>, timeoutMs: number, ctx: Op
 export interface Download {
   readonly server: string;
   readonly timeoutMs: number;
-  /** Requests the bytes from `offset`. Resolves with null if the object ends before it. */
+  /** Requests the bytes from `offset`. Resolves with null if the object ends before that offset. */
   open(offset: number, ctx: OperationContext): Promise<Readable | null>;
 }
 
@@ -134,8 +134,8 @@ export async function* download(source: Download, options: StorageRead): AsyncGe
         offset += next.value.length;
         failures = 0;
         yield next.value;
-        // V8 advances garbage collection in event-loop tasks. A fast socket delivers up to 32 chunks per iteration,
-        // so dead buffers would accumulate while a collection waits to finish.
+        // Yield to the event loop, because V8 advances garbage collection in event-loop tasks. A fast socket delivers
+        // up to 32 chunks per iteration, so dead buffers would otherwise accumulate while a collection waits to finish.
         await nextIteration();
       }
     } catch (error) {

@@ -22,7 +22,10 @@ const METADATA_POLL_MS = 1_000;
  * because the group does not subscribe to that topic.
  */
 const RECOMMIT_MS = 3_600_000;
-/** Held messages are aborted after this fraction of the session timeout, before the coordinator can reassign them. */
+/**
+ * Held messages are aborted when this fraction of the session timeout passes without a successful heartbeat. Unless the
+ * process is paused, that is before the coordinator can reassign their partitions.
+ */
 const SAFE_FRACTION = 0.9;
 
 export class Assignment {
@@ -118,7 +121,8 @@ export class Assignment {
       const sentAt = nodeClock.now();
       try {
         await this.lifetimeCtx.race(this.#coordinator.heartbeat(this.#generation));
-        // Once a message has reported that it is not held, it must not become held again.
+        // Never extend an expired assignment: a message that has reported that it is not held must not become held
+        // again.
         if (this.isValid) this.#extend(sentAt);
       } catch (error) {
         if (isKafkaError(error, "REBALANCE_IN_PROGRESS")) this.#outcome.resolve();
@@ -141,7 +145,7 @@ export class Assignment {
           awaitsReplays = false;
         }
       } catch (error) {
-        // A user who may read only the topic itself can still consume it.
+        // Ignore a denial for the replay topic, so that a user who may read only the main topic can still consume it.
         if (!hasCode(error, "PERMISSION_DENIED")) throw error;
         awaitsReplays = false;
       }

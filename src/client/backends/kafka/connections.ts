@@ -38,7 +38,7 @@ export class Connections implements Disposable {
     connection.on("error", () => queueMicrotask(discard)).on("close", discard);
     const ready = Promise.resolve(connection.connect(broker.host, broker.port)).then(
       () => {
-        // The timer of a pending request keeps the process alive.
+        // An idle socket must not keep the process alive. While a request is pending, its timer does that.
         connection.socket.unref();
         return connection;
       },

@@ -44,7 +44,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
   readonly #settings: ConsumerSettings;
   readonly #leaving = new AbortController();
   #running: Promise<void> = Promise.resolve();
-  /** Null while the group rebalances. */
+  /** The current assignment, or null while the member has none, such as during a rebalance. */
   #assignment: Assignment | null = null;
   #nextWindow = 0;
   #isSearchDue = false;
@@ -156,8 +156,9 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
   }
 
   /**
-   * Schedules a deep search, which looks past any number of records with busy keys. When the timer fires, there is free
-   * capacity only if handlers are blocked, so fast handlers never cause a search.
+   * Schedules a deep search, which looks past any number of records whose keys are being processed. The search runs
+   * only if there is still free capacity when the timer fires, which means that handlers are blocked. Fast handlers
+   * therefore never cause one.
    */
   #searchLater(): void {
     if (this.#isSearchDue) return;

@@ -31,8 +31,8 @@ export const NOT_A_MEMBER = -1;
 /** User data in a subscription: requests all partitions of its topic. */
 const EXCLUSIVE = Buffer.from("quorate-exclusive");
 /**
- * User data in an assignment that grants the request. It differs from `EXCLUSIVE`, because a librdkafka leader echoes
- * the subscription's data.
+ * User data in an assignment: grants a member's request for all partitions. It differs from `EXCLUSIVE`, because a
+ * librdkafka leader echoes the subscription's data.
  */
 const GRANTED = Buffer.from("quorate-granted");
 const NO_DATA = Buffer.alloc(0);

@@ -9,7 +9,7 @@ export interface ProtocolError {
   readonly canRetry: boolean;
 }
 
-/** Errors that a single record can cause for its whole batch. */
+/** Errors with which a single bad record can fail its whole batch. */
 const BAD_RECORD = ["INVALID_RECORD", "MESSAGE_TOO_LARGE"];
 
 const REMEDIES: Readonly<Record<string, string>> = {
@@ -63,7 +63,8 @@ export function fromConnection(error: unknown, address: string): QuorateError {
   const why = messageOf(root ?? error)
     .trim()
     .replace(/\.$/, "");
-  // The library also reports a connection that breaks during the handshake as an authentication error.
+  // Check the root cause, because the library also reports a connection that breaks during the handshake as an
+  // authentication error.
   if (root?.code === "PLT_KFK_AUTHENTICATION" || root?.apiId?.includes("SASL")) {
     const remedy = "check the username, password and mechanism, and that this listener uses SASL";
     return authFailed(`Kafka at ${address} rejected the login: ${why}; ${remedy}`);

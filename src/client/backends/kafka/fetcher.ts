@@ -28,8 +28,8 @@ export class Fetcher {
   readonly #cluster: Cluster;
   readonly #topic: string;
   /**
-   * Ordered with the least recently served first, because a broker returns an oversized batch only for the first
-   * partition that has data.
+   * The readers, ordered with the least recently served first, because a broker returns an oversized batch only for the
+   * first partition that has data.
    */
   readonly #readers: Set<PartitionReader>;
   readonly #lifetimeCtx: OperationContext;

@@ -39,7 +39,10 @@ export class GroupOffsets implements AsyncDisposable {
     return ends.map((end, at) => Math.max(0, end - Math.max(committed.get(at) ?? 0, first[at] ?? 0)));
   }
 
-  /** Stores the start position unless the group has offsets. A partition without one starts at its oldest record. */
+  /**
+   * Stores the start position unless the group already has offsets. A partition that has no committed offset starts at
+   * its oldest record.
+   */
   async create(from: TopicFrom, partitions: number): Promise<void> {
     const isNew = async (): Promise<boolean> => (await this.#committed(partitions)).size === 0;
     if (await isNew()) await this.#commit(await this.#resolve(from), isNew);

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { derivedName, groupId, topicName } from "./layout.ts";
 
-test("ordinary names are unchanged", () => {
+test("ordinary topic and group names are used in Kafka unchanged", () => {
   assert.equal(topicName("orders.v1_eu-west"), "orders.v1_eu-west");
   assert.equal(groupId("search / 日本語"), "search / 日本語");
 });
 
-test("other names map to valid topic names without collisions", () => {
+test("unusual topic names and derived names map to valid Kafka topic names without collisions", () => {
   const auxiliary = [
     derivedName("dead", "a.b", "c"),
     derivedName("dead", "a", "b.c"),

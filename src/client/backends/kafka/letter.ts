@@ -26,7 +26,7 @@ export interface Letter {
 interface Details {
   readonly reason: string;
   readonly attempts: number;
-  /** Base64. */
+  /** The original message's key as base64, or null if it had none. */
   readonly key: string | null;
   readonly publishedAt: number;
   readonly tombstone: boolean;

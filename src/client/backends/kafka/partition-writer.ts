@@ -28,7 +28,7 @@ export interface Outgoing {
 
 export class PartitionWriter {
   readonly partition: number;
-  /** Null until the producer assigns an ID. */
+  /** The ID of the idempotent producer. Null until `Producer` assigns one, and again when the epoch wraps around. */
   producerId: bigint | null = null;
   /** True while a request is in flight, and during the backoff after a failed one. */
   busy = false;
@@ -117,7 +117,10 @@ export class PartitionWriter {
     return this.#batch.splice(0);
   }
 
-  /** Restarts the sequence. The broker then refuses an abandoned batch that arrives after a newer one (KIP-360). */
+  /**
+   * Starts a new producer epoch, and restarts the sequence numbers. The broker then refuses an abandoned batch that
+   * arrives after a newer one (KIP-360).
+   */
   #nextEpoch(): void {
     this.#sequence = 0;
     this.#epoch = (this.#epoch + 1) % LAST_EPOCH;

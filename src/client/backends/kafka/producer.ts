@@ -1,4 +1,7 @@
-/** The idempotent producer of one topic. Records that are published together, or during a request, share a batch. */
+/**
+ * The idempotent producer of one topic. Records for the same partition are batched if they are published together or
+ * while a request is in flight.
+ */
 import { randomInt } from "node:crypto";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
@@ -216,7 +219,7 @@ export class Producer {
   }
 
   async #pause(): Promise<void> {
-    // If the client closes, every record has already been rejected.
+    // The sleep fails if the client closes. That can be ignored, because every record has then been rejected.
     await this.#cluster.lifetimeCtx.sleep(this.#backoff.next()).catch(() => undefined);
     this.#cluster.forget(this.#spec.name);
   }

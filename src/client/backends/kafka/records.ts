@@ -9,7 +9,7 @@ export type Header = readonly [name: string, value: Buffer | null];
 
 export interface KafkaRecord {
   readonly key: Buffer | null;
-  /** Null in a tombstone. */
+  /** The value, or null if the record is a tombstone. */
   readonly value: Buffer | null;
   readonly headers: readonly Header[];
   readonly timestamp: number;
@@ -125,7 +125,7 @@ export function* decodeBatch(
 }
 
 function checksum(peer: Peer, batch: Buffer): number {
-  // Pass the library's own buffer type, because it would copy a plain buffer first.
+  // Pass the peer library's own buffer type, because the library would copy a plain buffer first.
   return peer.crc32c(peer.Writer.create().append(batch.subarray(AT.attributes)).dynamicBuffer);
 }
 

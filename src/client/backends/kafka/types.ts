@@ -51,7 +51,10 @@ export interface KafkaProcessorOptions extends MessageProcessorOptions, KafkaCon
 
 /** A message from Kafka. Its `offset` has the form `partition:offset`. */
 export interface KafkaMessage<T = unknown> extends GroupMessage<T> {
-  /** Whether the record's value is null, which deletes its key in a compacted topic. The codec then decodes no bytes. */
+  /**
+   * Whether the record's value is null, which deletes its key in a compacted topic. In that case `value` is the codec's
+   * result for an empty body.
+   */
   readonly tombstone: boolean;
 }
 

@@ -49,7 +49,10 @@ export class Window {
     return this.#passed >= LOOKAHEAD;
   }
 
-  /** @param deep if true, skips any number of records with busy keys, within the memory budget */
+  /**
+   * Returns the next record that can be delivered, or undefined if there is none.
+   * @param deep if true, skips any number of records with busy keys, within the memory budget
+   */
   take(deep: boolean): Entry | undefined {
     if (this.#ready.length > 0) return this.#ready.shift();
     if (deep) this.#passed = 0;

@@ -17,7 +17,8 @@ export async function checkAccess(api: Api, namespace: string, source: string): 
     const { object } = await api.request<{ status: T }>("POST", `/apis/authorization.k8s.io/v1/${resource}`, { spec });
     return object.status;
   };
-  // The rules include those limited to some Lease names, but omit what a webhook authorizer allows.
+  // The rules review includes rules that are limited to some Lease names, but omits what a webhook authorizer allows.
+  // Verbs that it does not list are therefore checked individually below.
   const { resourceRules } = await review<{ resourceRules: Rule[] | null }>("selfsubjectrulesreviews", { namespace });
   const rules = (resourceRules ?? []).filter(
     (rule) => covers(rule.apiGroups, GROUP) && covers(rule.resources, "leases"),

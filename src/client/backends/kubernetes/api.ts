@@ -16,7 +16,10 @@ const CREDENTIALS_TIMEOUT_MS = 60_000;
 /** The server ends each watch after this time, which exposes a connection that died silently. */
 const WATCH_SECONDS = 30;
 const MAX_REQUEST_SOCKETS = 32;
-/** A starting API server rejects valid requests until it has loaded roles and service accounts. */
+/**
+ * For this long after a connection failure, a 401 or 403 response to credentials that worked before is treated as an
+ * outage. A starting API server rejects valid requests until it has loaded roles and service accounts.
+ */
 const STARTUP_GRACE_MS = 30_000;
 
 export interface ApiResponse<T> {

@@ -29,7 +29,7 @@ export class LeaseClaim implements LeaderClaim {
   readonly #identity: string;
   /** Wall time minus monotonic time, so that `renewTime` advances even if the wall clock is set back. */
   readonly #clockOffset = Date.now() - nodeClock.now();
-  /** The result of the last successful write, which saves a read before the next. */
+  /** The Lease as returned by the last successful write. Keeping it saves a read before the next write. */
   #written: LeaseObject | null = null;
   /** The Lease that an acquiring write was based on, if the outcome of that write is unknown. */
   #unconfirmed: LeaseObject | null = null;
@@ -95,7 +95,7 @@ export class LeaseClaim implements LeaderClaim {
     // seen.
     const fence = this.#ownRecord(lease) === null ? undefined : holderOf(lease, primitive)?.fence;
     try {
-      // Not aborted with `ctx`: release needs the outcome.
+      // The write is not aborted with `ctx`, because `release` needs to know its outcome.
       this.#written = await this.#resource.write(withHolder(lease, primitive, record, fence));
     } catch (error) {
       if (isRetryable(error)) this.#unconfirmed = lease;

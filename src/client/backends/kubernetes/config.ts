@@ -21,7 +21,7 @@ export interface ClusterConfig {
   readonly cluster: Cluster;
   readonly user: User;
   readonly tokenFile: string | undefined;
-  /** The kubeconfig user's `as`. */
+  /** The user to impersonate, from the `as` field of the kubeconfig's user. */
   readonly impersonatedUser?: string | undefined;
   readonly namespace: string | undefined;
 }

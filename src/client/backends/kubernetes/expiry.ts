@@ -22,7 +22,9 @@ export interface Observation {
 }
 
 export class ExpiryTracker {
-  /** Least recently observed first. Forgetting an entry can only delay a takeover. */
+  /**
+   * The last renewal seen for each key, least recently observed first. Forgetting an entry can only delay a takeover.
+   */
   readonly #seen = new Map<string, { readonly renewal: string; readonly expiresAt: number }>();
 
   /** Returns the monotonic time at which the holder of `key` expires unless it renews. */

@@ -135,7 +135,10 @@ export function withHolder(
   );
 }
 
-/** Changes the version but not the holders or their tokens, so that a delayed write of claim `id` fails. */
+/**
+ * Returns a copy of the Lease that changes its version when written, but not its holders or their fencing tokens. The
+ * new version makes a delayed write of claim `id` fail.
+ */
 export function withCancellation(lease: LeaseObject, id: string): LeaseObject {
   return withAnnotations(lease, {
     "quorate/canceled": id,

@@ -27,7 +27,7 @@ export interface LeaseContext {
 
 export interface LeaseState {
   readonly lease: LeaseObject;
-  /** Null if the Lease has no holder or the holder has expired. */
+  /** The current holder, or null if the Lease has none or its holder has expired. */
   readonly holder: Holder | null;
   /** The monotonic time at which `holder` expires unless it renews. */
   readonly expiresAt: number;

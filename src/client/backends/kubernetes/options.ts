@@ -3,7 +3,10 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
 import { BACKEND, type BackendOptions } from "../../drivers/connect.ts";
 
-/** A holder considers its lock lost more than a second before the TTL ends, and needs time to renew before that. */
+/**
+ * The minimum session TTL. A holder considers its lock lost more than a second before the TTL ends, and needs time to
+ * renew before that.
+ */
 const MIN_TTL_MS = 2_000;
 
 /** Options of `connect` for Kubernetes. `sessionTtlMs` must be at least 2000, and is rounded up to whole seconds. */

@@ -44,7 +44,10 @@ export class Broker {
     return this.#closed !== null;
   }
 
-  /** Returns the context for a new call by the application. @throws QuorateError `CLOSED` */
+  /**
+   * Returns the context for a new call by the application.
+   * @throws QuorateError `CLOSED`
+   */
   callContext(description: string, options?: CallOptions): OperationContext {
     if (this.isClosing) throw clientClosed();
     return this.context(description, options);

@@ -5,7 +5,10 @@ import type { OperationContext } from "../../context/operation-context.ts";
 
 /** One AMQP connection. `Broker` replaces it once it has closed. */
 export class Connection {
-  /** The resource alarm for which the broker has stopped reading from this connection. */
+  /**
+   * The reason of the resource alarm for which the broker has stopped reading from this connection, or null if it is
+   * not blocked.
+   */
   blocked: string | null = null;
   readonly #model: ChannelModel;
   readonly #socket: AbortController;
@@ -15,7 +18,7 @@ export class Connection {
     this.#model = model;
     this.#socket = socket;
     coalesceWrites(model);
-    // amqplib only half-closes its socket, which stays open if the broker is silent.
+    // Destroy the socket, because amqplib only half-closes it, and it would stay open if the broker is silent.
     model.on("error", () => this.destroy());
     model.on("close", () => this.destroy());
     model.on("blocked", (reason: string) => {

@@ -67,7 +67,8 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
     if (this.#isolated === null || this.#isolated.held) return;
     const { subscription } = this.#isolated.delivered;
     this.#isolated = null;
-    // The next message may need isolation too. A failure ends the subscription, which is then replaced.
+    // Resume with a prefetch of 1, because the next message may need isolation too. If this fails, the subscription
+    // ends and is then replaced.
     subscription.start(1).catch(() => undefined);
   }
 
@@ -95,7 +96,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
     }
   }
 
-  /** Returns when the subscription has ended. */
+  /** Subscribes to the queue, and resolves when the subscription has ended. */
   async #consume(): Promise<void> {
     const context = this.#context;
     await context.topology.ensure();

@@ -15,7 +15,7 @@ const RETURN_POLL_MS = 10;
 /** Limits how often a scan polls for the requeued messages to reappear, because another AMQP consumer may take them. */
 const RETURN_POLLS = 300;
 
-/** Both "stop" and "remove" end the scan. */
+/** What a visitor tells the scan to do. "remove" deletes the visited message. Both "stop" and "remove" end the scan. */
 type ScanAction = "next" | "stop" | "remove";
 type Visitor = (raw: Message) => ScanAction | Promise<ScanAction>;
 
@@ -33,7 +33,7 @@ export class DeadLetterScanner {
     this.description = description;
   }
 
-  /** Returns whether the visitor ended the scan. */
+  /** Calls `visit` for each dead letter. Returns true if the visitor ended the scan. */
   scan(ctx: OperationContext, visit: Visitor): Promise<boolean> {
     const scanning = this.#previous.then(() => this.#scanLocked(ctx, visit));
     this.#previous = scanning.catch(() => undefined);

@@ -13,7 +13,7 @@ import { createHash } from "node:crypto";
 import { badValue } from "../../../shared/arguments/check.ts";
 
 export const TICK_MS = 100;
-/** Ten years, which is also RabbitMQ's largest TTL. */
+/** The maximum delay: ten years, which is also RabbitMQ's largest TTL. */
 const MAX_DELAY_MS = 315_360_000_000;
 /**
  * The longest queue name that is used without hashing. AMQP allows 255 bytes, which must include Quorate's prefixes.

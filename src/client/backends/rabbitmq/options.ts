@@ -8,9 +8,9 @@ import { BACKEND, type BackendOptions } from "../../drivers/connect.ts";
 export interface RabbitMqOptions extends Omit<BackendOptions, "sessionTtlMs"> {
   /** Certificates for an `amqps` URL. */
   readonly tls?: TlsOptions;
-  /** Default: the URL's username, or `guest`. */
+  /** The username for authentication. Defaults to the URL's username, or `guest` if the URL has none. */
   readonly username?: string;
-  /** Default: the URL's password, or `guest`. */
+  /** The password for authentication. Defaults to the URL's password, or `guest` if the URL has none. */
   readonly password?: string;
   /** Heartbeat timeout in ms, rounded up to seconds. Default: the URL's `heartbeat` (seconds), or 10 s. */
   readonly heartbeatMs?: number;

@@ -12,10 +12,12 @@ const REASON = "quorate-reason";
 const DEAD_AT = "quorate-dead-at";
 /** Matches Quorate's own headers, and those that the broker writes or routes by. */
 const RESERVED = /^(?:quorate-|x-(?:first|last)-death-|(?:x-death|x-delivery-count|x-acquired-count|B?CC)$)/;
-/** amqplib encodes at most 64 KiB of headers, and a dead letter adds its reason. */
+/**
+ * The size limit of a sender's headers. amqplib encodes at most 64 KiB, which must also hold a dead letter's reason.
+ */
 const MAX_HEADER_BYTES = 48 * 1024;
 const MAX_REASON_LENGTH = 4_000;
-/** The type tag and two lengths of an AMQP table entry. */
+/** The overhead of an AMQP table entry: one type tag and two lengths. */
 const ENTRY_BYTES = 6;
 const NO_HEADERS = Object.freeze({});
 
@@ -92,7 +94,7 @@ export function letterOf(raw: Message): Omit<Required<QueueDeadLetter<never>>, "
   const death = headers["x-death"]?.[0];
   const reason: unknown = headers[REASON];
   const attempts = numberIn(raw, ATTEMPTS) ?? 0;
-  // Other clients may give different messages the same ID.
+  // Other clients may give different messages the same ID, so append a digest of the content to such an ID.
   const messageId = given && !(SENT_AT in headers) ? `${given}.${digest(raw)}` : messageIdOf(raw);
   if (typeof reason === "string") return { messageId, reason, attempts, at: numberIn(raw, DEAD_AT) ?? 0 };
   const at = (death?.time?.value ?? 0) * 1_000;

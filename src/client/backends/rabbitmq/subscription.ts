@@ -74,7 +74,10 @@ export class Subscription {
     else if (prefetch <= this.#window - last.size && last.used === last.size) void this.#change(this.#cancelLast());
   }
 
-  /** Stops deliveries. Acknowledgements are withheld meanwhile, because each would cause another delivery. */
+  /**
+   * Stops deliveries. Acknowledgements are withheld until the consumers are cancelled, because each would cause another
+   * delivery.
+   */
   pause(): Promise<void> {
     this.#wanted = 0;
     this.#pausing ??= this.#cancelAll()

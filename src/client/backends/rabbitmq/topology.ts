@@ -40,7 +40,7 @@ export class Topology {
   readonly #layout: Layout;
   /** Number of declared delay levels; -1 until the main queue is declared. */
   #levels = -1;
-  /** The delay levels that existed on the broker when they were last all counted. */
+  /** The number of delay levels that the last full count found on the broker, and the time of that count. */
   #found = { levels: 0, at: -Infinity };
   #declaring: Promise<void> | null = null;
 
@@ -53,7 +53,7 @@ export class Topology {
     return this.#levels >= levels;
   }
 
-  /** Call when a queue may have been deleted. */
+  /** Makes the next `ensure` declare the queues again. Call it when a queue may have been deleted. */
   invalidate(): void {
     this.#levels = -1;
   }

@@ -9,8 +9,8 @@ export function redisCapabilities(sessionTtlMs: number): Capabilities {
     backend: "redis",
     primitives: ["lock", "semaphore", "election", "counter", "rateLimiter"],
     fair: true,
-    // This holds even without persistence, unless the clock steps back, because a token is at least the server's time
-    // in microseconds.
+    // Fencing tokens keep increasing across a restart even without persistence, unless the clock steps back, because a
+    // token is at least the server's time in microseconds.
     fenceSurvivesRestart: true,
     fenceSurvivesFailover: false,
     exactlyOnceAdds: true,

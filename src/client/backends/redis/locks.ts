@@ -59,8 +59,8 @@ export class Locks {
   async #collect(name: string, previous: Batch): Promise<void> {
     await previous.queued();
     await nextIteration();
-    // Wait for a release in flight, because its caller often contends again. Otherwise batches would shrink by one
-    // member in each round.
+    // Wait for a release in flight, because its caller often contends for the lock again and can then join this batch.
+    // Otherwise batches would shrink by one member in each round.
     await this.#releases.get(name)?.then(nextIteration, () => undefined);
   }
 

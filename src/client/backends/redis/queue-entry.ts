@@ -42,7 +42,7 @@ export class QueueEntry implements Claim {
     for (;;) {
       ctx.throwIfDone();
       const listener = new Listener(wakeUps, this.id);
-      // Avoids `using`, which is slow in Node 24.
+      // The listener is disposed in `finally`, because `using` is slow in Node 24.
       try {
         const sentAt = nodeClock.now();
         const reply = await this.#send();

@@ -84,10 +84,10 @@ export class Connection implements EndSignal {
     return this.#handshake.promise;
   }
 
-  /** Returns the result, or null if the request fails with an `expected` status. */
+  /** Sends a request and returns its result, or null if it fails with an `expected` status. */
   send<Result>(request: Request<Result>, ...expected: readonly number[]): Promise<Result | null> {
     if (this.#lifetime.reason !== null) return Promise.reject(this.#lifetime.reason);
-    // Negative IDs are reserved.
+    // Wrap around before the request ID overflows, because negative IDs are reserved.
     this.#lastXid = (this.#lastXid % 0x7fff_ffff) + 1;
     const xid = request.xid ?? this.#lastXid;
     if (this.#socket.writableCorked === 0) {

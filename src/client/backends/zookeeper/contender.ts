@@ -11,7 +11,10 @@ import { ANY_VERSION, CreateMode, type Stat, Status } from "./protocol.ts";
 import type { Session } from "./session.ts";
 import { createPath, listChildren, readNode, Watch } from "./znodes.ts";
 
-/** The server drops the connection on a request above `jute.maxbuffer`, by default 1 MiB. */
+/**
+ * The size limit of a label or value. The server drops the connection on a request above `jute.maxbuffer`, by default 1
+ * MiB.
+ */
 const MAX_VALUE_BYTES = 1_000_000;
 /**
  * The delay before a holder sets a watch to detect the deletion of its znode. A lock released sooner saves that
@@ -89,7 +92,10 @@ export class Contender {
     return entry === undefined ? null : `${parent}/${entry.name}`;
   }
 
-  /** Starts the hold. The token is the creation zxid, because sequence numbers restart when the parent is recreated. */
+  /**
+   * Returns the grant, and schedules the eviction watch. The fencing token is the znode's creation zxid, because
+   * sequence numbers restart when the parent is recreated.
+   */
   grant(): Grant {
     assert(this.#node !== null, "a contender without a znode was granted");
     const { path, stat } = this.#node;
@@ -104,7 +110,7 @@ export class Contender {
     return { fence: stat.czxid.readBigInt64BE(), lease: session.lease };
   }
 
-  /** Returns false if the znode is gone. */
+  /** Writes `value` to the znode. Returns false if the znode does not exist. */
   async setValue(connection: Connection, value: string): Promise<boolean> {
     if (this.#node === null) return false;
     const update = connection.protocol.setData(this.#node.path, this.#encode(value), ANY_VERSION);

@@ -144,7 +144,7 @@ export class ZooKeeperCounter implements CounterDriver {
     try {
       return await session.retry(async (connection) => {
         const node = await readNode(connection, receipt);
-        // A missing receipt proves nothing if the session has expired.
+        // A missing receipt proves nothing if the session has expired, so confirm that the session is still alive.
         if (node === null) await confirmWithQuorum(connection);
         return node;
       });

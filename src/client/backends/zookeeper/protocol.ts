@@ -51,7 +51,7 @@ const Opcode = {
   closeSession: -11,
 } as const;
 
-/** The codec represents 64-bit integers as big-endian buffers. */
+/** A znode's metadata. The codec represents 64-bit integers as big-endian buffers. */
 export interface Stat {
   readonly czxid: Buffer;
   readonly ephemeralOwner: Buffer;
@@ -211,7 +211,10 @@ function frameOf(records: readonly JuteRecord[]): Buffer {
   return frame;
 }
 
-/** In a failed transaction every result has type -1, and those before the failure have status 0. */
+/**
+ * Returns the status of a transaction's first failed operation, or `Status.ok`. In a failed transaction every result
+ * has type -1, and those before the failure have status 0.
+ */
 function transactionStatus(read: Reader): number {
   for (;;) {
     const { type, done, err } = read("MultiHeader");

@@ -44,7 +44,7 @@ export async function listChildren(connection: Connection, path: string, watch?:
  */
 export async function confirmWithQuorum(connection: Connection): Promise<void> {
   const { protocol } = connection;
-  // A failed transaction is replicated too.
+  // A denied check is as good as a successful one, because a failed transaction is replicated too.
   await connection.send(protocol.transaction("/", [protocol.check("/", ANY_VERSION)]), Status.noAuth);
 }
 

@@ -92,7 +92,7 @@ export class AgentPublisher implements Publisher {
       await this.#assertFree(agent);
       if (local.signal.aborted) return;
     }
-    // Overwriting an expired instance would keep its CreateIndex, which is the fencing token.
+    // Deregister the stale entry first, because overwriting it would keep its CreateIndex, which is the fencing token.
     if (!isOwn && found !== undefined) await this.#deregister(agent);
     const { version, record } = local;
     const checks = checkIdsOf(this.serviceId);

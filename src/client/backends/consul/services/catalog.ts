@@ -44,7 +44,7 @@ export class Catalog {
     return new Map([...services].filter(([, instances]) => instances.length > 0));
   }
 
-  /** Watches one service. Like the other watches, it may yield an unchanged view. */
+  /** Watches one service. Like every watch of this class, it may yield a result that has not changed. */
   async *watch(service: string, call: WatchCall): AsyncGenerator<ServiceView> {
     for await (const { index, value } of this.#follow<HealthEntry[]>(healthPath(service), call))
       yield { service, revision: index, instances: instancesOf(service, value) };

@@ -31,8 +31,8 @@ export function instancesOf(service: string, entries: readonly HealthEntry[] = [
   for (const id of live.map(idOf)) counts.set(id, (counts.get(id) ?? 0) + 1);
   for (const entry of live) {
     const id = idOf(entry);
-    // Native IDs are unique only within a node. A Quorate ID appears twice after a move to another agent, and the
-    // newest entry wins.
+    // IDs that other Consul clients register are unique only within a node, so duplicates get the node's name appended.
+    // A Quorate ID appears twice after a move to another agent, and the newest entry wins.
     const unique = counts.get(id) !== 1 && ownerOf(entry.Service) === 0n ? `${id}@${entry.Node.Node}` : id;
     const weight = weightOf(entry) || 1;
     instances.set(unique, {

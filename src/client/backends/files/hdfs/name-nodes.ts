@@ -24,7 +24,7 @@ export type Query = { readonly op: keyof typeof OPERATIONS } & Readonly<Record<s
 export class NameNodes {
   readonly #settings: HdfsSettings;
   readonly #http: HttpClient;
-  /** The NameNode that served the last request comes first. */
+  /** The NameNodes, in the order in which they are tried. The one that served the last request comes first. */
   #origins: readonly string[];
   /** Until a NameNode responds, the likely cause of a failure is a wrong address rather than a failover. */
   #hasResponded = false;

@@ -30,7 +30,10 @@ export function hdfs(urls: string | URL | readonly (string | URL)[], options?: H
   return new HdfsStorage(hdfsSettings(urls, options));
 }
 
-/** A directory holds 1,048,576 entries by default, so each folder is spread over 256 subdirectories. */
+/**
+ * Returns the subdirectory of an object. An HDFS directory holds at most 1,048,576 entries by default, so each folder
+ * is spread over 256 subdirectories.
+ */
 function shardOf(object: string): string {
   return createHash("sha256").update(object.replace(/\..*/, "")).digest("hex").slice(0, 2);
 }
@@ -113,7 +116,7 @@ class HdfsStorage implements FileStorage {
             `HDFS at ${this.name} repeats a page of ${path}: connect to the NameNode directly`,
           );
         }
-        // Hadoop 3.5 ignores the parameter unless it is in lower case.
+        // Hadoop 3.5 ignores `startafter` unless the parameter's name is in lower case.
         query = { ...query, startafter: last.pathSuffix };
       }
     } catch (error) {

@@ -18,7 +18,10 @@ export interface S3Options extends RemoteStorageOptions {
   readonly prefix?: string;
   /** The URL of an S3-compatible server. Default: the AWS SDK's configuration. */
   readonly endpoint?: string | URL;
-  /** Default: the AWS SDK's configuration. With `endpoint`: `AWS_REGION`, or else `us-east-1`. */
+  /**
+   * The bucket's region. By default it comes from the AWS SDK's configuration. If `endpoint` is set, the default is
+   * `AWS_REGION`, or `us-east-1` if that variable is not set.
+   */
   readonly region?: string;
   /** An access key, or an AWS SDK credential provider. Default: the SDK's provider chain. */
   readonly credentials?: S3Credentials | (() => Promise<S3Credentials>);

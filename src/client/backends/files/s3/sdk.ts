@@ -34,7 +34,7 @@ interface UploadPage {
   readonly NextUploadIdMarker?: string;
 }
 
-/** The input, without `Bucket`, and the output of each command. */
+/** The input type (without `Bucket`) and the output type of each command. */
 export interface Commands {
   PutObject: [ObjectKey & { Body: Uint8Array }, unknown];
   GetObject: [ObjectKey & { Range: string | undefined }, { Body: Readable }];

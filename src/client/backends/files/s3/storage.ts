@@ -35,7 +35,7 @@ function temporaryKey({ Key, UploadId }: MultipartUpload): string {
 
 class S3Storage implements FileStorage {
   readonly name: string;
-  /** Empty, or ends with a slash. */
+  /** The prefix of every key. It is either empty or ends with a slash. */
   readonly #prefix: string;
   readonly #bucket: Bucket;
 

@@ -21,7 +21,7 @@ export type Reply = string | number | null | readonly Reply[];
 /** Receives the messages of one channel. */
 export interface Subscriber {
   onMessage(message: string): void;
-  /** The subscription was established or restored. Earlier messages may have been missed. */
+  /** Called when the subscription is established or restored. Earlier messages may have been missed. */
   onSubscribed(): void;
 }
 

@@ -8,7 +8,10 @@ import { unavailable } from "../../../drivers/errors.ts";
  */
 const WRAPPER =
   /^(?:ERR Error running script \(.*?\): (?:@user_script: ?\d+: )+-?(?=[A-Z]{3})|(?:Too many Cluster redirections|All sentinels are unreachable).*?: (?:\w*Error: )?)/;
-/** Matches the start of a Redis error reply. The client libraries' own error messages are not in upper case. */
+/**
+ * Matches the upper-case error code that starts a Redis error reply. The client libraries' own error messages do not
+ * start with an upper-case word.
+ */
 const REPLY = /^[A-Z]{3,} /;
 const TRANSIENT =
   /^(?:LOADING|BUSY|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|READONLY|MOVED|ASK|NOSCRIPT) |^ERR max number of clients/;
@@ -34,7 +37,7 @@ export class ServerSilentError extends Error {}
 export function replyOf(error: unknown): string | null {
   if (!isError(error)) return null;
   if (error instanceof QuorateError) return replyOf(error.cause);
-  // Redis repeats the arguments of an unknown command, which may be a password.
+  // Strip the arguments that Redis repeats in its reply to an unknown command, because they may include a password.
   const text = error.message.replace(WRAPPER, "").replace(/, with args beginning with.*/s, "");
   return REPLY.test(text) && !("code" in error) ? text : replyOf(error.cause);
 }

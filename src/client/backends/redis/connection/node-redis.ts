@@ -38,7 +38,7 @@ export function nodeRedisTransport(
 /** Returns a function that creates transports with the settings of the application's client. */
 export async function nodeRedisDuplicates(client: NodeRedisClient): Promise<() => Transport> {
   if ("masters" in client) {
-    // Version 4 hides `defaults`, and overriding it would drop the credentials.
+    // node-redis 4 hides `defaults`, so leave that option unset there: overriding it would drop the credentials.
     const defaults = client._options && { ...client._options.defaults };
     return () =>
       transport("cluster", (socket) =>
@@ -78,7 +78,7 @@ async function selectedDatabase(client: NodeRedisClient): Promise<object> {
 }
 
 function transport(kind: Kind, create: (socket: object) => NodeRedisClient): Transport {
-  // `destroy` alone does not close a socket that is still connecting.
+  // Sockets are also closed through this signal, because `destroy` alone does not close one that is still connecting.
   const sockets = new AbortController();
   setMaxListeners(0, sockets.signal);
   const client = create({ reconnectStrategy: false, signal: sockets.signal });

@@ -27,7 +27,7 @@ export class RoutedConnection implements RedisConnection {
       const link = topology.pool.get(address);
       const cached = attempt === 1 && link.scripts.has(script.sha);
       if (!cached) link.scripts.add(script.sha);
-      // If ASKING fails, the script fails or is redirected.
+      // A failure of ASKING can be ignored, because the script then fails too or is redirected.
       if (asking) link.send(["ASKING"]).catch(() => {});
       try {
         const body = cached ? script.sha : script.source;
@@ -42,7 +42,7 @@ export class RoutedConnection implements RedisConnection {
           if (!asking) topology.moved(Number(slot), address);
           continue;
         }
-        // The server has become a replica. A new connection resolves the host name again.
+        // The server has become a replica. Close the link, so that the next connection resolves the host name again.
         if (/^(?:READONLY|MASTERDOWN) /.test(reply)) link.close(error);
         if (!link.isOpen || reply.startsWith("CLUSTERDOWN ")) topology.refresh();
         throw error;

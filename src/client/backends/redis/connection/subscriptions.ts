@@ -4,7 +4,7 @@ import type { Link } from "./link.ts";
 import type { Topology } from "./topology.ts";
 
 const RECONNECT_MS = 250;
-/** A subscriber sends nothing, so only a heartbeat reveals a half-open connection. */
+/** The interval between PINGs. A subscriber otherwise sends nothing, so it would not detect a half-open connection. */
 const HEARTBEAT_MS = 2_000;
 
 interface Entry extends Subscription {

@@ -53,7 +53,7 @@ local function sum(x, y)
 end
 `;
 
-/** Returns the value, or nil. */
+/** Returns the counter's value, or nil if it has never been written. */
 export const READ_COUNTER: Script = script("return redis.call('HGET', KEYS[1], 'value')");
 
 /**

@@ -1,4 +1,7 @@
-/** Scripts of a lock. The holder is the string `quorate:<id>:<token>:<label>` at the key that native clients use. */
+/**
+ * Scripts of a lock. The holder is stored as the string `quorate:<id>:<token>:<label>`, at the same key that native
+ * Redis lock clients use.
+ */
 import { type Script, script } from "../connection/connection.ts";
 import { QUEUE, RETENTION_MS } from "./queue.ts";
 
@@ -27,7 +30,7 @@ local function handOver()
 end
 `;
 
-/** Takes a free lock. */
+/** A Lua fragment that takes the lock if it is free, and then returns the fencing token. */
 const TAKE_FREE = `
 if call('SET', KEYS[2], 'quorate:' .. id .. ':' .. fence .. ':' .. ARGV[4], 'NX', 'PX', ARGV[2]) then
   call('HSET', state, 'fence', fence)

@@ -127,7 +127,7 @@ end
 return 1
 `);
 
-/** Returns `{token, value, ms until the leader could expire}`, or nil. */
+/** Returns the leader as `{token, value, ms until the leader could expire}`, or nil if there is no leader. */
 export const READ_LEADER: Script = script(`${PERMITS}
 local leader = call('HGET', state, 'leader')
 if not leader then return nil end
