@@ -12,7 +12,7 @@ import { remoteError } from "./errors.ts";
 export interface ChannelCall {
   /** Timeout in ms, counted from now. Must be above 0. */
   readonly timeoutMs: number;
-  /** Aborting it rejects the call immediately with a `CallFailure` of any code. */
+  /** Aborting this signal rejects the call immediately with a `CallFailure`, whose code is unspecified. */
   readonly signal?: AbortSignal;
   /** Request headers with lowercase names, such as `authorization` and `hasleader`. */
   readonly metadata?: Readonly<Record<string, string>>;
@@ -43,7 +43,10 @@ export class CallFailure extends QuorateError {
 /** Callbacks for a stream's responses and its end. */
 export interface StreamEvents<Response> {
   reply(response: Response): void;
-  /** Called last and exactly once, never before `open` returns. `error` is null if the member closed it cleanly. */
+  /**
+   * Called once, as the last event, and never before `open` returns or after `cancel`. `error` is null if the member
+   * closed the stream cleanly.
+   */
   ended(error: CallFailure | null): void;
 }
 
@@ -75,7 +78,10 @@ export interface Channel {
     events: StreamEvents<Response>,
     metadata: Readonly<Record<string, string>>,
   ): OutboundStream<Request>;
-  /** Calls `handle` once if the connection is lost or refused, even if that already happened. Never after `close`. */
+  /**
+   * Calls `handle` once if the connection is lost or refused, even if that already happened. `handle` is never called
+   * after `close`.
+   */
   onLost(handle: (reason: Error) => void): void;
   close(): void;
 }

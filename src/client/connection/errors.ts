@@ -38,7 +38,10 @@ export const storeErrors = {
   timeout: requestTimeout as typeof requestTimeout,
   aborted: requestAborted as typeof requestAborted,
   /* oxlint-enable typescript/no-unnecessary-type-assertion */
-  /** `reason` is why the store closed unexpectedly, or null if `close()` was called. */
+  /**
+   * Creates the error for a call on a closed store. `reason` is why the store closed unexpectedly, or null if `close()`
+   * was called.
+   */
   closed: (description: string, reason: Error | null = null): QuorateError =>
     new QuorateError(
       "CLOSED",

@@ -45,7 +45,7 @@ export type Consistency = "linearizable" | "serializable" | "session" | { readon
 
 /** Consistency, cancellation and timeout options for a read. */
 export interface ReadOptions extends CallOptions {
-  /** Default `linearizable`. Overrides the request's `serializable` field. */
+  /** The consistency level of the read. Default `linearizable`. Overrides the request's `serializable` field. */
   readonly consistency?: Consistency;
 }
 
@@ -92,7 +92,7 @@ export interface WatchRequest {
   readonly prevKv: boolean;
   /** Event types to filter out. */
   readonly without: readonly WatchEvent["type"][];
-  /** Also delivers empty batches as progress notifications. */
+  /** If true, the watch also delivers empty batches as progress notifications. */
   readonly progress: boolean;
 }
 

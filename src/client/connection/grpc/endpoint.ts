@@ -10,7 +10,7 @@ export interface Endpoint {
   readonly authority: string;
   readonly host: string;
   readonly port: number;
-  /** The path of a Unix socket. `host` is then the name that its certificate must have. */
+  /** The path of a Unix socket. If it is set, `host` is the name that the server's certificate must have. */
   readonly path?: string;
   /** The scheme that decides whether TLS is used, or null if the text does not specify it. */
   readonly scheme: "http" | "https" | null;
@@ -21,7 +21,7 @@ export interface Endpoint {
  * `unix:///run/q.sock`. If the text is invalid, returns the end of an error message instead.
  */
 export function readEndpoint(text: string): Endpoint | string {
-  // `unix:2379` is a host named unix.
+  // `unix:2379` means port 2379 on a host named unix, not a socket path.
   const path = /^unixs?:\d+\/?$/i.test(text) ? null : socketPathOf(text);
   if (path === "") return " has no socket path: use a URL such as unix:///run/quorate.sock";
   if (path !== null) {

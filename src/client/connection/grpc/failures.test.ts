@@ -16,7 +16,7 @@ test("a Go context error from etcd becomes UNAVAILABLE and is classified for a r
   }
 });
 
-test("an unrecognized error with the status UNKNOWN keeps that code and is classified as not retryable", () => {
+test("an unrecognized error with the status UNKNOWN gets the code UNKNOWN and is classified as not retryable", () => {
   const failure = failureOf(GrpcStatus.unknown, "something else", ENDPOINT);
   assert.equal(failure.code, "UNKNOWN");
   assert.equal(classifyFailure(failure).remedy, "none");

@@ -95,7 +95,7 @@ test("after GOAWAY, close() ends a stream that the server had accepted, so that 
   assert.ok(t.server.wire.isClosed);
 });
 
-test("close() fails all calls and streams without calling the onLost handler", async () => {
+test("close() fails all calls and streams of a connected channel without calling the onLost handler", async () => {
   const { t, createChannel: channel, lost } = createChannel();
   const sent = channel.call(method, "a", CALL_OPTIONS);
   t.clock.runImmediates();
@@ -113,7 +113,7 @@ test("close() fails all calls and streams without calling the onLost handler", a
   );
 });
 
-test("an onLost handler registered after the loss is still called", () => {
+test("an onLost handler registered after the connection was lost is still called", () => {
   const { t, createChannel: channel, lost } = createChannel();
   t.server.wire.destroy();
   assert.equal(lost.length, 1);

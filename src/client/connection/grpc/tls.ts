@@ -37,7 +37,8 @@ export function encryptionOf({ ca, cert, key, serverName, insecureSkipVerify = f
  */
 export function connectEncrypted({ host, port, path }: Endpoint, ip: string, encryption: Encryption): TLSSocket {
   const { context, trust, serverName, insecureSkipVerify } = encryption;
-  // SNI does not allow IP addresses. Without a server name, Node verifies the certificate against the IP address.
+  // SNI does not allow IP addresses, so an IP host is not used as the server name. Node then verifies the certificate
+  // against the IP address.
   const name = serverName ?? (isIP(host) === 0 ? host : undefined);
   const verification: ConnectionOptions = insecureSkipVerify
     ? { rejectUnauthorized: false, checkServerIdentity: () => undefined }

@@ -2,7 +2,10 @@ import { Socket } from "node:net";
 
 type Callback = (error?: NodeJS.ErrnoException | null) => void;
 
-/** Defined on first use: a subclass at the top level would make importing the package load node:net. */
+/**
+ * The socket class, which is defined on first use. A subclass at the top level would make importing the package load
+ * node:net.
+ */
 let UnixSocket: (new () => Socket) | undefined;
 
 /**

@@ -46,7 +46,7 @@ describe("endpoints that belong to two different clusters", () => {
     });
   }
 
-  test("are not confused with two addresses of a busy member, or with a frozen member", async () => {
+  test("are not falsely detected when two addresses lead to the same busy member, or when a member is frozen", async () => {
     const world = new ThreeMemberWorld();
     const { a, b, c } = world;
     for (const member of [a, b])

@@ -32,7 +32,8 @@ export async function readWithConsistency<Response extends { readonly header: Re
     const response = await read(true);
     if (response.header.revision >= needed) return response;
   } catch (error) {
-    // FUTURE_REVISION: this member does not have the requested revision yet, but the cluster may.
+    // Fall back to a linearizable read after FUTURE_REVISION: this member does not have the requested revision yet, but
+    // the cluster may.
     if (!(error instanceof QuorateError && error.code === "FUTURE_REVISION") || consistency === "serializable")
       throw error;
   }
@@ -77,7 +78,7 @@ export function isCompareOnly({ success, failure }: TxnRequest): boolean {
  * from its operations, so it serves one without operations from local state, even on a partitioned member.
  */
 export function withCountOnlyRead({ compare, failure }: TxnRequest): TxnRequest {
-  // Permission to compare a key implies permission to count it.
+  // Count the first compared key, because permission to compare a key implies permission to count it.
   const request = rangeRequest(compare[0]?.key ?? "\0", { countOnly: true });
   return { compare, success: [{ type: "range", request }], failure };
 }

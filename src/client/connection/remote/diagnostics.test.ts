@@ -40,7 +40,7 @@ test("a store publishes calls, retries and state changes", async () => {
   assert.ok(states.includes("leaderless") || states.filter((is) => is === "connected").length > 1);
 });
 
-test("a failed call is published with its error", async () => {
+test("a call that a member rejects is published with its error", async () => {
   const world = new StoreFixture();
   const { diagnostics, on } = bound(new DiagnosticsRecorder());
   const members = world.members("a:1");

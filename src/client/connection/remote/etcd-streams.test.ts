@@ -44,7 +44,7 @@ test("a proxy gets no progress requests, and a watch that it refuses during an o
   await assert.rejects(world.runUntil(done), { code: "COMPACTED", message: /ID changed/ });
 });
 
-test("after ErrNotPrimary, the renewal succeeds on retry and the next write goes to another member", async () => {
+test("after etcd's ErrNotPrimary, a lease renewal succeeds on retry and the next write goes to another member", async () => {
   const world = new StoreFixture();
   const members = [1, 2].map((number) => new AddressedMember(number, world.clock));
   const store = world.store(members);

@@ -63,7 +63,8 @@ export class Leases {
     const seenRevision = this.#identity.revision;
     const { response } = await this.#calls.attempt(LEASE_QUERY, ctx, this.#keepAlives.renew(id));
     const { ttlSeconds, sentAt, revision } = response;
-    // A restored etcd still renews the lease, but has lost the keys that were attached after the snapshot.
+    // A lower revision may mean that etcd was restored from a backup, so check with a linearizable read. A restored
+    // etcd still renews the lease, but has lost the keys that were attached after the snapshot.
     if (revision > 0 && revision < seenRevision) {
       await this.#readRevision(ctx).catch((error: unknown) => {
         if (!(error instanceof QuorateError && error.code === "PERMISSION_DENIED")) throw error;
@@ -76,7 +77,8 @@ export class Leases {
     const { response } = await this.#calls.call(methods.leaseTimeToLive, { ID: id, keys: withKeys }, LEASE_QUERY, ctx);
     return {
       id,
-      // etcd reports a negative TTL for an overdue lease that it has not revoked yet, and that a new leader would extend.
+      // etcd reports a negative TTL for an overdue lease that it has not revoked yet. Report 0 for such a lease,
+      // because it still exists and a new leader would extend it.
       ttlSeconds: Math.max(Number(response.TTL), response.grantedTTL > 0n ? 0 : -1),
       grantedTtlSeconds: Number(response.grantedTTL),
       keys: response.keys.map((key) => byteString(key)),

@@ -49,8 +49,8 @@ export class Member {
     this.dialler = dialler;
     this.#ports = ports;
     this.#reconnectBackoff = new Backoff(random, limits.firstBackOffMs, limits.longestBackOffMs);
-    // Longer than the reconnect backoff, so that calls avoid a suspected member for a while if another one is
-    // available.
+    // This backoff is longer than the reconnect backoff, so that calls avoid a suspected member for a while if another
+    // one is available.
     this.#suspicionBackoff = new Backoff(random, 10 * limits.firstBackOffMs, 5 * limits.longestBackOffMs);
   }
 
@@ -140,7 +140,7 @@ export class Member {
       if (this.connected !== connected) return;
       channel.close();
       this.error = reason;
-      // Back off here too, in case the member drops every connection immediately.
+      // Back off after a lost connection too, in case the member drops every connection immediately.
       this.#backOff();
     });
     this.#ports.onChange();

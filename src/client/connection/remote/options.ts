@@ -13,7 +13,7 @@ export interface UserCredentials {
 
 export const credentials: Rule = is.objectOr(
   nested<UserCredentials>({ name: required(is.text), password: required(is.secret(is.text, "a string")) }),
-  // A string here is likely to be "name:password".
+  // A string here is likely to be "name:password", so it is treated as a secret and left out of the error message.
   is.secret(is.objectWith("an object"), "{ name, password }"),
 );
 
@@ -31,7 +31,10 @@ export interface RemoteLimits {
   readonly longestBackOffMs: number;
   /** Reconnects a watch stream that stays silent for this many ms despite probes. Default 10,000. */
   readonly watchSilenceMs: number;
-  /** Bytes of events that a watch buffers for a slow consumer; always at least one revision. Default 4 MiB. */
+  /**
+   * How many bytes of events a watch buffers for a slow consumer. A watch always buffers at least one whole revision.
+   * Default 4 MiB.
+   */
   readonly watchBufferBytes: number;
   /** Maximum number of watches on one stream. Default 10,000. */
   readonly watchesPerStream: number;

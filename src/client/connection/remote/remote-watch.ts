@@ -30,8 +30,8 @@ export class RemoteWatch implements Watch {
   readonly #ports: RemoteWatchPorts;
   readonly #ready = Promise.withResolvers<number>();
   /**
-   * The first revision that has not been received yet. 0 until a member reports its revision, if the request has no
-   * start revision.
+   * The first revision that has not been received yet. If the request has no start revision, this is 0 until a member
+   * reports its revision.
    */
   #nextRevision: number;
   /**

@@ -67,7 +67,7 @@ export class ClusterVerifier {
     }
   }
 
-  /** Returns the address of the leader of `term` or a later term, or null if no endpoint reports that it leads. */
+  /** Returns the address of the leader of `term` or a later term, or null if no endpoint reports being that leader. */
   async findLeader(term: number): Promise<string | null> {
     const { diallers, identity } = this.#options;
     const leads = ({ clusterId, leaderInTerm = -1 }: MemberReport): boolean =>

@@ -88,7 +88,7 @@ describe("a silent stream", () => {
     assert.deepEqual(batches, ["6:a"]);
   });
 
-  test("is replaced at increasing intervals, which become shorter again after an event arrives", async () => {
+  test("is replaced at increasing intervals, and is still replaced if it falls silent again after an event", async () => {
     const { world, members, streams, stream } = watchFixture();
     consume(world.store(members, { watchSilenceMs: 1_000 }).watch(watchRequest("a", { startRevision: 5 })));
     await world.advance(8_000);

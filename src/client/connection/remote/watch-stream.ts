@@ -48,7 +48,7 @@ interface Entry {
 interface Creation {
   readonly chosenId: number;
   readonly sentAt: number;
-  /** Null for a probe. */
+  /** The entry of the watch that is being created, or null if the request is a probe. */
   readonly entry: Entry | null;
 }
 
@@ -185,8 +185,8 @@ export class WatchStream {
           startRevision: BigInt(startRevision),
           prevKv,
           filters: without.map((type) => (type === "put" ? Filter.NOPUT : Filter.NODELETE)),
-          // Always set, because a watch without events could otherwise resume from a revision that was compacted long
-          // ago.
+          // Progress notifications are always requested. Without them, a watch that receives no events could resume
+          // from a revision that was compacted long ago.
           progressNotify: true,
           fragment: true,
         },

@@ -192,7 +192,7 @@ describe("a watch", () => {
     assert.equal(members.flatMap(({ streams }) => streams).length, 1);
   });
 
-  test("ends and is canceled on the server when its consumer stops, its signal is aborted or the store is closed", async () => {
+  test("is canceled on the server when its consumer stops or its signal is aborted, and ends when the store is closed", async () => {
     const { world, members, stream, streams } = watchFixture();
     const store = world.store(members);
     const controller = new AbortController();

@@ -190,7 +190,7 @@ export class Watches {
     try {
       const connected = await members.getConnection(ctx);
       const token = await credentials.tokenFor(connected, ctx, Math.max(MIN_LOGIN_MS, limits.timeoutMs));
-      // The connection was lost during authentication.
+      // If the connection was lost during authentication, let the caller try again.
       if (connected.member.connected !== connected) return null;
       const stream = new WatchStream(connected, token, {
         clock,

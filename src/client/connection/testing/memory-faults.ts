@@ -25,7 +25,10 @@ export class MemoryFaults {
     this.#clock = clock;
   }
 
-  /** Makes the next writes fail with `OUTCOME_UNKNOWN`. Each write uses one of `outcomes`. */
+  /**
+   * Makes the next `outcomes.length` writes fail with `OUTCOME_UNKNOWN`. Each entry, in order, decides what happens to
+   * one of those writes.
+   */
   nextWrites(...outcomes: readonly UnknownOutcome[]): void {
     this.#unknownOutcomes.push(...outcomes);
   }
@@ -42,7 +45,7 @@ export class MemoryFaults {
     for (const end of listeners) end(error);
   }
 
-  // Used by `MemoryStore`
+  // The members below are used by `MemoryStore`.
 
   /** The time until the cluster is reachable again, or 0 if it is reachable. */
   get refusedForMs(): number {

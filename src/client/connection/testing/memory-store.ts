@@ -6,7 +6,7 @@
  *     MemoryStore ──latency──▶ ├ MemoryServer: Keyspace, Lessor, WatchHub
  *     MemoryStore ──latency──▶ ┘
  *
- * It follows the contract in `store.ts` exactly: any store may show the faults that it injects, and it rejects the same
+ * It follows the contract in `store.ts` exactly: a real store may show any of the injected faults, and it rejects the same
  * requests as a member.
  */
 import type { Clock, Random } from "../../../environment.ts";

@@ -46,14 +46,17 @@ export class ScriptedMember implements Dialler {
   readonly streams: ScriptedStream[] = [];
   /** The number of connection attempts. */
   dials = 0;
-  /** The error message with which connections are refused, or null to accept them. "hangs" makes attempts time out. */
+  /**
+   * The error message with which connections are refused, or null to accept them. The special value "hangs" makes
+   * connection attempts time out instead.
+   */
   refusal: string | null = null;
   /**
    * While true, requests are dropped without a response. A stream that loses a message in this way drops all later
    * messages in both directions.
    */
   frozen = false;
-  /** Called for each new stream, before its first message. */
+  /** Called for each stream that is opened on a live connection, before the stream's first message. */
   onStream: (stream: ScriptedStream) => void = () => undefined;
 
   constructor(endpoint: string, clock: Clock) {
