@@ -2,6 +2,6 @@
 export interface CallOptions {
   /** Cancels the call. A write that was already sent may have been applied, and rejects with `OUTCOME_UNKNOWN`. */
   readonly signal?: AbortSignal;
-  /** Timeout in ms from the start of the call. Requests to the store default to the store's timeout. */
+  /** Timeout in ms from the start of the call. If it is omitted, requests to the store use the store's timeout. */
   readonly timeoutMs?: number;
 }

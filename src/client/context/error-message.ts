@@ -1,7 +1,8 @@
 import { isError } from "../../errors.ts";
 
 /**
- * The maximum length of a description in characters. It is short enough to store with the record of the failed work.
+ * The maximum length of an error description, in characters. It is short enough for the description to be stored in the
+ * record of a failed piece of work.
  */
 const MAX_LENGTH = 4_096;
 
@@ -26,7 +27,7 @@ export function messageOf(thrown: unknown): string {
 
 function stringify(thrown: unknown): string {
   try {
-    // Other objects are shown as JSON, because `String` usually returns "[object Object]".
+    // Objects other than errors are shown as JSON, because `String` usually returns "[object Object]" for them.
     if (typeof thrown !== "object" || thrown === null || isError(thrown)) return String(thrown);
     const json: string | undefined = JSON.stringify(thrown);
     return json ?? "";

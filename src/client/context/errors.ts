@@ -1,4 +1,6 @@
-/** The errors that end an `OperationContext`. `description` names the operation or request: `put "a"`. */
+/**
+ * The errors that end an `OperationContext`. In each, `description` names the operation or request, such as `put "a"`.
+ */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 

@@ -1,6 +1,6 @@
 /**
  * The deadline and cancellation scope of an operation, like Go's `context.Context`. A context ends when its timeout
- * expires, its signal is aborted, or one of its parents ends. The first of these is the operation's error.
+ * expires, its signal is aborted, or one of its parents ends. Whichever happens first sets its error.
  *
  *     using ctx = new OperationContext(store.clock, options);
  *     await ctx.race(store.range(request, ctx.callOptions()));
@@ -25,9 +25,9 @@ export interface EndSignal {
 }
 
 export interface ContextOptions extends CallOptions {
-  /** Names the operation in error messages: `lock "invoice/42"`. */
+  /** Names the operation in error messages, such as `lock "invoice/42"`. */
   readonly label?: string | undefined;
-  /** Makes `beforeBlocking` throw. */
+  /** Limits the operation to a single attempt that never waits for another client, by making `beforeBlocking` throw. */
   readonly nonBlocking?: boolean;
 }
 
@@ -49,7 +49,9 @@ export class OperationContext implements EndSignal, Disposable {
   readonly #label: string | undefined;
   readonly #timeoutMs: number;
   readonly #deadline: number;
-  /** The non-blocking context: this one or an ancestor. Null if the operation may block. */
+  /**
+   * The context that was created with `nonBlocking`, which is this one or an ancestor. Null if the operation may block.
+   */
   readonly #nonBlocking: OperationContext | null;
   readonly #cleanups: (() => void)[] = [];
   readonly #listeners = new Listeners();

@@ -8,7 +8,7 @@ import { Timeline } from "../../../simulator/virtual/timeline.ts";
 /** One simulated process and its clock. */
 export interface VirtualTime {
   readonly clock: Clock;
-  /** Pausing it stops its timers, but not its clock. */
+  /** The simulated process. Pausing it stops its timers, but not its clock. */
   readonly process: VirtualProcess;
   advance(ms: number): Promise<unknown>;
   /** Advances time until `promise` settles, and returns its result. */
