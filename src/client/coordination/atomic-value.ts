@@ -65,7 +65,10 @@ export class AtomicValue<In, Out = In> {
     return await this.#valueKey.compareAndSet(revision, encodeWith(this.#codec, value), options);
   }
 
-  /** Atomically replaces the value with the result of `next`, and returns it. `next` may be called more than once. */
+  /**
+   * Atomically replaces the value with the result of `next`, and returns the new value. `next` may be called more than
+   * once.
+   */
   async update(next: (value: Out | null) => In, options?: CallOptions): Promise<In> {
     is.callback(next, "atomicValue.update", "next");
     options = checkOptions("atomicValue.update", options, is.CALL);

@@ -25,7 +25,9 @@ import { ACQUIRE } from "./option-rules.ts";
 
 /** Options for `Barrier.close`. */
 export interface CloseOptions extends CallOptions {
-  /** Opens the barrier when this session ends. By default it stays closed. */
+  /**
+   * If given, the barrier opens when this session ends. By default, the barrier stays closed until `open` is called.
+   */
   readonly session?: Session;
   /** Identifies the caller to other clients. */
   readonly label?: string;

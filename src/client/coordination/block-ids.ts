@@ -54,7 +54,7 @@ export class BlockIds {
   /** Returns the next ID. IDs start at 1. */
   async next(options?: CallOptions): Promise<bigint> {
     if (options !== undefined) options = checkOptions("blockIds.next", options, is.CALL);
-    // After a cluster restore, another client may reserve the same block, so discard the rest of it.
+    // After a cluster restore, another client may reserve the current block again, so discard its unused IDs.
     if (this.#generation !== clusterGeneration(this.#source.store)) this.#next = this.#end;
     if (this.#next === this.#end) {
       using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });

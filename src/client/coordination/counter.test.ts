@@ -44,7 +44,7 @@ test("an addition whose response is lost is applied exactly once, whether the re
   }
 });
 
-test("an addition that fails with TIMEOUT has no effect, wherever in the call the deadline passes", async () => {
+test("an addition whose deadline passes mid-call fails with OUTCOME_UNKNOWN, or with TIMEOUT and no effect", async () => {
   const codes = new Set<string | undefined>();
   for (let timeoutMs = 0; timeoutMs < 0.5; timeoutMs += 0.01) {
     const world = new Participants();

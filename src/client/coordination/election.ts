@@ -49,7 +49,7 @@ const ELECTION: Spec<ElectionOptions> = { ...IN_SESSION, prefix: is.nonEmptyText
 export interface Leader {
   /** The fencing token, greater than that of every previous leader. */
   readonly fence: bigint;
-  /** The lease ID of its session. */
+  /** The lease ID of the leader's session. */
   readonly lease: bigint;
   /** The value that the leader published. */
   readonly value: string;
@@ -178,9 +178,9 @@ export class Election {
 }
 
 /**
- * The prefix of ranked candidates' keys, relative to the election's prefix. `LEADER_KEY` is the ranked leader's key,
- * which is stored under the name "office". Neither can collide with an unranked candidate's key, which starts with a
- * lease ID in hex.
+ * `CANDIDATES_PREFIX` is the prefix of ranked candidates' keys, and `LEADER_KEY` is the ranked leader's key. Both are
+ * relative to the election's prefix. Neither can collide with an unranked candidate's key, which starts with a lease ID
+ * in hex.
  */
 export const CANDIDATES_PREFIX = "candidate/";
 export const LEADER_KEY = "office";

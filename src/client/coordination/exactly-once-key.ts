@@ -42,7 +42,7 @@ export interface Update<T> {
 const ATTEMPTS_BEFORE_BACKOFF = 3;
 /**
  * The initial backoff after a conflict. It is short because a successful writer does not back off at all, so a writer
- * that waited long would starve.
+ * that backed off for a long time would starve.
  */
 const MIN_BACKOFF_MS = 5;
 const MAX_BACKOFF_MS = 50;

@@ -4,11 +4,17 @@ import type { CallOptions } from "../connection/store.ts";
 export interface HeldLock extends AsyncDisposable {
   /** A description of the resource, such as `lock "invoice/42"`. */
   readonly what: string;
-  /** The fencing token, greater than that of every previous holder. `Capabilities` states the exceptions. */
+  /**
+   * The fencing token, greater than that of every previous holder. On some backends, a server restart or failover can
+   * break this order; see `Capabilities`.
+   */
   readonly fence: bigint;
   /** Whether the resource is still held, checked against the local monotonic clock. */
   readonly held: boolean;
-  /** Aborted on release or loss, before another client can acquire the resource. The reason is a `QuorateError`. */
+  /**
+   * Aborted when the resource is released or lost, with a `QuorateError` as the reason. This normally happens before
+   * another client can acquire the resource, but a paused process learns of a loss only when it resumes.
+   */
   readonly signal: AbortSignal;
   /** @throws QuorateError `RELEASED`, `SESSION_LOST` or another reason, if no longer held */
   assertHeld(): void;

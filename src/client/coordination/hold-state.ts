@@ -58,7 +58,7 @@ export class HoldState {
     return this.#controller.signal;
   }
 
-  /** Why the resource is no longer held, or null. */
+  /** Why the resource is no longer held, or null while it is held. */
   get reason(): QuorateError | null {
     this.#reason ??= this.#createReason?.() ?? null;
     return this.#reason;
@@ -97,7 +97,7 @@ export class HoldState {
   }
 }
 
-/** Releases with a timeout, and does not throw if it times out. */
+/** Releases `hold` with a timeout of `DISPOSE_TIMEOUT_MS`, and does not throw if the release times out. */
 export async function dispose(hold: Pick<HeldLock, "release">): Promise<void> {
   try {
     await hold.release({ timeoutMs: DISPOSE_TIMEOUT_MS });

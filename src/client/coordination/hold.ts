@@ -5,10 +5,10 @@
  *     held ──(session lost or closed)──▶ ended: signal aborted            the key is deleted with the lease
  *       └────(release)────▶ ended: signal aborted ──▶ key deleted
  *
- * `signal` is aborted before another client can acquire the resource: a release deletes the key only after aborting it,
- * and a session expires on the client before it expires on the server. `fence`, the fencing token, increases with each
- * holder. An external resource that rejects tokens lower than the highest it has seen is safe even from a process that
- * was paused in the middle of a write.
+ * Unless the process is paused, `signal` is aborted before another client can acquire the resource: a release deletes
+ * the key only after aborting the signal, and a session expires on the client before it expires on the server. `fence`,
+ * the fencing token, increases with each holder. An external resource that rejects tokens lower than the highest it has
+ * seen is safe even from a process that was paused in the middle of a write.
  *
  * Not guaranteed: the holder may not notice immediately if its key is deleted manually. Guarded writes are rejected in
  * that case.
@@ -32,7 +32,8 @@ export interface WaiterKey {
 
 /**
  * A lock, permit or other resource, held until it is released or its session ends. `signal` is aborted before another
- * client can acquire it. Pass `fence` to external systems so that they can reject stale holders.
+ * client can acquire the resource, unless the process is paused or the key is deleted manually. Pass `fence` to
+ * external systems so that they can reject stale holders.
  */
 export class Hold implements HeldLock {
   /** A description of the resource, such as `lock "invoice/42"`. */

@@ -58,7 +58,7 @@ export interface HeldLeadership extends HeldLock {
 
 /** The leader of an election on any backend. */
 export interface ElectedLeader {
-  /** The leader's fencing token, or 0 if it is a native client that has none. */
+  /** The leader's fencing token, or 0 if the leader uses the backend's own client library and has no token. */
   readonly fence: bigint;
   /** The value that the leader published. */
   readonly value: string;

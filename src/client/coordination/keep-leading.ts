@@ -57,7 +57,7 @@ async function campaignLoop<L extends Term>(
 
 /**
  * Returns true if the campaign should be retried after `error`. `SESSION_LOST` is final, because a campaign reports it
- * only for a session that is never replaced.
+ * only if the election uses a fixed session, which is never replaced.
  */
 function canCampaignAfter(error: unknown): boolean {
   return !hasCode(error, "SESSION_LOST") && (isRetryable(error) || hasCode(error, "EVICTED", "OUTCOME_UNKNOWN"));

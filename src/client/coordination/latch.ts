@@ -55,7 +55,7 @@ export class Latch {
       if (created !== null) return;
       const { kvs } = await ctx.race(this.#source.store.range(rangeRequest(this.#countKey.key), ctx.callOptions()));
       const [found] = kvs;
-      // The key was deleted after the compare-and-set, so try again.
+      // If the key was deleted after the compare-and-set, try again.
       if (found === undefined) continue;
       const remaining = Number(parseCounterValue(found.value, this.#description));
       // Every `countDown` increments the key's version, even if the latch is already open.
@@ -95,7 +95,7 @@ export class Latch {
     }, options);
   }
 
-  /** Waits until the latch opens. May be called before it is set. */
+  /** Waits until the latch opens. May be called before the latch is set. */
   async wait(options?: CallOptions): Promise<void> {
     options = checkOptions("latch.wait", options, is.CALL);
     const { store } = this.#source;

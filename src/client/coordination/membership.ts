@@ -39,7 +39,7 @@ export interface Member {
   readonly name: string;
   /** The value that the member published. */
   readonly value: string;
-  /** The lease ID of its session. */
+  /** The lease ID of the member's session. */
   readonly lease: bigint;
   /** The fencing token, greater than that of every previous member with this name. */
   readonly fence: bigint;
@@ -127,7 +127,7 @@ export class Group {
     return this.#toMembers((await this.#source.store.range(rangeRequest(key, { rangeEnd }), options)).kvs);
   }
 
-  /** Yields the current members, and again after every change. */
+  /** Yields the current members, and then the members again whenever they change. Short-lived states may be skipped. */
   watch(options: Pick<CallOptions, "signal"> = {}): AsyncGenerator<ReadonlyMap<string, Member>, void, undefined> {
     options = checkOptions("group.watch", options, is.SIGNAL);
     return stoppable(options.signal, (signal) => this.#watch(signal));

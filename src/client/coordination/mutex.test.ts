@@ -381,7 +381,7 @@ test("standing() returns the holder and the waiters with their labels", async ()
   );
 });
 
-test("the first acquire fails with UNAVAILABLE during an outage, but an existing waiter survives one", async () => {
+test("a client's first acquire fails with UNAVAILABLE during an outage, but a caller that is already waiting survives an outage", async () => {
   const world = new Participants();
   const [one, two] = [world.join(), world.join()];
   one.store.faults.refuse(1_000);

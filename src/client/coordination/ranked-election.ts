@@ -116,8 +116,8 @@ export class RankedElection {
   readonly #leaderKey: ByteString;
   readonly #handOverMs: number;
   /**
-   * Holds if no unranked election (`election.ts`) uses this name. Ranked candidates ignore unranked ones, so both could
-   * lead.
+   * Transaction conditions that hold if no unranked election (`election.ts`) uses this name. Ranked candidates ignore
+   * unranked ones, so both could lead.
    */
   readonly #noUnrankedCandidates: readonly Compare[];
 
@@ -172,7 +172,7 @@ export class RankedElection {
     return { fence: BigInt(leaderKv.createRevision), lease: leaderKv.lease, value, number };
   }
 
-  /** Yields the current leader, or null if there is none, and again when the leader changes. */
+  /** Yields the current leader, and then the leader again whenever it changes. Yields null when there is no leader. */
   observe(options: Pick<CallOptions, "signal"> = {}): AsyncGenerator<Leader | null, void, undefined> {
     options = checkOptions("rankedElection.observe", options, is.SIGNAL);
     return observeLeader(

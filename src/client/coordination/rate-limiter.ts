@@ -83,7 +83,10 @@ export class RateLimiter {
     }
   }
 
-  /** Takes a slot if the window has one. If it is full, `revision` is the revision at which it was read. */
+  /**
+   * Takes a slot if the current window has a free one. If the window is full, `revision` is the revision at which the
+   * window was read.
+   */
   async #tryOnce(ctx: OperationContext): Promise<{ readonly admitted: boolean; readonly revision: number }> {
     const backoff = new Backoff(this.#store.random);
     for (;;) {
@@ -114,13 +117,14 @@ export class RateLimiter {
       return counted;
     } catch (error) {
       counted = hasCode(error, "OUTCOME_UNKNOWN");
-      // The window has expired.
+      // A missing lease means that the window has expired.
       if (hasCode(error, "LEASE_NOT_FOUND")) return false;
-      // The request was never sent, so throw the operation's own timeout or abort error.
+      // `ABORTED` means that the request was never sent, so throw the operation's own timeout or abort error.
       if (hasCode(error, "ABORTED")) ctx.throwIfDone();
       throw error;
     } finally {
-      // Revoke the unused lease. A failure is harmless, because the lease expires anyway.
+      // If a lease was granted for a window that was not created, revoke it. A failure is harmless, because the lease
+      // expires anyway.
       if (!counted && window === null) store.revokeLease(lease).catch(() => undefined);
     }
   }

@@ -207,7 +207,7 @@ export class Semaphore {
     } catch (error) {
       if (hasCode(error, "LEASE_NOT_FOUND")) session.gone(error);
       ctx.throwIfDone();
-      // A retry after a lost response is safe: it finds the limit in the key, whichever client set it.
+      // A retry after a lost response is safe, because it finds the limit in the limit key, whichever client set it.
       if (!isResponseLost(error) && !isRetryable(error)) throw noSpaceOf(error) ?? error;
       await ctx.sleep(new Backoff(this.#store.random, 100).next());
     }

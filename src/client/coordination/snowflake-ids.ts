@@ -2,7 +2,7 @@
  * Generates unique, roughly time-ordered 64-bit IDs, most of them without a request to the cluster. An ID consists of
  * 41 bits of time (ms since 2024), a 10-bit worker number and a 12-bit sequence number.
  *
- *     snowflake/<name>//worker/<0…1023>     a claim on a worker number, on the session's lease; value: the bound below
+ *     snowflake/<name>//worker/<0…1023>     a claim on a worker number, on the session's lease; value: a copy of `until`
  *     snowflake/<name>//until/<0…1023>      permanent; an exclusive upper bound on this worker's timestamps (ms)
  *
  * Guarantees: IDs are unique regardless of clock behaviour, because a worker uses only timestamps that it has reserved,

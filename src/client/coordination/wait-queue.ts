@@ -39,11 +39,11 @@ import type { WaiterKey } from "./hold.ts";
 
 /** A holder or waiter in a wait queue. */
 export interface Contender {
-  /** The lease ID of its session. */
+  /** The lease ID of the contender's session. */
   readonly lease: bigint;
-  /** Its fencing token. Earlier arrivals have smaller tokens. */
+  /** The contender's fencing token. Earlier arrivals have smaller tokens. */
   readonly fence: bigint;
-  /** The label that it supplied. */
+  /** The label that the contender supplied. */
   readonly label: string;
 }
 
@@ -163,8 +163,8 @@ export class WaitQueue {
   }
 
   /**
-   * Waits until a key that existed at `revision` is deleted. Also resolves after a compaction, so the caller must read
-   * the queue again.
+   * Waits until a key that existed at `revision` is deleted. Also resolves if the history since `revision` was
+   * compacted, so the caller must read the queue again.
    */
   async waitForDeletion(key: ByteString, revision: number, ctx: OperationContext): Promise<void> {
     await this.watchDeletions({ key, rangeEnd: "" }, revision, () => true, ctx);

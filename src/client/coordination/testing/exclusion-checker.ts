@@ -1,8 +1,8 @@
 /**
  * Tracks the holders of all clients in the simulation's global time, and throws if a recipe violates mutual exclusion.
  *
- * A holder is judged by what its process can know. A paused process cannot act, so only its own clock counts. A running
- * process must have had its signal aborted before another client is granted the resource.
+ * A holder is judged by what its process can know: it counts as a holder while its process is alive and its hold is
+ * valid by its own clock, even if the process is paused. The holder's signal affects only the text of a violation.
  */
 import type { VirtualProcess } from "../../../simulator/virtual/process.ts";
 import type { Hold } from "../hold.ts";

@@ -1,5 +1,5 @@
 /**
- * A seeded random simulation of several clients that use all recipes concurrently. It has two phases:
+ * A seeded random simulation of several clients that use several recipes concurrently. It has two phases:
  *
  * 1. Faults: pauses longer than the lease, crashes, unknown outcomes, outages, broken watches, compactions and high
  *    latency.
@@ -78,7 +78,7 @@ class Swarm {
     this.random = streamFrom(this.world.random);
   }
 
-  /** Starts a client that runs all recipes concurrently. */
+  /** Starts a client that runs every recipe in `RECIPES` concurrently. */
   startClient(): void {
     const participant = this.world.join(TTL_MS);
     const client: SwarmClient = {
@@ -100,7 +100,9 @@ class Swarm {
     this.#loop(client, "high-rate counter", () => this.#add(client, highRateCounter));
   }
 
-  /** Returns true if every live client has completed an operation of every recipe since the faults stopped. */
+  /**
+   * Returns true if every live client has completed an operation of every recipe in `RECIPES` since the faults stopped.
+   */
   allMadeProgress(): boolean {
     return this.clients.every(({ name }) =>
       RECIPES.every((recipe) => (this.progress.get(`${name} ${recipe}`) ?? 0) > 0),
