@@ -28,7 +28,7 @@ export interface GrpcLibrary {
 export interface GrpcResolverOptions {
   /** The URI scheme of channel targets. Default: `quorate`. */
   readonly scheme?: string;
-  /** Selects among the healthy instances. Default: all of them. */
+  /** Restricts which of the healthy instances receive calls. By default, all of them do. */
   readonly filter?: Pick<InstanceFilter, "tags" | "zone">;
 }
 
@@ -90,7 +90,7 @@ export function registerQuorateResolver(
   options = checkOptions("registerQuorateResolver", options, RESOLVER);
   const { scheme = "quorate", filter = {} } = options;
 
-  /** grpc-js creates one resolver per channel. */
+  /** The resolver of one channel. grpc-js creates an instance for each channel. */
   class ServiceResolver {
     readonly #service: string;
     readonly #listener: Listener;

@@ -146,8 +146,8 @@ export function serviceDispatcher(services: ServiceDiscovery, options: ServiceDi
       globalDispatcher.dispatch(request, handler),
   );
   const close = (): Promise<void> => interceptor.close();
-  // Inherits everything else from Node's global dispatcher. `close` and `destroy` are overridden so that they leave it
-  // open.
+  // The returned dispatcher inherits from Node's global dispatcher. `close` and `destroy` are overridden so that they
+  // leave the global dispatcher open.
   const derived = Object.create(globalDispatcher) as FetchDispatcher;
   return Object.assign(derived, { dispatch, close, destroy: close, [Symbol.asyncDispose]: close });
 }

@@ -6,7 +6,7 @@ import type { CheckTiming } from "./check-timing.ts";
 
 /** Options for `httpCheck`. */
 export interface HttpCheckOptions extends CheckTiming {
-  /** Default `GET`. */
+  /** The HTTP method. Default `GET`. */
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
 }

@@ -17,7 +17,7 @@ export interface Query {
   readonly question: Question | null;
   /** The question as it was sent. Encoding `question` gives the same number of bytes. */
   readonly questionBytes: Uint8Array;
-  /** The EDNS record. */
+  /** The EDNS (OPT) record, or null if the query has none. */
   readonly opt: Resource | null;
 }
 
@@ -43,7 +43,7 @@ export function readQuery(bytes: Buffer): Query {
   return { question: { ...question, name: labels.join(".") || "." }, questionBytes, opt };
 }
 
-/** Returns an empty object if the packet is malformed or has more than `MAX_ENTRIES` entries. */
+/** Decodes a packet. Returns an empty object if it is malformed or has more than `MAX_ENTRIES` entries. */
 function decode(bytes: Buffer): Packet {
   if (COUNT_OFFSETS.reduce((sum, offset) => sum + bytes.readUInt16BE(offset), 0) > MAX_ENTRIES) return {};
   try {

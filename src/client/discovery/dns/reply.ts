@@ -9,7 +9,7 @@ const UDP_BYTES = 512;
  * The largest UDP response, even if the client accepts more. Larger packets risk IP fragmentation (DNS flag day 2020).
  */
 const MAX_UDP_BYTES = 1_232;
-/** A message over TCP has a two-byte length prefix. */
+/** The largest message over TCP, limited by its two-byte length prefix. */
 const MAX_TCP_BYTES = 65_535;
 const OPCODE_MASK = 0x7800;
 
@@ -50,7 +50,8 @@ export function reply(
     found === null
       ? dnsPacket.encode({ ...head, additionals: edns })
       : encodeToFit(head, found, edns, channel === "udp" ? udpBytes : MAX_TCP_BYTES);
-  // Resolvers match the question byte for byte, and not every name or class survives decoding.
+  // Copy the question's original bytes, because resolvers match them exactly, and not every name or class survives
+  // decoding.
   response.set(query.questionBytes, HEADER_BYTES);
   return response;
 }

@@ -22,7 +22,7 @@ export interface DnsOptions {
   readonly domain?: string;
   /** TTL of records and negative responses, in whole seconds. Default 1. */
   readonly ttlSeconds?: number;
-  /** The clients' zone. Instances in this zone get priority in SRV records. */
+  /** The availability zone of the DNS clients. Instances in this zone get priority in SRV records. */
   readonly zone?: string;
 }
 
@@ -36,7 +36,7 @@ export interface DnsServer extends AsyncDisposable {
 const IDLE_MS = 10_000;
 /** The maximum number of open TCP connections. */
 const MAX_CONNECTIONS = 256;
-/** A DNS name has at most 253 characters, and an SRV target adds 38 to the domain. */
+/** The longest allowed domain. A DNS name has at most 253 characters, and an SRV target adds up to 38 to the domain. */
 const MAX_DOMAIN_LENGTH = 215;
 /** A port that the system chose for TCP may already be in use for UDP, so binding is retried. */
 const BIND_ATTEMPTS = 10;
@@ -115,7 +115,8 @@ async function bind(host: string, port: number): Promise<{ readonly tcp: Server;
       await bindTcp(tcp, { host, port, ipv4Only });
       const bound = tcp.address() as AddressInfo;
       const udpHost = host === "0.0.0.0" || host === "::" ? bound.address : host;
-      // Node cannot make a UDP socket dual-stack where the system's default is IPv6 only (`net.ipv6.bindv6only`).
+      // For "::", bind one UDP socket per address family, because Node cannot make a UDP socket dual-stack where the
+      // system's default is IPv6 only (`net.ipv6.bindv6only`).
       for (const address of udpHost === "::" ? ["0.0.0.0", "::"] : [udpHost]) {
         const socket = createSocket({ type: address.includes(":") ? "udp6" : "udp4", ipv6Only: address === "::" });
         udp.push(socket);

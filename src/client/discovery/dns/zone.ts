@@ -22,7 +22,7 @@ export interface ZoneOptions {
   readonly domain: string;
   /** The TTL of all records. */
   readonly ttlSeconds: number;
-  /** The clients' zone. Instances in this zone get priority in SRV records. */
+  /** The availability zone of the DNS clients. Instances in this zone get priority in SRV records. */
   readonly zone?: string;
   /**
    * The address of `ns.<domain>`. Undefined if the server listens on all addresses or on one that DNS cannot express.
@@ -103,7 +103,8 @@ function find(labels: readonly string[], { services }: ZoneContent, { serverAddr
   const prefix = isSrvOnly ? "_" : "";
   const instances = name.startsWith(prefix) ? findService(services, name.slice(prefix.length)) : undefined;
   if (instances !== undefined) return { type: "service", instances, isSrvOnly };
-  // NXDOMAIN would deny every name below this one, too (RFC 8020).
+  // If a service's name lies below this name, report an empty non-terminal. NXDOMAIN would also deny every name below
+  // this one (RFC 8020).
   for (const service of services.keys()) if (service.toLowerCase().endsWith(`.${name}`)) return { type: "folder" };
   return null;
 }

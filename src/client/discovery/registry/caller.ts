@@ -53,7 +53,10 @@ export const CALLER: Spec<CallerOptions> = {
 export interface ServiceCallOptions extends CallOptions {
   /** Whether the call is safe to repeat. Default false: it is retried only if it certainly did not arrive. */
   readonly idempotent?: boolean;
-  /** With the `consistentHash` policy, calls with the same key go to the same instance. */
+  /**
+   * With the `consistentHash` policy, calls with the same key go to the same instance, unless it is overloaded or
+   * unavailable.
+   */
   readonly key?: PlacementKey;
   /** Maximum attempts for this call. Default: the `Caller`'s setting. */
   readonly attempts?: number;
@@ -168,7 +171,10 @@ export class Caller implements AsyncDisposable {
     }
   }
 
-  /** Stops watching the service. Calls in flight continue. */
+  /**
+   * Stops watching the service. Attempts in flight continue, but calls that are waiting for an instance or need a retry
+   * fail with `CLOSED`.
+   */
   async close(): Promise<void> {
     this.#error ??= closed(`the caller of service ${JSON.stringify(this.service)}`);
     this.#abortController.abort();

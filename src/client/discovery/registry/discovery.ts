@@ -61,7 +61,10 @@ export function filterInstances(instances: readonly Instance[] = [], filter: Ins
   return instances.filter((instance) => matchesFilter(instance, filter));
 }
 
-/** Returns a function that reports whether a list of instances differs from the list passed to its previous call. */
+/**
+ * Returns a function that reports whether a list of instances differs from the list passed to its previous call. The
+ * first call returns true.
+ */
 export function changeDetector(): (instances: readonly Instance[]) => boolean {
   let last: string | null = null;
   return (instances) => {

@@ -1,6 +1,6 @@
 /**
- * Runs an instance's health checks in its own process. Each check runs periodically, and changes state only after
- * `rise` consecutive successes or `fall` consecutive failures.
+ * Runs an instance's health checks in the process that registered the instance. Each check runs periodically, and
+ * changes state only after `rise` consecutive successes or `fall` consecutive failures.
  *
  *     not checked ──▶ passing ⇄ failing
  *

@@ -45,7 +45,7 @@ export interface Instance extends PlacementNode {
   readonly state: InstanceState;
   /** Why the instance is not `up`. May be empty. */
   readonly reason: string;
-  /** The lease ID of its session. */
+  /** The lease ID of the session that registered the instance. */
   readonly lease: LeaseId;
   /** The fencing token, greater than that of every previous registration with this ID. */
   readonly fence: bigint;

@@ -103,7 +103,7 @@ export class Services implements ServiceDiscovery {
     return instancesByService(await this.#read(ALL_SERVICES, options));
   }
 
-  /** Yields a service's instances now and after every change, until `signal` is aborted. */
+  /** Yields a service's matching instances now and whenever they change, until `signal` is aborted. */
   async *watch(
     service: string,
     filter: InstanceFilter = {},
