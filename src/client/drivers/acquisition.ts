@@ -64,7 +64,7 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
   readonly #runtime: Runtime;
   readonly #lifetime = new Lifetime();
   readonly #unsubscribe: (() => void)[] = [];
-  /** Set while this claim is at the head of the local queue. */
+  /** The driver's queueing mode while this claim is at the head of the local queue, and undefined otherwise. */
   #queueing: LockDriver["localQueue"];
   #inFlight: Promise<Grant | null> | null = null;
   #lease: Lease | null = null;

@@ -1,10 +1,11 @@
 /**
- * The interfaces that a backend implements. This module builds the public primitives on them: validation, retries, renewal, deadlines,
- * reentrancy, cleanup and diagnostics. It knows no particular backend.
+ * The interfaces that a backend implements. The `client/drivers/` module builds the public primitives on them, adding
+ * validation, retries, renewal, deadlines, reentrancy, cleanup and diagnostics. It does not depend on any particular
+ * backend.
  *
  * Drivers throw `QuorateError`. A `retryable` one is retried with backoff; any other reaches the caller. Each request
- * needs its own time limit, because the `OperationContext` of an acquisition may have none. Reads and the methods of a claim must
- * be idempotent, and are also retried after `OUTCOME_UNKNOWN`.
+ * needs its own time limit, because the `OperationContext` of an acquisition may have none. Reads and the methods of a
+ * claim must be idempotent, and are also retried after `OUTCOME_UNKNOWN`.
  */
 import type { QuorateError } from "../../errors.ts";
 import type { OperationContext } from "../context/operation-context.ts";
@@ -76,8 +77,8 @@ export interface ElectionDriver extends LockDriver<LeaderClaim> {
 }
 
 /**
- * A write may throw a retryable error only if it had no effect. If the driver cannot determine that, it throws
- * `OUTCOME_UNKNOWN`.
+ * A backend's implementation of a counter. A write may throw a retryable error only if it had no effect. If the driver
+ * cannot determine that, it throws `OUTCOME_UNKNOWN`.
  */
 export interface CounterDriver {
   get(ctx: OperationContext): Promise<bigint>;

@@ -131,7 +131,8 @@ export class BackendElection implements DistributedElection {
       let states = 0;
       try {
         for await (const leader of this.#driver.watch(ctx)) {
-          // The first state comes from a read, and does not show that watching works.
+          // The first value comes from a read and does not show that the watch works, so only later values reset the
+          // backoff.
           if (++states > 1) backoff.reset();
           yield leader;
         }

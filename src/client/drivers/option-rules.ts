@@ -1,6 +1,6 @@
 /**
- * Validation rules for the options of external backends. They are all strict, because ignoring an option of the
- * built-in client, such as `prefix`, could break mutual exclusion.
+ * Validation rules for the options of external backends. They all reject unknown options, because ignoring an option of
+ * the built-in client, such as `prefix`, could break mutual exclusion.
  */
 import { MISPLACED, required, rule, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

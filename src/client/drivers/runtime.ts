@@ -164,7 +164,7 @@ export class Runtime {
 
   /** Closes the client. Never rejects: claims that cannot be released in time expire on the server. */
   close(options: CallOptions): Promise<void> {
-    // This runs abort listeners, which may call `close` reentrantly.
+    // Ending `open` runs abort listeners, which may call `close` reentrantly.
     this.open.end(clientClosed());
     this.#closing ??= this.awaited(this.#disconnect(options));
     return this.#closing;

@@ -60,7 +60,7 @@ export function redactUrl(url: string): string {
   return `${scheme}${start > 0 ? "***@" : ""}${safe}`;
 }
 
-/** @throws QuorateError `INVALID_ARGUMENT`, which shows no secret */
+/** @throws QuorateError `INVALID_ARGUMENT` if the URL is invalid. The message contains no secrets. */
 export function parseUrl(url: unknown, syntax: UrlSyntax): ParsedUrl {
   const { call = "connect" } = syntax;
   if (typeof url !== "string" && !(url instanceof URL)) {

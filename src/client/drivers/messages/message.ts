@@ -17,7 +17,10 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
   readonly value: T;
   readonly attempt: number;
   #state: "held" | "settling" | "over" = "held";
-  /** The error and the abort controller are created on demand, because creating them is expensive. */
+  /**
+   * The error of a message that is no longer held. The default error and the abort controller are created on demand,
+   * because creating them is expensive.
+   */
   #reason: QuorateError | undefined;
   #controller: AbortController | undefined;
   #onOver: (() => Promise<void> | undefined) | undefined;
