@@ -1,4 +1,7 @@
-/** Contents are transferred and checksummed in blocks, so that any range can be verified in constant memory. */
+/**
+ * The size of a block. File contents are transferred and checksummed in blocks, so that any range can be verified in
+ * constant memory.
+ */
 
 export const BLOCK_BYTES: number = 2 ** 20;
 export const DIGEST_BYTES = 32;

@@ -28,8 +28,8 @@ import type { FileLock, FileWriteOptions } from "./types.ts";
 /** Keys per request, below etcd's default limit of 128 operations in a transaction. */
 export const BATCH_KEYS = 100;
 /**
- * The number of marker keys per session. A commit writes one at random, to detect whether it was applied if its
- * response is lost. Commits that pick the same key run in sequence.
+ * The number of marker keys per session. A commit writes a randomly chosen marker key, so that the client can detect
+ * whether the commit was applied if its response is lost. Commits that pick the same key run in sequence.
  */
 const MARKERS = 64;
 const MAX_ATTEMPTS = 8;

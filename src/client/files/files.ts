@@ -112,7 +112,8 @@ export class Files {
 
   /**
    * Yields files in the byte order of their paths. They are fetched in pages, all at the same revision.
-   * @throws QuorateError `COMPACTED` if that revision is compacted meanwhile: continue with `after`
+   * @throws QuorateError `COMPACTED` if that revision is compacted during the listing. To continue, pass the last path
+   * as `after`.
    */
   async *list(options?: FileListOptions): AsyncGenerator<FileInfo, void, undefined> {
     const { prefix = "", after = "", ...paging } = checkOptions("files.list", options, rules.LIST);

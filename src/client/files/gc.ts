@@ -68,8 +68,8 @@ export class Collector {
   }
 
   /**
-   * Marks the contents of every existing file as live. Merging a backup into a cluster can restore a file without that
-   * state.
+   * Sets the state key of every existing file's contents to live. Merging a backup into a cluster can restore a file
+   * whose contents are not marked as live.
    */
   async #reviveReferenced(): Promise<void> {
     const { layout } = this.#catalog;

@@ -103,7 +103,11 @@ export class Layout {
     return `${JSON.stringify(path)} in ${this.description}`;
   }
 
-  /** @throws QuorateError `MALFORMED`, so that a name written by another program never reaches a storage */
+  /**
+   * Decodes a file's stored metadata.
+   * @throws QuorateError `MALFORMED` if the value is not valid metadata, so that an invalid object name never reaches a
+   * storage
+   */
   decode(path: string, value: string, revision: number): FileVersion {
     const record = parseRecord(value);
     if (record === null) throw malformed(this.file(path));

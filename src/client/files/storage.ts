@@ -10,8 +10,9 @@ export interface StorageWrite extends StorageCall {
   /** The total size in bytes, if known. */
   readonly size?: number;
   /**
-   * Set by a repair. The object may exist, and must stay as it is until the new contents are complete. Name a temporary
-   * object `<name>.<letters, digits or dashes>.tmp`, so that garbage collection removes it after a crash.
+   * Set by a repair. The object may already exist, and must stay as it is until the new contents are complete. If the
+   * storage uses a temporary object, it should name it `<name>.<letters, digits or dashes>.tmp`, so that garbage
+   * collection removes it after a crash.
    */
   readonly replace?: boolean;
 }

@@ -18,8 +18,8 @@ export interface StoredFile extends FileInfo {
   /** Reads up to 2 GiB into memory. */
   bytes(options?: FileReadOptions): Promise<Uint8Array>;
   /**
-   * Reads up to 500 MiB of UTF-8.
-   * @throws QuorateError `NOT_TEXT`
+   * Reads up to 500 MiB and decodes it as UTF-8.
+   * @throws QuorateError `NOT_TEXT` if the bytes are not valid UTF-8
    */
   text(options?: FileReadOptions): Promise<string>;
   /** Returns a web stream, which also works with `for await` and Node's `pipeline`. Read it to its end or cancel it. */

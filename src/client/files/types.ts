@@ -32,7 +32,10 @@ export interface FileInfo {
   readonly path: string;
   /** The size in bytes. */
   readonly size: number;
-  /** Hex SHA-256 of the contents. Above 1 MiB: SHA-256 of the digests of the 1 MiB blocks, then `-` and their count. */
+  /**
+   * The SHA-256 of the contents, in hex. For a file above 1 MiB, it is the SHA-256 of the concatenated digests of the 1
+   * MiB blocks, followed by `-` and the number of blocks.
+   */
   readonly checksum: string;
   /** The revision of the last put or rename, for `ifRevision`. */
   readonly revision: number;
@@ -69,7 +72,10 @@ export interface FilePutOptions extends FileWriteOptions {
 
 /** Options for `Files.rename`. `ifRevision` applies to the source. */
 export interface FileRenameOptions extends FileWriteOptions {
-  /** Replaces an existing target. Default false: rejects with `ALREADY_EXISTS`. */
+  /**
+   * Whether to replace an existing target. Default false, so the rename rejects with `ALREADY_EXISTS` if the target
+   * exists.
+   */
   readonly overwrite?: boolean;
 }
 

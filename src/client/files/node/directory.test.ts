@@ -35,7 +35,7 @@ async function* source(contents: string | Uint8Array): AsyncGenerator<Uint8Array
 
 const failWith = (code: string) => (): Promise<never> => Promise.reject(Object.assign(new Error(code), { code }));
 
-test("takes a path or a file URL, and rejects other arguments", () => {
+test("directory() accepts a file URL, and rejects invalid paths and options", () => {
   assert.equal(directory(pathToFileURL(join(base, "a b"))).name, join(base, "a b"));
   for (const path of ["", "a\0", "s3://bucket", undefined, 1]) {
     assert.throws(() => directory(path as string), { code: "INVALID_ARGUMENT" });

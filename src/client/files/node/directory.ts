@@ -88,7 +88,8 @@ class DirectoryStorage implements FileStorage {
     const file = await this.#run(() => open(path, "wx"));
     try {
       await this.#fill(file, chunks, signal);
-      // Never retried: after a failed fsync, a second one can succeed although the data is lost.
+      // The fsync is never retried, because a second one can succeed although the first one failed and the data is
+      // lost.
       await Promise.all([file.sync(), usesTempFile ? null : syncDirectory(folder)]).catch(this.#fail);
       await file.close().catch(this.#fail);
       if (!usesTempFile) return;
@@ -165,7 +166,7 @@ class DirectoryStorage implements FileStorage {
     for await (const chunk of chunks) {
       await writing;
       signal?.throwIfAborted();
-      // On a FUSE mount, a flush blocks the writes.
+      // Skip background flushes on a GlusterFS volume, because a flush on a FUSE mount blocks writes.
       if (unflushed >= FLUSH_BYTES && flushing === null && !this.#isVolume) {
         unflushed = 0;
         // After a failed flush, `flushing` keeps the rejected promise, because the final fsync would not report the
