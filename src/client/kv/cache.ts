@@ -123,7 +123,10 @@ export class Cache<Out> implements AsyncDisposable {
     await this.#waitUntil(() => this.#generation > generation || (this.#generation === generation && isCurrent()), ctx);
   }
 
-  /** Returns the highest modification revision among the cached keys. A restore may have undone that write. */
+  /**
+   * Returns the highest modification revision among the cached keys. It can exceed the store's if a restore has undone
+   * that write.
+   */
   #lastPut(): number {
     let last = 0;
     for (const { modRevision } of this.#kvs.values()) last = Math.max(last, modRevision);

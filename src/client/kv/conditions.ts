@@ -73,7 +73,7 @@ export type Condition<In> = { readonly key: Key; readonly is?: Relation } & (
   | { readonly revision: number }
   | { readonly createRevision: number }
   | { readonly version: number }
-  /** Every value comparison is false if the key does not exist. */
+  /** Compares the key's value. The comparison is false for every operator if the key does not exist. */
   | { readonly value: In }
   | { readonly lease: LeaseId }
 );

@@ -151,7 +151,8 @@ export class Kv<In = Encoded, Out = string> {
   /**
    * Yields every change exactly once, in order. The watch starts when you begin iterating; set `from` to receive all
    * changes from a known revision.
-   * @throws QuorateError `COMPACTED` if undelivered changes were compacted: read again, and watch from that revision
+   * @throws QuorateError `COMPACTED` if undelivered changes were compacted. Read the keys again, and watch from the
+   * revision of that read.
    */
   watch(keys: Keys, options: WatchOptions = {}): AsyncGenerator<Change<Out>, void, undefined> {
     options = checkOptions("kv.watch", options, WATCH);

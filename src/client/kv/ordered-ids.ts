@@ -56,7 +56,7 @@ export function stampOfTime(ms: number): ByteString {
   return hex(Math.max(0, Math.ceil(ms)) * STAMPS_PER_MS, STAMP_LENGTH);
 }
 
-/** Returns the Unix time in ms at which a stamp was generated. */
+/** Returns the Unix time in ms that a stamp encodes, which approximates when it was generated. */
 export function timeOfStamp(stamp: ByteString): number {
   return Math.floor(Number.parseInt(stamp.slice(0, STAMP_LENGTH), 16) / STAMPS_PER_MS);
 }

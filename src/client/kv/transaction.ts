@@ -128,8 +128,8 @@ export class Transaction<In, Out> {
       ([key, write]): RequestOp => (write === null ? deleteOp(key) : putOp(key, write.value, write.lease)),
     );
     try {
-      // This is not raced against the context. The call receives the context's signal, so the store can report a write
-      // that was already sent as `OUTCOME_UNKNOWN`.
+      // The commit is not raced against the context. It receives the context's signal instead, so that the store can
+      // report a write that was already sent as `OUTCOME_UNKNOWN`.
       const call = this.#ctx.callOptions();
       return (await this.#scope.store.txn({ compare, success, failure: [] }, call)).succeeded;
     } catch (error) {

@@ -51,7 +51,8 @@ export class TxnBuilder<In, Out> {
   /** Specifies the operations to run if all conditions hold. */
   // oxlint-disable-next-line unicorn/no-thenable -- the API reads as if/then/else; awaiting the builder throws
   then(...operations: readonly Operation<In>[]): TxnBuilder<In, Out> {
-    // `await` calls `then` with two functions.
+    // Functions as arguments mean that the builder was awaited without `commit()`, because `await` calls `then` with
+    // two functions.
     if (operations.some((operation) => typeof operation === "function")) throw awaitedBuilder();
     validOperations(operations, "txn.then", "operations");
     return new TxnBuilder(this.#scope, [], [...this.#then, ...operations], this.#else, this.#compare);
@@ -73,7 +74,7 @@ export class TxnBuilder<In, Out> {
   }
 
   /**
-   * Runs the transaction. Read-only ones are retried.
+   * Runs the transaction. A read-only transaction is retried automatically.
    * @throws QuorateError `OUTCOME_UNKNOWN`, as for any write
    */
   async commit(options?: ReadOptions): Promise<TxnOutcome<Out>> {
