@@ -53,7 +53,7 @@ export const validZone: Rule = (value, call, name) =>
   typeof value === "number" || typeof value === "bigint" ? value : is.string(value, call, name);
 
 export function weightOf({ weight = 1 }: PlacementNode): number {
-  // `checkNodes` also accepts a numeric string, such as "2".
+  // The weight needs converting, because `checkNodes` also accepts a numeric string, such as "2".
   return Number(weight);
 }
 

@@ -2,7 +2,7 @@
  * Rendezvous hashing: each node gets a pseudo-random score for the key, and the highest score wins. It is evenly
  * balanced for any weights and needs no lookup table. A lookup scores every node, so it suits tens of nodes.
  *
- * D. Thaler, C. Ravishankar, "A name-based mapping scheme for rendezvous" (1996). Weighting follows J. Schindelhauer,
+ * D. Thaler, C. Ravishankar, "A name-based mapping scheme for rendezvous" (1996). Weighting follows C. Schindelhauer,
  * G. Schomaker, "Weighted distributed hash tables" (SPAA 2005): with the score w / -ln(u), a node wins in proportion to
  * w.
  */

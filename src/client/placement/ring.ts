@@ -25,7 +25,10 @@ import {
 
 /** Options for `ring`. */
 export interface RingOptions {
-  /** Virtual nodes per unit of weight. A node's share deviates by about 1/√points. Default 256. */
+  /**
+   * Virtual nodes per unit of weight. A node's share of the keys deviates from its fair share by a fraction of about
+   * 1/√points. Default 256.
+   */
   readonly points?: number;
   /** Rings with different seeds place keys independently. Unsigned 32-bit, default 0. */
   readonly seed?: number;

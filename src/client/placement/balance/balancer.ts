@@ -20,7 +20,10 @@ import { roundRobin } from "./round-robin.ts";
 import { SLOW_START } from "./slow-start.ts";
 import { smoothWeighted } from "./smooth-weighted.ts";
 
-/** A load balancing policy. `smoothWeighted` is weighted round robin; `peakEwma` picks the faster of two instances. */
+/**
+ * A load balancing policy. `smoothWeighted` is weighted round robin. `peakEwma` compares two random instances by recent
+ * latency and load.
+ */
 export type PolicyName = "roundRobin" | "smoothWeighted" | "leastLoaded" | "peakEwma" | "consistentHash";
 
 /** Options for `balancer`. */

@@ -5,7 +5,10 @@ import type { PlacementKey, PlacementNode } from "../placement.ts";
 export interface PickRequest<T extends PlacementNode = PlacementNode> {
   /** The current time in ms, from a monotonic clock. */
   readonly now: number;
-  /** With the `consistentHash` policy, calls with the same key go to the same instance. */
+  /**
+   * With the `consistentHash` policy, calls with the same key go to the same instance, unless it is overloaded or
+   * unavailable.
+   */
   readonly key?: PlacementKey;
   /** Returns true for instances to skip, such as those already tried or draining. */
   readonly isExcluded?: (instance: T) => boolean;
