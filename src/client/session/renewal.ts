@@ -77,7 +77,8 @@ export class Renewal {
   async #renew(): Promise<void> {
     const startedAt = this.#clock.now();
     if (!this.#lease.check()) return;
-    // Start the expiry timer lazily, because most leases of a single lock are released before their first renewal.
+    // Start the expiry timer lazily, because most leases that serve a single lock are released before their first
+    // renewal.
     if (this.#expiry === null) this.#watchExpiry();
     const intervalMs = this.ttlMs / RENEWALS_PER_TTL;
     try {

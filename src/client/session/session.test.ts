@@ -138,7 +138,7 @@ test("the renewal timeout of a session with a very long TTL is capped at the max
   assert.deepEqual(timeouts, [2 ** 31 - 1]);
 });
 
-test("rejects a TTL of NaN with a helpful message", async () => {
+test("open() rejects a TTL of NaN with a message that names the option and its valid values", async () => {
   const { store } = new MemoryWorld().client();
   await assert.rejects(
     Session.open(store, { ttlMs: Number.NaN }),

@@ -8,10 +8,10 @@
  *
  *     heldUntil = send time of the last successful renewal + TTL - margin        (local monotonic clock)
  *
- * Guarantees: while `check()` returns true, the lease exists in the store, because the store starts counting the TTL
- * later than the client. `signal` and all holds are aborted before another client can acquire anything that was
- * attached to the lease. A process that was paused detects the loss on first use: `check`, `assertHeld` and the
- * `signal` getter read the clock instead of relying on a timer.
+ * Guarantees: while `check()` returns true, the lease has not expired in the store, because the store starts counting
+ * the TTL later than the client. Unless the process is paused, `signal` and all holds are aborted before the lease's
+ * expiry lets another client acquire anything that was attached to it. A process that was paused detects the loss on
+ * first use: `check`, `assertHeld` and the `signal` getter read the clock instead of relying on a timer.
  *
  * Not guaranteed: that requests sent before a pause arrive while the lease is valid. Fencing tokens protect against
  * that (`client/coordination/guard.ts`; Kleppmann 2016; Jepsen, etcd 3.4.3). The guarantees also assume that the
@@ -115,7 +115,8 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
       check: () => this.check(),
       renew: (timeoutMs) => this.#renew(timeoutMs),
     });
-    // The lease is not revoked: in another cluster, its ID may belong to another client.
+    // End the session if the cluster is replaced. The lease is not revoked, because in the new cluster its ID may
+    // belong to another client.
     this.#unlisten = store.onClusterChange?.((reason) => {
       if (this.check()) this.#finish(sessionLost(this.id, reason.message, reason));
     });

@@ -95,7 +95,10 @@ interface PendingWrite extends WriteFootprint {
 const MAX_TXN_OPS = 128;
 /** The maximum number of operations in one write. */
 export const MAX_OPS_PER_WRITE = 64;
-/** Larger batches are nested in groups of this size, because the limit counts only the largest group. */
+/**
+ * The number of writes per nested group in a large batch. Grouping lets more writes fit, because etcd's operation limit
+ * counts only the largest nested transaction.
+ */
 const GROUP_SIZE = 32;
 /**
  * The maximum number of writes per batch. It bounds the size of the response, in which each write may return a message.
@@ -129,7 +132,7 @@ export class TxnBatcher {
    * Adds a write to the next batch, and resolves with its outcome.
    * @param endSignal signals that the caller has stopped waiting
    * @throws QuorateError `OUTCOME_UNKNOWN` if the session or `endSignal` ends while the write is in flight. If either
-   * ends before the write is sent, throws the reason for that, and nothing is written.
+   * ends before the write is sent, throws the reason why it ended, and nothing is written.
    */
   add(write: BatchedWrite, endSignal?: EndSignal): Promise<WriteResult> {
     return this.#enqueue(write, "afterEvent", endSignal);
