@@ -10,7 +10,7 @@ export interface Destination {
   readonly group?: string;
 }
 
-/** The conventional value for anything outside a bounded set. */
+/** The OpenTelemetry placeholder for an attribute value that is not in the bounded set of reported values. */
 export const OTHER = "_OTHER";
 
 export function destinationAttributes({ system, kind, name, group }: Destination): Record<string, string> {

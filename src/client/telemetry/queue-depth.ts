@@ -4,7 +4,7 @@ import type { CallOptions, Store } from "../connection/store.ts";
 import { type Destination, destinationAttributes } from "./attributes.ts";
 import { guarded, registry, SCOPE } from "./registry.ts";
 
-/** A store or a broker connection. */
+/** The client that a queue is accessed through: a store or a broker connection. */
 type Client = Store | { readonly isClosing: boolean };
 
 interface Countable {
