@@ -116,7 +116,8 @@ export class RunningTransaction implements GlobalTransaction {
     const changes = [...this.#branches].flatMap(([name, { irreversibleChanges }]) =>
       irreversibleChanges ? [`${name}: ${irreversibleChanges}`] : [],
     );
-    // An SQL barrier reports irreversible changes by throwing this error, including through an HTTP participant.
+    // The SQL barrier reports irreversible changes by throwing `PARTIALLY_COMMITTED`, which may also arrive through an
+    // HTTP participant.
     if (changes.length === 0 && hasCode(cause, "PARTIALLY_COMMITTED")) return cause as QuorateError;
     return changes.length === 0 ? null : partiallyCommitted(changes.join("; "), cause);
   }

@@ -5,9 +5,14 @@ import * as is from "../../shared/arguments/rules.ts";
 /** An SQL isolation level. It applies within one database. */
 export type IsolationLevel = "read uncommitted" | "read committed" | "repeatable read" | "serializable";
 
-/** Options of `tx.on(database, …)`, and their defaults in `postgres()`, `mariadb()` and `mysql()`. */
+/**
+ * Options of `tx.on(database, …)`. Pass them to `postgres()`, `mariadb()` or `mysql()` to set that database's defaults.
+ */
 export interface DatabaseOptions {
-  /** Default: the level that the connection is configured with. */
+  /**
+   * The isolation level of the transaction in this database. Defaults to the level that the connection is configured
+   * with.
+   */
   readonly isolation?: IsolationLevel | undefined;
 }
 

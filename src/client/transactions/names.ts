@@ -29,7 +29,8 @@ export interface NameParts {
 }
 
 /**
- * The slot number has up to 8 digits, because a long-lived session with bursty load can exhaust 5 digits within days.
+ * Matches the name of a two-phase transaction. The slot number has up to 8 digits, because a long-lived session with
+ * bursty load can exhaust 5 digits within days.
  */
 const NAME = /^quorate-([0-9a-f]{16})-([0-9a-f]{1,16}-[0-9a-z]{1,8})-([0-9a-z]{1,9})$/;
 const MAX_NAME_LENGTH = 60;

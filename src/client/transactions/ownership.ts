@@ -10,8 +10,8 @@
  * `Ownership` is applied after another process has claimed the key. The outcomes of claims and writes are known as long
  * as the session is alive (`client/session/txn-batcher.ts`).
  *
- * Not guaranteed: that a former owner has stopped its other work. Its session's `signal` is aborted before another
- * process can claim the key.
+ * Not guaranteed: that a former owner has stopped its other work. Unless its process is paused, its session's
+ * `signal` is aborted before another process can claim the key.
  */
 
 import type { ByteString, Compare, RequestOp } from "../../shared/wire/kv.ts";
@@ -107,7 +107,8 @@ export class Ownership {
   }
 
   /**
-   * Returns the write's revision. Returns null, and writes nothing, if a comparison fails or ownership has been lost.
+   * Applies a guarded write as the owner, and returns its revision. Returns null, and writes nothing, if a comparison
+   * fails or ownership has been lost.
    */
   async write({ compare = [], success }: GuardedWrite): Promise<number | null> {
     const request = { compare: [isCreatedAt(this.key, this.fence), ...compare], success, failure: [] };

@@ -27,7 +27,7 @@ export type TransactionName = string;
 export type PreparedVote = "yes" | "readOnly";
 
 /**
- * - `prepared`: in doubt, waiting for the decision
+ * - `prepared`: the branch is in doubt, waiting for the decision
  * - `committed`, `aborted`: the outcome, if the participant records outcomes
  * - `unknown`: the branch was never prepared, or has finished and left no record
  */
@@ -87,8 +87,8 @@ export interface TransactionRecords {
   /** Resolves to the record, or null if there is none. */
   read(transaction: TransactionName, call: CallOptions): Promise<string | null>;
   /**
-   * Compare-and-set: stores `next` if the record equals `expected` (null: if there is no record). Resolves to true once
-   * the write is durable, or to false if the record differs.
+   * Stores `next` if the record equals `expected` (compare-and-set). An `expected` of null requires that there is no
+   * record. Resolves to true once the write is durable, or to false if the record differs.
    */
   replace(transaction: TransactionName, expected: string | null, next: string, call: CallOptions): Promise<boolean>;
   /** Deletes the records that exist. The deletion need not be atomic. */

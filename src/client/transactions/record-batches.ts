@@ -12,7 +12,9 @@ export interface Replacement {
   readonly next: string;
 }
 
-/** Applies replacements of distinct transactions, and returns for each whether its comparison held. */
+/**
+ * Applies a batch of replacements, each for a different transaction, and returns for each whether its comparison held.
+ */
 export type WriteBatch = (batch: readonly Replacement[], call: CallOptions) => Promise<readonly boolean[]>;
 
 interface Queued extends Replacement {

@@ -77,7 +77,10 @@ export interface GlobalTransactionOptions extends CallOptions {
    * this process and its cluster are down.
    */
   readonly protocol?: "2pc" | "3pc";
-  /** Time allowed from the start to the commit decision, in ms; default 30 s. On timeout, the transaction aborts. */
+  /**
+   * Time allowed from the start to the commit decision, in ms, for all attempts together; default 30 s. On timeout, the
+   * transaction aborts.
+   */
   readonly timeoutMs?: number;
   /** Maximum number of attempts when the transaction fails with `CONFLICT`; default 1. */
   readonly attempts?: number;

@@ -1,6 +1,4 @@
-/**
- * The interface through which a commit protocol runs one attempt of a transaction, and its two-phase implementation.
- */
+/** One attempt of a transaction, as run by a commit protocol. `twoPhaseAttempt` implements it for two-phase commit. */
 
 import type { Store } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";

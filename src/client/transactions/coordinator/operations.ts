@@ -272,7 +272,8 @@ export class Operations {
   }
 
   /**
-   * Writes the operator's decision. Returns false if a concurrent write prevented that, so that the caller must retry.
+   * Writes the operator's decision. Returns false if a concurrent write prevented that, in which case the caller must
+   * retry.
    */
   async #write(
     name: TransactionName,

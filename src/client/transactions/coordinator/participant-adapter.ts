@@ -43,8 +43,8 @@ export function adaptParticipant(
 }
 
 /**
- * Creates the adapter for a transaction that failed before the vote and is already rolled back. It votes no, and its
- * `abort` does nothing.
+ * Creates the adapter for a participant whose transaction failed before the vote and is already rolled back. The
+ * adapter votes no, and its `abort` does nothing.
  */
 export function adaptFailedParticipant(participant: Participant<object>): ParticipantAdapter {
   // Do not rethrow the callback's error. It may be `OUTCOME_UNKNOWN`, although nothing was prepared and the transaction
@@ -62,8 +62,8 @@ export function adaptFailedParticipant(participant: Participant<object>): Partic
 }
 
 /**
- * Returns the cause to report for a failed vote. A participant reports the transaction's timeout as a cancellation,
- * which is not retryable, so the signal's reason replaces it.
+ * Returns the cause to report for a failed vote. A participant reports the transaction's timeout as `ABORTED`, which is
+ * not retryable. If `signal` is aborted, its reason is therefore returned in place of that error.
  */
 export function voteFailure(error: unknown, signal: AbortSignal | undefined): unknown {
   return signal?.aborted === true && hasCode(error, "ABORTED") ? signal.reason : error;

@@ -70,8 +70,8 @@ export interface AuditEntry {
   /** Unix time, ms. */
   readonly at: number;
   /**
-   * `coordinator` is the process that ran the transaction. `recovery` is another process, or the same one after a
-   * restart.
+   * The role that decided the outcome. `coordinator` is the process that ran the transaction. `recovery` is a recovery
+   * pass in any process, including that one.
    */
   readonly by: "coordinator" | "recovery" | "operator";
   readonly votes: Readonly<Record<string, RecordedVote>>;

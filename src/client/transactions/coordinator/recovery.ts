@@ -363,8 +363,8 @@ export class Recovery {
   }
 
   /**
-   * Returns the outcome of a prepared branch, or null if another process is responsible for it or it is not prepared
-   * any more.
+   * Returns the outcome of a prepared branch. Returns null if another process is responsible for the branch, or if the
+   * branch is no longer prepared.
    */
   async #outcomeOf(
     parts: NameParts,
@@ -420,8 +420,8 @@ const CONCURRENCY = 5;
 /** Initial backoff between the attempts of `#retry`, in ms. */
 const POLL_MS = 200;
 /**
- * The maximum number of attempts while the store is out of space, which take about seven seconds. After that, the
- * outcome is reported as unknown.
+ * The maximum number of attempts that `#retry` makes while the store is out of space. They take about seven seconds in
+ * total, after which the transaction's outcome is reported as unknown.
  */
 const NO_SPACE_ATTEMPTS = 12;
 /** Average delay between the deletion of an owner key and the next recovery pass, in ms. */

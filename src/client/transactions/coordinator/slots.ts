@@ -80,7 +80,8 @@ export class Slots {
   }
 
   /**
-   * Returns true if `lease` belongs to this process's live session, so that this process can still decide in its slots.
+   * Returns true if `lease` belongs to this process's live session, which means that this process can still decide the
+   * transactions in that session's slots.
    */
   owns(lease: string): boolean {
     return this.#pool !== null && this.#pool.session.check() && ownerOf(this.#pool.session) === lease;

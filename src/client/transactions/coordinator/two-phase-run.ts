@@ -70,7 +70,8 @@ export interface RunOptions {
 }
 
 /**
- * Initial delay before an unacknowledged decision is resent, in ms. It backs off exponentially up to `MAX_RESEND_MS`.
+ * Initial delay before an unacknowledged decision is resent, in ms. After failures, the delay grows exponentially up to
+ * `MAX_RESEND_MS`.
  */
 const RESEND_MS = 250;
 const MAX_RESEND_MS = 30_000;
@@ -83,7 +84,7 @@ const RECORD_WAIT_MS = 1_000;
 const EPOCH_BLOCK = 1_000;
 /** A transaction that is still running after this time is written to its slot, where operators can see it. */
 const PUBLISH_AFTER_MS = 2_000;
-/** The slot is rewritten at doubling intervals, up to this maximum. */
+/** A slow transaction's progress is written to its slot at doubling intervals, up to this maximum, in ms. */
 const MAX_PUBLISH_INTERVAL_MS = 60_000;
 
 export function machineOf(voteTimeoutMs: number): TwoPhaseCoordinator {
@@ -269,7 +270,7 @@ export class TwoPhaseRun {
         this.#slot.log.updateLazily((record) => ({ ...record, about: this.#describe() }));
       }
     } catch (error) {
-      // The decision remains valid, and recovery applies it.
+      // After a takeover the decision remains valid, and recovery applies it.
       if (error instanceof SlotTaken && !this.#isStopped) {
         this.#slot.broken = true;
         this.#finish();
@@ -466,8 +467,8 @@ export class TwoPhaseRun {
     this.#isStopped = true;
     this.#timer?.cancel();
     this.#publishTimer?.cancel();
-    // An operator may have taken over a published slot. The next transaction would notice that only when it writes its
-    // decision.
+    // A slot is not reused once a slow transaction was published in it, because an operator may have taken it over. The
+    // next transaction would notice that only when it writes its decision.
     if (this.#published) this.#slot.broken = true;
     this.#ended.resolve();
   }

@@ -1,6 +1,6 @@
 /**
- * Holds the sessions of prepared branches until their outcome arrives. The commit or abort then needs no connection
- * from the pool, where every connection may be waiting for one of the branch's locks.
+ * Holds the database sessions of prepared branches until their outcome arrives. The commit or abort then needs no
+ * connection from the pool, where every connection may be waiting for one of the branch's locks.
  *
  * Sessions are held for a limited time, because another process may apply the outcome and the session would then never
  * be taken.

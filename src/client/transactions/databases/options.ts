@@ -15,7 +15,7 @@ import type { CallOptions } from "../../connection/store.ts";
 /** Validates a whole number. Both drivers also accept numeric strings, such as values from environment variables. */
 export const wholeNumber: Rule = rule("a whole number", (value) => /^\d*$/.test(String(value)));
 
-/** The options of a driver's pool. */
+/** Describes the options that a driver's pool accepts. */
 export interface PoolOptionNames<Options> {
   readonly spec: Spec<Options>;
   /** Further options that the driver accepts and validates itself, separated by white space. */

@@ -53,9 +53,10 @@ export interface RecordDialect {
 }
 
 /**
- * Runs `use` on a session. Branches may hold every connection of the `shared` pool while they wait for a record, so
- * records have a `reserved` pool.
- * @param transaction given if the call concerns only this transaction, whose own session may then run it
+ * Runs `use` on a database session from the given pool. Branches may hold every connection of the `shared` pool while
+ * they wait for a record, so records have a `reserved` pool.
+ * @param transaction given if the call concerns only this transaction, in which case it may run on the session of that
+ * transaction's branch
  * @throws QuorateError with the driver's error as its `cause`
  */
 export type WithSession = <T>(

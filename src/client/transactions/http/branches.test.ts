@@ -37,7 +37,7 @@ class AlwaysYesParticipant implements Participant<object> {
   }
 }
 
-test("a repeated call gets the cached response while its branch is open, and requests after the branch has ended fail with BRANCH_OVER", async () => {
+test("a repeated call gets the cached response while its branch is open, and begin, call and prepare fail with BRANCH_OVER after a commit or abort", async () => {
   const branches = new Branches(new AlwaysYesParticipant(), { idleMs: 60_000, rememberMs: 60_000, maxBranches: 2 });
   let calls = 0;
   const call = (name: string): Promise<number> => branches.call(name, `${name}/call/1`, {}, async () => ++calls);

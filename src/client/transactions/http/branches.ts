@@ -106,7 +106,8 @@ export class Branches<Handle> {
 
   async prepare(transaction: TransactionName, call: CallOptions): Promise<PreparedVote> {
     const entry = this.#entries.get(transaction);
-    // The service has restarted, or another instance prepared the branch, so ask the participant.
+    // Without an entry, the service may have restarted, or another instance may have prepared the branch, so ask the
+    // participant.
     if (entry === undefined) {
       if ((await this.#participant.status(transaction, call)) === "prepared") return "yes";
       throw branchEnded(transaction);

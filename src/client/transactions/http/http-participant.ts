@@ -89,7 +89,7 @@ interface ServiceResponse {
   readonly body: Readonly<Record<string, unknown>>;
 }
 
-/** A request that is the same in each attempt. */
+/** The parts of a request that stay the same across retries. */
 interface ServiceRequest {
   readonly path: string;
   readonly idempotencyKey: string;
@@ -333,7 +333,7 @@ class HttpParticipant implements Participant<HttpHandle> {
   ): Promise<
     ServiceResponse | { readonly error: QuorateError; readonly retryAfterMs: number; readonly final: boolean }
   > {
-    // These routes are optional, and a web framework rejects an unknown route without signing the response.
+    // The record routes are optional, and a web framework rejects an unknown route without signing the response.
     if (path.startsWith(RECORDS_PATH) && NO_ROUTE.has(status)) throw notFound(description);
     const claimed = headers.get(HEADERS.signature);
     const signedResponse = { requestSignature: hex, status, body: bytes };
@@ -355,8 +355,8 @@ class HttpParticipant implements Participant<HttpHandle> {
   }
 
   /**
-   * Returns the error for an unsigned response. The service cannot sign a 401 (unknown secret) or a 413 (request not
-   * read completely).
+   * Returns the error for an unsigned response. The service cannot sign the 401 for an unknown secret, or the 413 for a
+   * request that it has not read completely.
    */
   #unsignedResponseError(description: string, keyId: string, status: number, body: unknown): QuorateError {
     if (status === 401) return errorFromResponse(description, status, body);

@@ -7,7 +7,7 @@
  * is executed once, and each copy gets a response.
  *
  * Not guaranteed: protection against the replay of captured requests if the service restarts within the signature
- * window. To limit that risk, `begin` requests signed before the start are rejected, and TLS prevents capture.
+ * window. To limit that risk, `begin` requests signed before the restart are rejected, and TLS prevents capture.
  */
 
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
@@ -217,7 +217,8 @@ class Service<Handle> {
       timestamp,
       idempotencyKey,
       body: body as Readonly<Record<string, unknown>>,
-      // The request's signal is not used. If the sender disconnects, the work continues and its retry gets the result.
+      // The request's signal is not used. If the sender disconnects, the work continues, and the sender's retry gets
+      // the result.
       call: { timeoutMs: timeoutMs > 0 ? timeoutMs : TIMEOUT_MS },
     };
   }

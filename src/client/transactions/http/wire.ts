@@ -36,7 +36,9 @@ export const RECORDS_PATH = "/records/";
 export const IN_DOUBT_PATH = "/in-doubt";
 /** Default size limit of a message. To use another limit, configure it on both sides. */
 export const MAX_BYTES = 1_048_576;
-/** Maximum difference, in either direction, between a message's timestamp and the receiver's clock. */
+/**
+ * The default maximum difference, in ms and in either direction, between a request's timestamp and the service's clock.
+ */
 export const WINDOW_MS = 60_000;
 
 const TRANSACTION = /^[a-z0-9-]{1,60}$/;

@@ -33,8 +33,9 @@ export type Effect<Message, Record> =
   /** Participants only: requests the resource's vote, which is delivered as an "answered" event. */
   | { readonly type: "ask"; readonly epoch: Epoch }
   /**
-   * A coordinator reports the outcome to the caller that is waiting for the transaction. A participant applies it to
-   * the resource before performing any later effect. May be repeated after a crash, so the handling must be idempotent.
+   * The outcome of a transaction. A coordinator reports it to the caller that is waiting for the transaction. A
+   * participant applies it to the resource before performing any later effect. The effect may be repeated after a
+   * crash, so its handling must be idempotent.
    */
   | { readonly type: "outcome"; readonly epoch: Epoch; readonly outcome: Outcome };
 

@@ -27,7 +27,7 @@ import {
 
 /** Options of `SagaOperations.list`. */
 export interface SagaFilter extends CallOptions {
-  /** Lists only sagas in these states; default: all. */
+  /** Restricts the list to sagas in these states. By default, all sagas are listed. */
   readonly states?: readonly SagaState[];
 }
 

@@ -50,13 +50,19 @@ export interface CompensationContext<Outputs, Out> extends StepContext<Outputs> 
 
 /** The retry limit and backoff of a step. */
 export interface StepRetry extends RetryPolicy {
-  /** Maximum attempts; default 5, or 30 for compensations and steps after the pivot. `Infinity` is allowed. */
+  /**
+   * The maximum number of attempts, which may be `Infinity`. The default is 5, or 30 for compensations and for steps
+   * after the pivot.
+   */
   readonly attempts?: number;
 }
 
 const STEP_RETRY = nested<StepRetry>({ ...RETRY, attempts: is.countLimit });
 
-/** Validates a step's retry policy. Rejects `retry: false` and `retry: 0`, which would not turn retries off. */
+/**
+ * Validates a step's retry policy. Rejects `retry: false` and `retry: 0`, because a caller could expect them to turn
+ * retries off, but they would not.
+ */
 export const stepRetry: Rule = (value, call, name) => STEP_RETRY(value, call, name);
 
 export const stepName: Rule = is.matching(/^[\w.-]{1,60}$/, '1 to 60 letters, digits, "-", "_" or "."');

@@ -131,7 +131,7 @@ function check(plan: Plan, { record, attempts, pauses }: ModelState, trace: stri
   }
 }
 
-/** Checks every reachable state. Returns the number of terminal states for each saga state. */
+/** Checks every reachable state. Returns how many model states end as `done`, `compensated` and `stuck`. */
 function explore(plan: Plan): Map<string, number> {
   const ends = new Map<string, number>();
   const first = transition(

@@ -18,7 +18,7 @@ import { isInProgress, type SagaEvent, type SagaRecord, type StepRecord, withEve
 
 export type StepKind = "run" | "compensate";
 
-/** An attempt to start. */
+/** An attempt at a step or compensation that the saga's owner must start. */
 export interface AttemptStart {
   readonly step: string;
   readonly kind: StepKind;
@@ -226,8 +226,8 @@ class TransitionBuilder implements TransitionResult {
     const isStillNeeded = this.record.state === (kind === "run" ? "running" : "compensating");
     const maxAttempts = kind === "run" ? definition.attempts : definition.compensateAttempts;
     if (final || !isStillNeeded || attempt >= maxAttempts) {
-      // A failure without side effects proves that the step had no effect only on the first attempt. Otherwise an
-      // earlier attempt may have succeeded and lost its response.
+      // A failure without side effects proves that the step had no effect only if this was the first attempt. Otherwise
+      // an earlier attempt may have succeeded and lost its response.
       return this.#fail(name, kind, reason, clean && attempt === 1);
     }
     this.#set(name, { ...step, reason });

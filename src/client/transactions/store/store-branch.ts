@@ -63,7 +63,10 @@ const MAX_REVALIDATED_READS = 100;
 const LEASE_MARGIN_MS = 10_000;
 const MAX_LEASE_MS = 3_600_000;
 
-/** Settings of pessimistic locking. Null in place of this object means optimistic: locks are taken only at prepare. */
+/**
+ * The settings of pessimistic locking. Passing null instead selects optimistic locking, which takes locks only at
+ * prepare.
+ */
 export interface Locking {
   readonly timeoutMs: number;
 }
@@ -95,7 +98,7 @@ export class StoreBranch implements Branch<StoreBranch> {
   /** The locks that this branch holds, with the revision at which each was created. */
   readonly #held = new Map<ByteString, number>();
   #lease: Promise<LeaseId> | null = null;
-  /** The number of reads sent to the store that have succeeded. */
+  /** The number of successful reads from the store. A `get` that is served from the write buffer is not counted. */
   #readCount = 0;
   /** Set at prepare, commit or rollback. No more locks may be taken afterwards. */
   #isWorkFinished = false;
@@ -422,7 +425,8 @@ export class StoreBranch implements Branch<StoreBranch> {
    * keep-alives.
    */
   #getLease(): Promise<LeaseId> {
-    // A call that the application did not await can arrive here late, and a lock that it took would not be released.
+    // A call that the application did not await can arrive here after the work has finished. Reject it, because a lock
+    // that it took would not be released.
     if (this.#isWorkFinished) throw transactionEnded();
     this.#lease ??= (async () => {
       const remainingMs = Math.max(0, this.#endsAt - this.#store.clock.now()) + LEASE_MARGIN_MS;

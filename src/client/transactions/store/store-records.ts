@@ -27,7 +27,7 @@ export class StoreRecords implements TransactionRecords {
     });
   }
 
-  /** A store needs no setup. */
+  /** Does nothing, because a key-value store needs no setup to hold records. */
   async ready(): Promise<void> {}
 
   async read(transaction: TransactionName, call: CallOptions): Promise<string | null> {

@@ -198,7 +198,8 @@ const STATEMENTS: Readonly<Record<"postgres" | "mariadb", (table: string) => Sta
       "cause VARCHAR(16) CHARACTER SET ascii COLLATE ascii_bin NOT NULL, " +
       "result LONGTEXT CHARACTER SET utf8mb4, at BIGINT NOT NULL, PRIMARY KEY (branch, operation)) ENGINE=InnoDB",
     insert: `INSERT IGNORE INTO ${table} ${COLUMNS} VALUES (?, ?, ?, ?, '${PENDING}')`,
-    // A locking read sees what was committed after this transaction's snapshot.
+    // Use a locking read (`FOR UPDATE`), because it also sees rows that were committed after this transaction's
+    // snapshot.
     select: `SELECT cause, result FROM ${table} WHERE branch = ? AND operation = ? FOR UPDATE`,
     update: `UPDATE ${table} SET result = ? WHERE branch = ? AND operation = ? AND result = '${PENDING}'`,
     sweep: `DELETE FROM ${table} WHERE at < ?`,

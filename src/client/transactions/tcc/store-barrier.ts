@@ -27,7 +27,10 @@ export interface StoreBarrierOptions {
 
 /** An idempotency barrier stored in the key-value store. */
 export interface StoreBarrier extends CallBarrier<Transaction<Encoded, string>> {
-  /** @throws QuorateError `STEP_REFUSED`, or as for `Kv.transaction`; retry `OUTCOME_UNKNOWN` with the same key */
+  /**
+   * @throws QuorateError `STEP_REFUSED`, or any error of `Kv.transaction`. After `OUTCOME_UNKNOWN`, retry with the same
+   * key.
+   */
   once<T>(
     key: string,
     work: (tx: Transaction<Encoded, string>) => Promise<T> | T,

@@ -55,7 +55,10 @@ export class MemoryDatabase {
   /** The records of three-phase commit. */
   readonly records: Map<TransactionName, string> = new Map();
   readonly #branches = new Map<TransactionName, BranchState>();
-  /** The calls from all processes in order of arrival, such as `commit quorate-…`. */
+  /**
+   * The calls from all processes in order of arrival, such as `commit quorate-…`. Calls delayed by a `lateMs` fault are
+   * not logged.
+   */
   readonly log: string[] = [];
 
   constructor(name: string) {

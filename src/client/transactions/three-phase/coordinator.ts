@@ -48,7 +48,7 @@ export class ThreePhaseCoordinator {
     await Promise.all([...this.#runs].map(({ driver }) => driver.ended));
   }
 
-  /** Leaves the running commits to recovery. */
+  /** Stops the running commits, and leaves it to recovery to finish them. */
   stop(): void {
     for (const { driver } of this.#runs) driver.stop();
   }

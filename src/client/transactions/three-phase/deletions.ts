@@ -1,4 +1,4 @@
-/** Deletes the records of finished transactions, in one batch per participant. */
+/** Deletes the records of finished transactions, batching the deletions for each participant. */
 
 import type { Clock, Scheduled } from "../../../environment.ts";
 import type { Participant, TransactionName } from "../participant.ts";

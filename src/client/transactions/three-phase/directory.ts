@@ -66,8 +66,9 @@ export class Directory {
   }
 
   /**
-   * Whether the absence of a branch or record can be trusted. A client also sees the transactions of other clusters,
-   * whose applications may use its participant names for other resources.
+   * Whether a missing branch or record of this transaction can be trusted to be absent. That holds only for this
+   * cluster's own transactions: a client also sees those of other clusters, whose applications may use its participant
+   * names for other resources.
    */
   async trustsAbsence(name: TransactionName): Promise<boolean> {
     const { clock, callTimeoutMs } = this.context;

@@ -24,7 +24,10 @@ export function supportsThreePhase({ records }: Participant<object>): boolean {
 }
 
 export class RecordAccess {
-  /** The last record seen at each participant. It saves the read before a write, and is never used as a reply. */
+  /**
+   * The last record seen at each participant. This cache avoids a read before each write, but a cached record is never
+   * returned as a reply.
+   */
   readonly seen: Map<string, ThreePhaseRecord | null> = new Map();
   readonly #name: TransactionName;
 

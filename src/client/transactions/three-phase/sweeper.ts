@@ -31,7 +31,7 @@ export interface SweepResult extends Recovered {
 export class Sweeper {
   readonly #context: RecoveryContext;
   readonly #lifetime: EndSignal;
-  /** When background passes first saw each transaction that is in doubt. */
+  /** The time at which a background pass first saw each transaction that is in doubt. */
   #firstSeen = new Map<TransactionName, number>();
   #timer: Scheduled | null = null;
   #nextExpiryAt = 0;

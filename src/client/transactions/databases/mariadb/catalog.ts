@@ -29,8 +29,8 @@ export class Catalog {
   }
 
   /**
-   * Returns the table's storage engine if it cannot roll back, and otherwise null. Only a null result is served from
-   * the cache.
+   * Returns the table's storage engine if it cannot roll back, and otherwise null. A cached null is trusted; in every
+   * other case the server is queried again.
    */
   async unsafeEngine(session: MariadbSession, { database, table }: TableName): Promise<string | null> {
     const { unsafeEngines } = await this.schema(session, database);

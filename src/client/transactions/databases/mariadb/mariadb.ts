@@ -156,7 +156,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
   readonly #source: MariadbPool | MariadbOptions;
   readonly #catalog = new Catalog();
   readonly #inFlight = new InFlightCalls(nodeClock);
-  // Destroy a session that is no longer held, because no other session can finish its branch while it is connected.
+  // When the hold expires, destroy the session, because no other session can finish its branch while it is connected.
   readonly #held = new HeldSessions<MariadbSession>(nodeClock, (session) => session.destroy());
   #ownPool: Promise<ClosablePool> | null = null;
   #threePhaseFormat: number | undefined;
@@ -328,7 +328,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
     try {
       const formatId = await this.#formatId(transaction, ctx);
       const xid = { transaction, participant: this.name, thread: session.thread, formatId };
-      // The outcome is decided, so the timeouts of the transaction must not interrupt it.
+      // The outcome is decided, so the transaction's timeouts must not interrupt the commit or rollback.
       await ctx.race(session.restoreTimeouts());
       const ended = await ctx.race(this.#end(session, xid, command, ctx));
       session.release();

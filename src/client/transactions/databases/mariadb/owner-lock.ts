@@ -12,14 +12,18 @@ import { type Xid, xidText } from "./xid.ts";
 export interface OwnerLock {
   readonly acquire: string;
   /**
-   * Releases the owner's lock. Returns `reusable` = 1 unless a concurrent KILL may already have selected this session.
+   * The statement that releases the owner's lock. It returns `reusable` = 1 unless a concurrent KILL may already have
+   * selected this session.
    */
   readonly release: string;
-  /** Returns a row if the owner is connected. */
+  /** A query that returns a row if the owner is connected. */
   readonly isHeld: string;
-  /** Returns a row if the owner is connected and runs no statement. */
+  /** A query that returns a row if the owner is connected and is not running a statement. */
   readonly isIdle: string;
-  /** Kills the owner's session, or fails with "unknown thread" if there is no owner. Run `afterKill` afterwards. */
+  /**
+   * The statement that kills the owner's session. It fails with "unknown thread" if there is no owner. Run `afterKill`
+   * afterwards.
+   */
   readonly kill: string;
   readonly afterKill: string;
 }

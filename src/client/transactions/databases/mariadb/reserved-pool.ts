@@ -15,7 +15,7 @@ interface DriverConnection {
   readonly stream: { ref?(): void; unref?(): void };
 }
 
-/** Capability flags of the client/server protocol. */
+/** `FOUND_ROWS` and `MULTI_STATEMENTS` are capability flags of the MySQL client/server protocol. */
 const FOUND_ROWS = 0x2;
 const MULTI_STATEMENTS = 0x1_0000;
 

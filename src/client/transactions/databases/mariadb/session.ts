@@ -68,8 +68,8 @@ export class MariadbSession {
   }
 
   /**
-   * The connection ID that the server announced at login. Behind a proxy, or after a restart, it may identify another
-   * session.
+   * The connection ID that the server announced at login. Behind a proxy, or after a server restart, it may identify
+   * another session.
    */
   get thread(): number {
     return this.#connection.threadId;

@@ -1,4 +1,4 @@
-/** Classifies MariaDB and MySQL statements by their text. */
+/** The name of a table, as parsed from the text of a MariaDB or MySQL statement. */
 import { headOf, type Statement } from "../sql-tokens.ts";
 
 export interface TableName {

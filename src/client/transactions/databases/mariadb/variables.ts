@@ -9,13 +9,13 @@ export type Variables = ReadonlyMap<string, string>;
  * stricter value that the application has set stays in effect.
  */
 const TIMEOUTS: readonly { readonly name: string; readonly perSecond: number; readonly keepsLower: boolean }[] = [
-  // The first variable applies to row locks, and the second to table and metadata locks.
+  // `innodb_lock_wait_timeout` applies to row locks, and `lock_wait_timeout` to table and metadata locks.
   { name: "innodb_lock_wait_timeout", perSecond: 1, keepsLower: false },
   { name: "lock_wait_timeout", perSecond: 1, keepsLower: true },
-  // MariaDB only.
+  // The next two variables exist only in MariaDB.
   { name: "idle_transaction_timeout", perSecond: 1, keepsLower: false },
   { name: "max_statement_time", perSecond: 1, keepsLower: true },
-  // MySQL only, and only for SELECT.
+  // This variable exists only in MySQL, and applies only to SELECT.
   { name: "max_execution_time", perSecond: 1_000, keepsLower: true },
 ];
 

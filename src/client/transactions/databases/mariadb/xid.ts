@@ -16,7 +16,7 @@
 import { isThreePhase } from "../../names.ts";
 import type { TransactionName } from "../../participant.ts";
 
-/** "QRMT", as a number. */
+/** Quorate's XA format ID for two-phase branches: the ASCII bytes "QRMT" as a number. */
 const FORMAT_ID = 0x51524d54;
 /** The maximum number of digits in a 32-bit connection ID. */
 const MAX_THREAD_ID_DIGITS = 10;

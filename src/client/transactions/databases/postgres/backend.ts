@@ -10,7 +10,9 @@ export interface BackendProcess {
   readonly pid: number;
   /** When the branch's transaction began, by the server's clock, to the microsecond. */
   readonly startedAt: string;
-  /** Whether the process belongs to this connection alone. False if a pooler is, or may be, in between. */
+  /**
+   * Whether the process belongs to this connection alone. False if the connection goes, or may go, through a pooler.
+   */
   readonly isDedicated: boolean;
   /**
    * Whether the session must keep its server connection from PREPARE until the outcome, by opening an empty transaction
@@ -23,18 +25,18 @@ export interface BackendProcess {
 }
 
 /**
- * With `track_activities` off, the server reports no transaction start time. A dedicated process is then matched if it
- * started before the branch.
+ * The SQL clause that matches the process while it runs the branch. With `track_activities` off, the server reports no
+ * transaction start time. A dedicated process is then matched if it started before the branch.
  */
 const RUNS_BRANCH = `FROM pg_stat_activity WHERE pid = $1 AND (xact_start = $2::timestamptz
   OR $3::boolean AND state = 'disabled' AND backend_start <= $2::timestamptz)`;
 
-/** Returns a row while the branch is neither prepared nor ended. */
+/** A query that returns a row while the branch is neither prepared nor ended. */
 export const IS_RUNNING: string = `SELECT 1 ${RUNS_BRANCH}`;
 
 /**
- * Terminates the backend if it still runs the branch. The check and the signal are not atomic, so use this only while
- * no other client can be assigned the process.
+ * A query that terminates the backend if it still runs the branch. The check and the signal are not atomic, so use it
+ * only while no other client can be assigned the process.
  */
 export const TERMINATE: string = `SELECT pg_terminate_backend(pid) ${RUNS_BRANCH}`;
 

@@ -132,8 +132,8 @@ export class PostgresBranch implements Branch<PostgresHandle> {
       this.#host.hold(this.#transaction, this.#session);
       return activity;
     });
-    // Commit instead of rolling back, because serializable isolation protects only the reads of transactions that
-    // commit.
+    // Commit a read-only branch instead of rolling it back, because serializable isolation protects only the reads of
+    // transactions that commit.
     if (prepared === "read") await this.#host.commit(this.#transaction, call);
     return prepared === null || prepared === "read" ? "readOnly" : "yes";
   }

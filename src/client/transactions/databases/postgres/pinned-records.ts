@@ -48,8 +48,8 @@ export class PinnedRecords {
   }
 
   /**
-   * Takes the held session to apply the outcome, after the record calls that are using it have finished. Returns null
-   * if no session is held.
+   * Removes and returns the held session once the record calls that use it have finished, so that the caller can apply
+   * the outcome on it. Returns null if no session is held.
    */
   async take(transaction: TransactionName, ctx: OperationContext): Promise<PostgresSession | null> {
     const uses = this.#entries.get(transaction)?.uses;

@@ -97,7 +97,7 @@ const POOL_OPTIONS: PoolOptionNames<PostgresOptions> = {
   },
 };
 
-/** The first version with `pg_current_xact_id_if_assigned`. */
+/** The first PostgreSQL major version that has `pg_current_xact_id_if_assigned`. */
 const MIN_VERSION = 13;
 const MAX_NAME_LENGTH = 60;
 /** Default timeout of a call, in ms. */
@@ -248,7 +248,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
         // Terminate only a dedicated backend. A pooled one may prepare at any moment, and then serve another client.
         if (backend.isDedicated) await ctx.race(this.terminate(backend));
       } catch (error) {
-        // The server may be restarting.
+        // Unless the call has ended, retry, because the server may be restarting.
         if (ctx.reason !== null) throw error;
       }
       await ctx.sleep(POLL_INTERVAL_MS, { background: true });
@@ -330,7 +330,8 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
       session.release();
       return true;
     } catch (error) {
-      // If a pooler reorders the ROLLBACK and this statement of a pinned session, the pinning transaction stays open.
+      // If a pooler reorders a pinned session's ROLLBACK and this statement, the pinning transaction stays open, so the
+      // session must not be reused.
       if (ctx.reason !== null || sqlState(error) === SqlState.activeTransaction) session.destroy();
       else session.release();
       if (ctx.reason !== null) throw ctx.reason;

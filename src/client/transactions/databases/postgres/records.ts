@@ -4,7 +4,10 @@ import { RECORD_TABLE, type RecordDialect, type RecordSession } from "../sql-rec
 import { SqlState, sqlState } from "./driver.ts";
 import type { PostgresSession } from "./session.ts";
 
-/** The schema is fixed: processes with different search paths see the same branches, and must see the same records. */
+/**
+ * The table's schema is always `public`, because processes with different search paths see the same branches, and must
+ * see the same records.
+ */
 const TABLE = `public.${RECORD_TABLE}`;
 
 const INSPECT = `SELECT quote_ident(current_user) AS role, current_setting('transaction_read_only') AS "readOnly",

@@ -85,7 +85,10 @@ export class PostgresSession {
     }
   }
 
-  /** Runs `text` outside the pinning transaction, and pins again. After a failure the session must be destroyed. */
+  /**
+   * Runs `text` outside the pinning transaction, and then opens a new pinning transaction. After a failure the session
+   * must be destroyed.
+   */
   async resultsKeepingPin(text: string): Promise<readonly PostgresResult[]> {
     this.#isPinned = false;
     const results = await this.results(["ROLLBACK", text, ...PIN].join("; "));

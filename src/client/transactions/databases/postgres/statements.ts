@@ -92,9 +92,9 @@ const CONTROL =
 const ROUTINE = /^create (?:or replace )?(?:function|procedure) /;
 
 /**
- * Whether any statement in the text would begin or end a transaction. The server itself refuses a COMMIT in a procedure or
- * a DO block.
- * @param backslashEscapes `standard_conforming_strings` is off
+ * Returns true if any statement in the text would begin or end a transaction. The server itself refuses a COMMIT in a
+ * procedure or a DO block.
+ * @param backslashEscapes true if `standard_conforming_strings` is off
  */
 export function isControl(text: string, backslashEscapes = false): boolean {
   let inBody = false;

@@ -13,7 +13,8 @@ export interface History {
   /** Epochs in which the resource's latest vote was yes. */
   readonly yes: number;
   /**
-   * Epochs in which the resource voted read-only at least once. It changed nothing, so either outcome is safe for it.
+   * Epochs in which the resource voted read-only at least once. Such a resource changed nothing, so either outcome is
+   * safe for it.
    */
   readonly readOnly: number;
   /** Epochs in which the resource has voted or received an outcome. If asked again, it can only vote no. */

@@ -1,4 +1,6 @@
-/** A common type for the two-phase coordinator and participant, used by the exhaustive and randomized checks. */
+/**
+ * Types that cover both the two-phase coordinator and the participant, used by the exhaustive and randomized checks.
+ */
 import type { Epoch, Machine, ProcessId, Timers } from "../machine.ts";
 
 export interface ModelMessage {

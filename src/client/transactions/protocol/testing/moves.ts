@@ -40,8 +40,8 @@ export interface Result {
   /** The interned ID of the process state after the step. */
   readonly process: number;
   /**
-   * The intermediate result before the step's first forced write is durable, where a crash may occur. Null if there is
-   * none.
+   * The intermediate result before the step's first forced write is durable, where a crash may occur. Null if the step
+   * has no forced write, or the plan has slow disks.
    */
   readonly beforeSync: { readonly process: number; readonly sent: readonly number[] } | null;
   /** The interned IDs of the messages sent. */

@@ -19,8 +19,8 @@ export interface Plan {
   readonly transactions: number;
   readonly network: Network;
   /**
-   * With `slow`, any event may occur while a forced write is in flight. With `prompt`, only a crash may occur before it
-   * is durable. Unforced writes are slow in both modes.
+   * The disk model. With `slow`, any event may occur while a forced write is in flight. With `prompt`, only a crash may
+   * occur before a forced write is durable. Unforced writes are slow in both modes.
    */
   readonly disks: "slow" | "prompt";
   /** The maximum total number of crashes, or null for no limit. */

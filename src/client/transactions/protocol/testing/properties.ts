@@ -49,7 +49,7 @@ function stability(all: readonly Observation[]): Fault | null {
   return null;
 }
 
-/** No two processes have different outcomes. */
+/** No two processes have different outcomes for the same epoch. */
 function atomicity(all: readonly Observation[], both: number): Fault | null {
   if (both === 0) return null;
   const epoch = latestOf(both);

@@ -34,7 +34,9 @@ interface Event {
 interface Actor {
   readonly host: Host;
   process: Process;
-  /** Incremented at each crash, which invalidates the events scheduled before it. */
+  /**
+   * Incremented at each crash, which invalidates the writes, ticks and votes that this process had scheduled before it.
+   */
   incarnation: number;
   /** True while a disk write is in flight. */
   isWriting: boolean;

@@ -9,7 +9,7 @@ export interface Transition {
   readonly phase: string;
   /** `resend` is the retransmission timer, `limit` is the timeout, and `crash` is a restart after a crash. */
   readonly on: "resend" | "limit" | "crash";
-  /** For a crash, a summary of the durable log. Otherwise empty. */
+  /** For a crash, this is a summary of the durable log. For other events, it is empty. */
   readonly log: string;
   readonly to: string;
   /** The action that the process takes, and why it is correct. */

@@ -24,7 +24,7 @@ export type RecordState = (typeof STATES)[number];
 export interface RecordHeader {
   /** The names of all participants. Empty if the record was created by a recovery that did not know them. */
   readonly participants: readonly string[];
-  /** Wall-clock time in milliseconds, no earlier than the start of voting. */
+  /** The transaction's creation time, in wall-clock milliseconds. It is no earlier than the start of voting. */
   readonly createdAt: number;
 }
 
@@ -79,7 +79,10 @@ export function encodeRecord(record: ThreePhaseRecord): string {
   return JSON.stringify({ participants, createdAt, state, lastElected, electedBy, lastAttempt });
 }
 
-/** Returns null for text that `encodeRecord` did not produce. Callers must not treat that as a missing record. */
+/**
+ * Decodes a record, or returns null for text that `encodeRecord` did not produce. Callers must not treat that null as a
+ * missing record.
+ */
 export function decodeRecord(text: string): ThreePhaseRecord | null {
   let record: ThreePhaseRecord | null;
   try {

@@ -83,7 +83,8 @@ export function recover(options: RecoveryOptions): Run {
 }
 
 /**
- * Aborts after a failure or timeout in voting. Has no effect after the voting phase, when only a majority can decide.
+ * Aborts the transaction after a failure or timeout during voting. After the voting phase it has no effect, because
+ * only a majority can then decide.
  */
 export function abandon(run: Run): Run {
   return run.phase === "voting" ? finish(run, "aborted") : run;

@@ -5,7 +5,8 @@ import type { Vote } from "../../two-phase/contract.ts";
 export interface Bounds {
   readonly participants: number;
   /**
-   * The recovery runs in addition to the coordinator's run. An `uninformed` run starts without the participants' names.
+   * The recovery and cleanup runs that take part alongside the coordinator's run. An `uninformed` run starts without
+   * the participants' names.
    */
   readonly recoveries: readonly ("recovery" | "uninformed" | "cleanup" | "uninformed cleanup")[];
   readonly lastRound: number;

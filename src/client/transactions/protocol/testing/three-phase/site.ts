@@ -12,7 +12,7 @@ export interface Site {
 
 const BRANCH_AFTER = { yes: "prepared", no: "aborted", readOnly: "readOnly" } as const;
 
-/** Executes a request atomically. `vote` is used if it prepares the branch. */
+/** Executes a request atomically. If the request prepares a working branch, the participant votes `vote`. */
 export function execute(site: Site, operation: Operation, vote: Vote): readonly [Site, Reply] {
   switch (operation.type) {
     case "prepare": {
