@@ -2,7 +2,10 @@
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { hasCode } from "../context/operation-context.ts";
 
-/** Whether a failed settlement means that the message is either settled or will be redelivered. */
+/**
+ * Whether this error, thrown while settling a message (for example by `ack`), means that the message is either settled
+ * or will be redelivered.
+ */
 export function endsDelivery(error: unknown): boolean {
   return hasCode(error, "FENCED", "SESSION_LOST", "SESSION_CLOSED", "OUTCOME_UNKNOWN");
 }

@@ -98,7 +98,10 @@ export interface DeadLetterQueue<Letter> {
 
 /** A dead letter of a queue. */
 export interface QueueDeadLetter<T> {
-  /** The message ID, which `replay` and `drop` accept. Every backend sets it; spreading and JSON omit it. */
+  /**
+   * The message ID, which `replay` and `drop` accept. Every backend sets it. It is not enumerable, so object spread and
+   * `JSON.stringify` omit it.
+   */
   readonly messageId?: string;
   /** Older name of `messageId`. */
   readonly token: string;
@@ -119,7 +122,7 @@ export interface MessageSendOptions extends CallOptions {
 
 /** The result of `send` on every backend. */
 export interface SentMessage {
-  /** The message ID. Every backend sets it; spreading and JSON omit it. */
+  /** The message ID. Every backend sets it. It is not enumerable, so object spread and `JSON.stringify` omit it. */
   readonly messageId?: string;
   /** Older name of `messageId`. */
   readonly token: string;
@@ -127,7 +130,7 @@ export interface SentMessage {
 
 /** The message counts that every backend reports. */
 export interface MessageCounts {
-  /** Messages that are due. RabbitMQ leaves out those that consumers hold. */
+  /** The number of messages that are due. On RabbitMQ, it excludes messages that consumers hold. */
   readonly ready: number;
   readonly delayed: number;
   readonly dead: number;

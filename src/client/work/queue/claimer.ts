@@ -54,10 +54,10 @@ export type Candidate =
  */
 const MAX_RUN = 24;
 
-/** Messages of one priority that are adjacent in their partition. */
+/** A sequence of messages that have the same priority and are adjacent in their partition. */
 type Run = [MessageCandidate, ...MessageCandidate[]];
 
-/** Receives the successful claims. */
+/** Collects the successful claims, by candidate. */
 type Results = Map<Candidate, Claimed>;
 
 export class Claimer {
@@ -101,7 +101,8 @@ export class Claimer {
     const claimsFrom = layout.claim(partition, messageIdOf(first.key));
     const claimsEnd = last === undefined ? "" : `${layout.claim(partition, messageIdOf(last))}\0`;
     const compare = [isAbsent(claimsFrom, claimsEnd), this.#notPaused];
-    // Other senders may have inserted messages since the listing.
+    // Read more keys than the run has, because other senders may have inserted messages into the range since it was
+    // listed.
     const success = [getOp(first.key, { rangeEnd, limit: 2 * run.length })];
     const entries = run.map((candidate) => {
       const messageId = messageIdOf(candidate.kv.key);
@@ -119,7 +120,7 @@ export class Claimer {
       result = await batcher.add({ request: { compare, success, failure }, weight: run.length });
     } catch (error) {
       if (run.length === 1 || !isRefusal(error)) throw error;
-      // The server may have a low --max-txn-ops.
+      // The write may have exceeded a low --max-txn-ops on the server, so claim the messages one by one.
       return await allFinished(run.map((candidate) => this.#claimRun([candidate], results)));
     }
     const { responses, revision } = result;

@@ -11,7 +11,10 @@ import type { Layout } from "./layout.ts";
 export interface ConsumerOptions {
   /** Maximum number of claimed but unsettled messages; default 16. */
   readonly prefetch?: number;
-  /** Visibility timeout in ms: a message is redelivered after it unless extended; default: the session lifetime. */
+  /**
+   * The visibility timeout in ms. A message that is not settled within this time is redelivered, unless `extend`
+   * restarts the timeout. By default, a message is held for as long as the session lasts.
+   */
   readonly visibilityMs?: number;
   /**
    * Polling interval for messages that a crashed consumer held; default 1000 ms. Every fifth poll also checks for

@@ -26,7 +26,10 @@ const letterId: Rule = is.matching(/^[ -~]*$/, "the messageId of a dead letter f
 
 /** A message that was rejected, could not be decoded, or used up its attempts. */
 export interface DeadLetter<T> {
-  /** The message ID, which `replay` and `drop` accept. Not enumerable, so spreading and JSON omit it. */
+  /**
+   * The message ID, which `replay` and `drop` accept. It is not enumerable, so object spread and `JSON.stringify` omit
+   * it.
+   */
   readonly messageId?: string;
   /** Older name of `messageId`. */
   readonly token: string;
@@ -71,7 +74,10 @@ export class DeadLetters<T> {
     }
   }
 
-  /** Requeues a dead letter with its attempts reset, after other messages with its key. Returns false if not found. */
+  /**
+   * Requeues a dead letter with its attempts reset. It is placed after the queued messages that have the same key.
+   * Returns false if it was not found.
+   */
   async replay(messageId: string): Promise<boolean> {
     letterId(messageId, "deadLetters.replay", "messageId");
     const { store } = this.#sessions;

@@ -109,7 +109,10 @@ export class Delivery<T = unknown> {
   get fence(): bigint {
     return BigInt(this.#parts.fence);
   }
-  /** Aborted when the message is no longer held, before another consumer can receive it. */
+  /**
+   * Aborted when the message is no longer held. Unless this process is paused, that happens before another consumer can
+   * receive the message.
+   */
   get signal(): AbortSignal {
     this.#controller ??= new AbortController();
     if (!this.held && !this.#controller.signal.aborted) this.#controller.abort(this.#reason);

@@ -68,7 +68,7 @@ export class Dispatcher {
       }
       if (needsIsolation || hasExplicitCount) await writeAttempts(attempt);
     } catch {
-      // Otherwise the claim would block the message until the session ends.
+      // Release the claim, because it would otherwise block the message until the session ends.
       await claim.drop([queue.layout.wake(message.stored.envelope.l)]);
       return onSettled();
     }
@@ -108,8 +108,8 @@ export class Dispatcher {
   }
 
   /**
-   * Waits for this session's slot for last attempts (see `last-attempts.ts`). Call the returned function when the
-   * attempt has ended.
+   * Waits for the slot that staggers this session's last attempts (see `last-attempts.ts`). Call the returned function
+   * when the attempt has ended.
    */
   async #isolate(claim: Claim): Promise<() => void> {
     const { queue, signal } = this.#options;

@@ -87,7 +87,8 @@ export class Layout {
     return `${this.prefix}b/${messageId}/`;
   }
   /**
-   * A partition's wake-up key. Consumers watch it, and it is put whenever a message becomes available in the partition.
+   * A partition's wake-up key. Consumers watch it, and a client puts it when it makes a message available in the
+   * partition.
    */
   wake(partition: number): ByteString {
     return `${this.wakes}${hex(partition, 2)}`;

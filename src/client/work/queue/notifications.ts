@@ -13,7 +13,10 @@ interface Watched {
   readonly pause: PauseState;
 }
 
-/** Updates `partitions` and `pause` until the signal is aborted. The watch moves to the leader, which sees commits first. */
+/**
+ * Updates `partitions` and `pause` until the signal is aborted. The watch follows the cluster's leader, which sees
+ * commits before the other members.
+ */
 export async function watchWakeUps(
   { store, layout, partitions, pause }: Watched,
   signal: AbortSignal,

@@ -1,6 +1,6 @@
 /**
- * A consumer's view of whether its queue is paused. The view may be stale in either direction: every claim compares the
- * pause key, and a paused consumer polls it in case the watch missed its deletion.
+ * A consumer's view of whether its queue is paused. The view may be stale in either direction. That is safe, because
+ * every claim compares the pause key, and a paused consumer polls the key in case the watch missed its deletion.
  */
 
 import type { ByteString } from "../../../shared/wire/kv.ts";

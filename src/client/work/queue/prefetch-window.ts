@@ -50,7 +50,10 @@ export class PrefetchWindow {
     return this.#inFlight;
   }
 
-  /** Whether the application has not asked for a message for a whole visibility timeout. New claims would expire too. */
+  /**
+   * Whether the application has not asked for a message for a whole visibility timeout. Messages claimed in this state
+   * would only time out in the buffer.
+   */
   get isStalled(): boolean {
     const { buffer, clock, visibilityMs } = this.#options;
     return !buffer.hasWaitingReceivers && clock.now() - this.#lastDemandAt >= visibilityMs;

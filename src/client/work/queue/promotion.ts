@@ -27,7 +27,8 @@ export async function promote(
 ): Promise<number> {
   const from = layout.allDelayed;
   const rangeEnd = `${from}${encodeKeyTime(store.clock.wallClock() + 1)}`;
-  // All consumers read at the same time. A stale read is safe, because the transaction checks each message again.
+  // Use a session read, because all consumers make this read at the same time. A stale result is safe, because the
+  // transaction checks each message again.
   const call = { ...ctx.callOptions(), consistency: "session" } as const;
   const { kvs } = await ctx.race(store.range(rangeRequest(from, { rangeEnd, limit: MAX_BATCH }), call));
   const orderedIds = new OrderedIds(store);

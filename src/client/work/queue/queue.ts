@@ -85,7 +85,10 @@ export interface QueueOwner {
 export interface QueueLength {
   /** Messages without a key that are ready or held by a consumer. */
   readonly ready: number;
-  /** Messages in message groups, that is, sent with a key. Not enumerable, so spreading and JSON omit it. */
+  /**
+   * Messages in message groups, that is, sent with a key. The field is not enumerable, so object spread and
+   * `JSON.stringify` omit it.
+   */
   readonly grouped?: number;
   /** Older name of `grouped`. */
   readonly inLines: number;
@@ -172,7 +175,10 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return await this.#sender.send(payload, options, ctx);
   }
 
-  /** Sends messages in batches. Not atomic. With a `key` they keep array order, and none is sent after a failure. */
+  /**
+   * Sends messages in batches, but not atomically. If `key` is set, the messages keep their array order, and none is
+   * sent after a failure.
+   */
   async sendAll(values: readonly In[], options?: SendOptions): Promise<readonly Required<Sent>[]> {
     values = is.listOf(is.anything)(values, "queue.sendAll", "values");
     options = checkOptions("queue.sendAll", options, SEND);
@@ -263,7 +269,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return new Queue(this.#sessions, this.#senderSessions, this.name, bytes, this.#options);
   }
 
-  /** @internal For `relay`. */
+  /** @internal Returns this queue as a source of messages for `relay`. */
   relaySource(): RelaySource {
     const { store } = this.#sessions;
     const options = { ...this.#options, attempts: Number.POSITIVE_INFINITY };

@@ -130,7 +130,7 @@ export class Scanner {
     return { scannedAt: 0, revision: 0, messages: messages.sort(byDescendingOrder), groups: [], partitions: new Map() };
   }
 
-  /** Reads `ranges` together with the consumers, the first delayed message and the pause key. */
+  /** Reads `ranges` together with the consumer registrations, the first delayed message and the pause key. */
   async #read(
     ranges: readonly RequestOp[],
     ctx: OperationContext,
@@ -142,8 +142,8 @@ export class Scanner {
       getPrefixOp(layout.allDelayed, { keysOnly: true, limit: 1 }),
       getOp(layout.paused),
     ];
-    // A stale read is safe because claims are transactional. Read linearizably only if messages may have had no
-    // wake-up.
+    // A stale read is safe because claims are transactional. Read linearizably only if there may be messages that no
+    // wake-up announced.
     const { needsLinearizableScan } = this.#partitions;
     const call = { ...ctx.callOptions(), consistency: needsLinearizableScan ? "linearizable" : "session" } as const;
     const { responses, header } = await ctx.race(this.#store.txn({ compare: [], success, failure: [] }, call));

@@ -38,7 +38,10 @@ export interface SendOptions extends CallOptions {
   readonly key?: string;
   /** 0 (highest) to 9; default 5. Cannot be combined with `key`. */
   readonly priority?: number;
-  /** Minimum delay before delivery, in ms, measured by the consumers' clocks. */
+  /**
+   * Minimum delay before delivery, in ms. The due time is computed from the sender's clock and checked against the
+   * consumers' clocks.
+   */
   readonly delayMs?: number;
   /** Deduplication ID. Within the queue's `dedupeMs`, further sends with this ID from any client are ignored. */
   readonly id?: string;
@@ -212,7 +215,7 @@ export class Sender {
       groupKey,
       extraOps: noExtraOps,
     };
-    // At most 3 bytes of UTF-8 per character.
+    // Estimate the size of a message's keys and headers. A UTF-16 code unit takes at most 3 bytes in UTF-8.
     const overhead = 3 * JSON.stringify([this.#layout.prefix, key, groupKey, options.headers]).length;
     const sent: Required<Sent>[] = [];
     while (sent.length < payloads.length) {

@@ -28,8 +28,8 @@ export class WorkStealing {
   }
 
   /**
-   * Returns the partitions whose first message is more urgent than the least urgent one, plus enough of the others,
-   * chosen at random, for `want` claims.
+   * Chooses the partitions to steal from. Those whose first message has the lowest priority among `backlogs` are picked
+   * at random until they cover `want` claims. All more urgent partitions are always included.
    */
   choose(backlogs: readonly Backlog[], want: number): readonly number[] {
     const lowest = Math.max(...backlogs.map(({ priority }) => priority));

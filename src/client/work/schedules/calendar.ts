@@ -34,7 +34,11 @@ export function nextTime(when: When, afterMs: number): number | null {
   }
 }
 
-/** Rewrites `2-14/6` in the time fields as `2,8,14`: croner treats every stepped range as an interval. Invalid ranges are left for it to reject. */
+/**
+ * Rewrites a stepped range in the time fields as a list, such as `2-14/6` as `2,8,14`. Otherwise croner would treat it
+ * as an interval, and would not apply the daylight saving rule for fixed times. Invalid ranges are left for croner to
+ * reject.
+ */
 function expandSteppedRanges(cron: string): string {
   const fields = cron.trim().split(/\s+/);
   const timeFields = fields.length > 5 ? 3 : 2;

@@ -281,7 +281,8 @@ export class Schedules {
       // replaced. If another scheduler has already advanced it, this writes nothing.
       await store.txn({ compare: [isUnchanged], success: [putSchedule], failure: [] });
     } catch (error) {
-      // A retry would be rejected too. Ignore this schedule until it is replaced, so that it does not block the others.
+      // If the store refused this particular write, it would refuse a retry too. Ignore the schedule until it is
+      // replaced, so that it does not block the others.
       if (isRefusal(error) && !isPermanentError(error)) return;
       if (!cache.has(kv.key)) cache.set(kv.key, schedule);
       throw error;

@@ -59,7 +59,8 @@ export interface TaskContext<State = unknown> {
   readonly guard: TaskGuard;
   /**
    * Adds a write that commits atomically with the result, exactly once. It is discarded if the attempt fails.
-   * @throws QuorateError `INVALID_ARGUMENT` for a repeated key or over 48 effects (etcd allows 128 operations)
+   * @throws QuorateError `INVALID_ARGUMENT` for a repeated key or more than 48 effects (etcd allows 128 operations per
+   * transaction)
    */
   effect(this: void, key: string, value: Encoded): void;
 }

@@ -32,8 +32,8 @@ export interface TaskReference {
 }
 
 /**
- * When a task with dependencies starts. `all`: after all have succeeded; it fails as soon as one does not. `settled`:
- * after all have finished, with any outcome.
+ * When a task with dependencies starts. With `all`, it starts after all dependencies have succeeded, and fails as soon
+ * as one of them does not succeed. With `settled`, it starts after all of them have finished, with any outcome.
  */
 export type Join = "all" | "settled";
 

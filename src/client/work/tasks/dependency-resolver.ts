@@ -55,7 +55,8 @@ export class DependencyResolver {
 
   /** Starts monitoring a task that is waiting for its dependencies. */
   onBlocked(id: string, kv: KeyValue): void {
-    // After a compaction, the watch can report a retried task without the deletion that preceded it.
+    // Stop any earlier monitor of this task. After a compaction, the watch can report a retried task without the
+    // deletion that preceded it.
     this.onUnblocked(id);
     const waiting = new AbortController();
     this.#waiting.set(id, waiting);

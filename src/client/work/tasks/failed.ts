@@ -96,8 +96,8 @@ export async function retryFailed(typeContext: TaskTypeContext, options?: Failed
 }
 
 /**
- * Deletes the selected failed tasks and returns their number. Scans the records, because the index lacks failures that
- * older workers recorded.
+ * Deletes the selected failed tasks and returns their number. Scans the records, because the index of failed tasks
+ * lacks the failures that workers of older versions recorded.
  */
 export async function removeFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
   options = checkOptions("tasks.removeFailed", options, FAILED);
@@ -147,10 +147,11 @@ async function resubmit(
   if (retained === null) return false;
   const { priority, key, attempts, trace, after = [], blocked = false } = history;
   const job: Job = { id, input: retained.input, key, attempts, trace, joins: after.length > 0 ? true : undefined };
-  // Require success only if a dependency caused the failure. Dependencies that were already satisfied may have expired
-  // or been retried since.
+  // Require the dependencies to succeed only if one of them caused this task's failure. Otherwise they were already
+  // satisfied, and they may have expired or been retried since.
   const join = blocked ? "all" : "settled";
-  // Without a timeout, `ctx.callOptions()` would only add a signal, and a sender with a signal waits while the queue is full.
+  // If the caller gave no timeout, pass its options unchanged. `ctx.callOptions()` would add a signal, which makes the
+  // sender wait on a full queue instead of failing with `QUEUE_FULL`.
   const limits = call.timeoutMs === undefined ? call : ctx.callOptions();
   const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
   return await typeContext.enqueue(job, options, {

@@ -19,8 +19,8 @@ import { encodeJson, type History, type Job, MAX_INLINE_BYTES, type OpenRecord, 
 import type { TaskTypeContext } from "./type-context.ts";
 
 /**
- * Maximum size of an input that is retained in a history. Only failed tasks retain larger inputs and dependency lists,
- * because a retry needs them.
+ * Maximum size of the input that is retained for a done or cancelled task. A failed task retains its whole input and
+ * dependency list, because a retry needs them.
  */
 const MAX_INPUT_BYTES = 4_096;
 const MAX_DEPENDENCY_BYTES = 131_072;

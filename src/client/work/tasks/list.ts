@@ -48,7 +48,9 @@ export interface ListedTask {
   readonly record?: TaskRecord;
 }
 
-/** Number of tasks per transaction. Each task takes four reads, and etcd allows 128 operations in a transaction. */
+/**
+ * Number of tasks per transaction. Each task takes up to four reads, and etcd allows 128 operations in a transaction.
+ */
 const PAGE = 32;
 
 /** Yields the tasks of a type in ID order. */

@@ -41,8 +41,8 @@ export class QueueTimeouts {
     for (;;) {
       const lease = await this.#leasesFor(ms).lease(ctx);
       const request = {
-        // Without a record, an existing timeout key was left by a failed submission and would expire too early, so it
-        // is overwritten.
+        // If the task has no record, any existing timeout key was left by a failed submission. That key would expire
+        // too early, so it is overwritten.
         compare: [isAbsent(this.#keys.record(id))],
         success: [putOp(timeoutKey, encodeJson(ms), lease)],
         failure: [],

@@ -100,8 +100,8 @@ export type Signal =
   | { readonly type: "key"; readonly kind: "n" | "l" | "f"; readonly part: ByteString };
 
 /**
- * Maximum size of a result that is stored in the record. Every client that awaits any task of the type receives all its
- * records.
+ * Maximum size of a result that is stored in the record. It is small because a client that awaits any task receives the
+ * records of all tasks of that type.
  */
 export const MAX_INLINE_BYTES = 1_024;
 /**

@@ -1,6 +1,7 @@
 /**
- * Runs tasks of one type with bounded concurrency. A worker claims a task only when it has free capacity, so the least
- * loaded worker gets the next task. Tasks with the same affinity go to the same worker while it has capacity.
+ * Runs tasks of one type with bounded concurrency. Unless its handlers are very fast, a worker claims a task only when
+ * it has free capacity, so tasks do not wait on a busy worker while others are idle. Tasks with the same affinity go to
+ * the same worker while it has capacity.
  */
 
 import { QuorateError } from "../../../errors.ts";
@@ -321,8 +322,8 @@ export class TaskWorker implements AsyncDisposable {
 
   #complete(task: ClaimedTask, result: ByteString, { effects, hasSavedState }: Attempt<unknown>): Promise<void> {
     const { attempt, value } = task.delivery;
-    // With only one attempt allowed, an earlier attempt may have been requeued without being counted, and left state
-    // behind.
+    // If only one attempt is allowed, even attempt 1 may have state to delete: an earlier run may have saved a
+    // checkpoint or progress, and then been requeued without being counted.
     const isClean = attempt === 1 && task.maxAttempts > 1 && !hasSavedState;
     if (result.length <= MAX_INLINE_BYTES) {
       const record = { state: "done", result: decodeJson(value.id, result), attempts: attempt } as const;

@@ -162,7 +162,7 @@ export class TaskType<In, Out, Parsed = In> {
       const batch = checked
         .splice(0, SUBMIT_BATCH)
         .map(({ input, own }) => this.#submit(input, { ...own, ...options }, { success: [] }));
-      // No submission is still in flight when the call rejects.
+      // Wait for the whole batch first, so that no submission is still in flight if the call rejects.
       await Promise.allSettled(batch);
       handles.push(...(await Promise.all(batch)));
     }

@@ -125,7 +125,10 @@ export class GroupLayout {
   allDone(partition: number): ByteString {
     return `${this.prefix}f/${hex(partition, 2)}/`;
   }
-  /** A message's attempt count. It is stored only after a failed attempt or a consumer crash. */
+  /**
+   * A message's attempt count. It is stored only after a failed attempt or a consumer crash, or for a replayed dead
+   * letter.
+   */
   attempts(partition: number, offset: ByteString): ByteString {
     return `${this.allAttempts(partition)}${offset}`;
   }

@@ -54,7 +54,10 @@ export function previousOffset(offset: ByteString): ByteString {
   return hex(Math.max(0, Number.parseInt(offset, 16) - 1), STAMP_LENGTH);
 }
 
-/** Returns the publish time of the message at an offset, in Unix milliseconds by its publisher's clock. */
+/**
+ * Returns the time encoded in an offset, in Unix milliseconds. It is the publish time by the publisher's clock, or
+ * later if the offset had to follow one from a clock that was ahead.
+ */
 export function timeOfOffset(offset: ByteString): number {
   return timeOfStamp(offset);
 }

@@ -221,7 +221,7 @@ export class Publisher {
     const [floor] = rangeAt(responses, 1).kvs;
     const hasFloorChanged = (floor?.modRevision ?? 0) !== state.floorRevision;
     if (hasFloorChanged) {
-      // The floor is absent after a restore, or if the topic was deleted.
+      // A floor key that existed earlier can be absent after a restore, or if the topic was deleted.
       if (floor !== undefined) this.#orderedIds.seen(floor.value);
       state.floorRevision = floor?.modRevision ?? 0;
     }

@@ -21,9 +21,11 @@ import { decodeLoss, encodeLoss } from "./retention-loss.ts";
 
 /** A topic's retention policy. By default, all messages are retained. */
 export interface Retention {
-  /** Minimum time for which messages are retained, in ms. */
+  /** Minimum time for which messages are retained, in ms, unless `retainBytes` deletes them earlier. */
   readonly retainMs?: number;
-  /** Minimum number of message bytes to retain, divided among the partitions. */
+  /**
+   * Minimum number of message bytes to retain, divided among the partitions. `retainMs` can delete messages earlier.
+   */
   readonly retainBytes?: number;
   /**
    * Whether to retain messages that a consumer group has not processed; default true. If false, they can be deleted,

@@ -229,8 +229,8 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const { layout, group } = this.#parts;
     for (const [partition, run] of this.#runs) {
       const fence = this.#claims.get(group.claim(partition))?.createRevision ?? 0;
-      // The claim was revoked, for example by a seek. The revision check excludes a new claim that the watch has not
-      // reported yet.
+      // Detect a claim that was revoked, for example by a seek. The revision check excludes a new claim that the watch
+      // has not reported yet.
       if (fence !== run.claim.fence && this.#claimsRevision >= run.claim.fence) run.claim.markLost();
     }
     if (!this.#members.includes(self)) return;

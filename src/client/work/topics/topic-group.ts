@@ -199,7 +199,7 @@ export class TopicGroup<T> {
       consumer: (prefetch) =>
         new TopicGroup(this.name, { ...this.#parts, decode: bytesOf }, options).consumer({ prefetch }),
       isEmpty: async (call) => {
-        // The lag includes neither replayed dead letters nor losses that are still to be reported.
+        // Count replayed dead letters and unreported losses separately, because the lag includes neither.
         const pending = [...this.#mapPartitions((partition) => group.allReplays(partition)), group.allLost];
         const counts = await this.#read(
           pending.map((prefix) => countOp(prefixRange(prefix))),

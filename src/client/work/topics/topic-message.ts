@@ -69,7 +69,10 @@ export class TopicMessage<T = unknown> {
   get fence(): bigint {
     return BigInt(this.#run.claim.fence);
   }
-  /** Aborted when the message is no longer held, before another consumer can receive it. */
+  /**
+   * Aborted when the message is no longer held. After a process pause or a seek, another consumer may already have
+   * received the message by then.
+   */
   get signal(): AbortSignal {
     this.#controller ??= new AbortController();
     if (!this.held && !this.#controller.signal.aborted) this.#controller.abort(this.#reason);
@@ -126,7 +129,7 @@ export class TopicMessage<T = unknown> {
     return this.#run === run;
   }
 
-  /** @internal Requeues a message that the application never received, without counting the attempt. */
+  /** @internal Requeues an unprocessed message, such as a prefetched one, without counting the attempt. */
   unused(): void {
     if (this.#settling || !this.held) return;
     this.#entry.attempts -= 1;
