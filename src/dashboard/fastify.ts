@@ -31,7 +31,8 @@ export function fastifyPlugin(
       });
     }
   };
-  // Applies the prefix itself, because with the prefix "/a/" Fastify would not route "/a".
+  // The plugin applies the prefix itself, without a trailing slash, because with the prefix "/a/" Fastify would not
+  // route "/a".
   const plugin = async (instance: object, options: { prefix?: string } = {}): Promise<void> => {
     (instance as Fastify).register(routes, { ...options, prefix: options.prefix?.replace(/\/$/, "") });
   };

@@ -35,7 +35,8 @@ export class Identity {
 
   /**
    * Returns whether the cluster accepts the credentials. After the first success, the check is repeated in the
-   * background, so that an outage does not hide the cluster page. The cluster still authorizes every read and write.
+   * background, so that the cluster status page stays available during an outage. The cluster still authorizes every
+   * read and write.
    */
   async isAccepted(): Promise<boolean> {
     if (this.#acceptedAt === undefined) return await this.check();

@@ -27,7 +27,7 @@ export async function servePage(
   if (path === "app.css") return send(response, 200, "text/css", (await loadAssets()).styles);
   if (path !== "")
     throw new HttpError(404, "NOT_FOUND", `${JSON.stringify(path)} is not found: check the URL and basePath`);
-  // Express removes the base path from `url`.
+  // Prefer `originalUrl`, because Express removes the base path from `url`.
   const lastSegment = pathOf(request.originalUrl ?? request.url)
     .split("/")
     .at(-1);

@@ -48,7 +48,10 @@ export function tokenOf(request: IncomingMessage): string {
   return new RegExp(`(?:^|;\\s*)${cookieName(request)}=([\\w-]+)`).exec(request.headers.cookie ?? "")?.[1] ?? "";
 }
 
-/** A Set-Cookie value; an empty token clears the cookie. Without a Path, browsers limit it to `<base path>/api`. */
+/**
+ * Returns a Set-Cookie value; an empty token clears the cookie. It has no Path attribute, so browsers limit the cookie
+ * to `<base path>/api`.
+ */
 export function sessionCookie(request: IncomingMessage, token: string): string {
   const secure = request.headers.origin?.startsWith("https:") === true ? "; Secure" : "";
   const seconds = token === "" ? 0 : SESSION_MS / 1000;

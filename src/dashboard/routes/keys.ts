@@ -49,7 +49,10 @@ export const getKey: Query<KeyAt, KeyVersion | null> = query(KEY_AT, async ({ ke
   return entry && versionOf(entry, MAX_VALUE_BYTES);
 });
 
-/** The versions from `revision` back to the key's creation or the last compaction. */
+/**
+ * Returns one page of a key's versions, newest first, starting at `revision`. The history ends at the key's creation or
+ * the last compaction.
+ */
 export const keyHistory: Query<KeyAt, { rows: KeyVersion[]; next: number | null; compacted: boolean }> = query(
   KEY_AT,
   async ({ key, revision }, { q, call }) => {
