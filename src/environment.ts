@@ -119,12 +119,15 @@ export interface Connection {
    * accepted yet.
    */
   write(pieces: readonly Uint8Array[]): number;
-  /** Each event has at most one handler. The close handler is called exactly once, and no event follows it. */
+  /**
+   * Sets the data handler. Each event of a connection has at most one handler. The close handler is called exactly
+   * once, and no event follows it.
+   */
   onData(handle: (chunk: Uint8Array) => void): void;
   onClose(handle: (reason: Error | null) => void): void;
   /**
-   * Offers large chunks without copying them. Such a chunk is valid only during the call. If `handle` returns false, a
-   * copy goes to the `onData` handler instead.
+   * Sets a handler that receives large chunks without a copy. Such a chunk is valid only during the call. If `handle`
+   * returns false, a copy goes to the `onData` handler instead.
    */
   onBorrowedData?(handle: (chunk: Uint8Array) => boolean): void;
   /** Sets the handler that is called whenever the write queue becomes empty. */
