@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import { isError } from "./errors.ts";
 
-test("isError accepts errors of this realm and of another", () => {
+test("isError accepts errors from this JavaScript realm and from another one", () => {
   const foreign: unknown = runInNewContext('new TypeError("foreign")');
   assert.equal(foreign instanceof Error, false);
   const foreignAbort = Object.setPrototypeOf(new DOMException("aborted"), { [Symbol.toStringTag]: "DOMException" });
@@ -14,7 +14,7 @@ test("isError accepts errors of this realm and of another", () => {
   }
 });
 
-test("isError rejects other values, even with a name and a message", () => {
+test("isError rejects values that are not errors, even if they have a name and a message", () => {
   for (const value of [null, undefined, "Error", Error, Object.create(null), { name: "Error", message: "text" }]) {
     assert.equal(isError(value), false);
   }
