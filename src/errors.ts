@@ -55,8 +55,9 @@ export class QuorateError extends Error {
 }
 
 /**
- * Use this instead of `instanceof Error`, which is false for errors from another JavaScript realm. Under Jest, which
- * runs code in a `vm` context, that includes errors from Node's own modules, such as ENOENT.
+ * Whether `value` is an error. Use this instead of `instanceof Error`, which is false for errors from another
+ * JavaScript realm. Under Jest, which runs code in a `vm` context, that includes errors from Node's own modules, such
+ * as ENOENT.
  */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || /^\[object (Error|DOMException)\]$/.test(Object.prototype.toString.call(value));
