@@ -223,7 +223,7 @@ export interface Effects {
   readonly messages: readonly Outbound[];
   /**
    * Newly committed entries, in order. Each entry after the starting snapshot is emitted exactly once per engine
-   * instance.
+   * instance, unless an installed snapshot covers it first.
    */
   readonly committed: readonly Entry[];
   /** Read indexes. The read with this ID may be served once the state machine has applied `index`. */
@@ -295,7 +295,10 @@ export interface Status {
   readonly membership: Membership;
   /** The value of `EngineOptions.flexibleQuorum.phase2`, or undefined if commits need a majority. */
   readonly phase2Quorum?: number | undefined;
-  /** Whether a leader has committed an entry of its own epoch, so that reads and reconfigurations are possible. */
+  /**
+   * Whether this member is the leader and has committed an entry of its own epoch, so that it can serve reads and
+   * reconfigurations.
+   */
   readonly settled: boolean;
   readonly transferee: MemberId;
   readonly untrusted: boolean;

@@ -34,7 +34,7 @@ describe("a read request", () => {
     });
   }
 
-  it("gets no response until the leader has committed an entry of its epoch", () => {
+  it("gets no response from a leader that has not yet committed an entry of its epoch", () => {
     const harness = new RaftHarness();
     harness.lead();
     harness.ack(2n, 1);

@@ -7,7 +7,8 @@ import { Cluster } from "./testing/cluster.ts";
 describe("a leader whose peers have longer election timeouts and make longer lease promises", () => {
   for (const [name, kind] of engines) {
     it(`does not serve a stale read when its clock runs slow (${name})`, () => {
-      // A clock that is 5% slow loses 250 ms in 5 s. The configured drift allowance is 100 ms per second.
+      // A clock that is 5% slow stays within the configured drift allowance of 100 ms per second. Over a peer's 5 s
+      // promise, however, it loses 250 ms, which is more than `clockDriftMs`.
       const cluster = new Cluster(kind, {
         seed: 3,
         voters: [1n, 2n, 3n],

@@ -46,7 +46,7 @@ export function changeMembership(current: Membership, change: MembershipChange):
   const next: Membership = {
     voters: target.voters,
     outgoing: current.voters,
-    // A voter that becomes a learner keeps its old vote until the joint membership is left.
+    // A voter that becomes a learner still votes in the outgoing set until the joint membership is left.
     learners: target.learners.filter((id) => !isCurrentVoter(id)),
     learnersNext: target.learners.filter(isCurrentVoter),
   };

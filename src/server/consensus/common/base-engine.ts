@@ -63,8 +63,8 @@ export interface Protocol<S, L, B> {
   checkChange(before: B, s: S): void;
 
   /**
-   * `effects()` calls this on a non-leader and `sendAsLeader` on a leader. Sending there, instead of in each step, lets
-   * a batch of steps share its messages.
+   * `effects()` calls this on a non-leader, and `sendAsLeader` on a leader. Messages are sent from `effects()` instead
+   * of from each step, so that a batch of steps can share them.
    */
   sendAcknowledgement(s: S): void;
   sendAsLeader(s: S, lead: L): void;
@@ -205,7 +205,8 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
   }
 
   /**
-   * Detects a stalled disk. A member with a stalled disk does not campaign, and steps down unless it is the only voter.
+   * Detects a stalled disk. A member with a stalled disk does not campaign. If it is the leader, it steps down, unless
+   * it is the only voter.
    */
   #checkDisk(): void {
     const s = this.#state;

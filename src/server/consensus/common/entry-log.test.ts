@@ -53,7 +53,7 @@ describe("EntryLog", () => {
     assert.throws(() => log.slice(2, 4), /not all in the log/);
   });
 
-  it("compares by epoch, then index (paper §5.4.1)", () => {
+  it("isUpToDate compares logs by their last epoch, then by their last index (Raft paper §5.4.1)", () => {
     const log = logOf(1, 2);
     assert.equal(log.isUpToDate({ epoch: 2, index: 2 }), true);
     assert.equal(log.isUpToDate({ epoch: 2, index: 1 }), false);

@@ -14,7 +14,7 @@ import type { BaseLeadership, EngineState } from "./state.ts";
  */
 const MAX_DEFERRED_BYTES = 4096;
 
-/** A protocol's replication messages. */
+/** The protocol-specific operations that `sendPaced` uses to send entries and the commit index to a peer. */
 export interface Sender<S, L, P> {
   sendEntries(s: S, p: P, lead: L): void;
   lacksCommit(s: S, p: P): boolean;

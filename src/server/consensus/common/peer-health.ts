@@ -6,9 +6,9 @@ import type { BaseProgress } from "./progress.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
 
 /**
- * For Raft and Paxos: returns false if a response must be ignored. A new incarnation in the current session means that
- * the peer restarted, so its acknowledgements are discarded and a new session begins. An unknown incarnation in an
- * older session indicates a delayed message from before a restart.
+ * Checks the incarnation and session of a Raft or Paxos response, and returns false if the response must be ignored. A
+ * new incarnation in the current session means that the peer restarted, so its acknowledgements are discarded and a new
+ * session begins. An unknown incarnation in an older session indicates a delayed message from before a restart.
  */
 export function acceptResponse(
   s: EngineState,

@@ -12,7 +12,10 @@ const BURST_MESSAGES = 4;
 export interface Recovery {
   /** A heartbeat round started after the peer rejoined. A quorum without the peer must confirm it. */
   readonly heartbeatRound: number;
-  /** The leader's last index at that time. It must be committed without the peer, and the peer must hold it. */
+  /**
+   * The leader's last index when it learned that the peer may have lost entries. That index must be committed without
+   * the peer, and the peer must hold it.
+   */
   readonly index: number;
 }
 
@@ -107,8 +110,8 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   }
 
   /**
-   * The `inflightBytes` at which to stop sending until the next input. Checksumming and writing a whole window for a peer
-   * that catches up would block the event loop.
+   * Returns the value of `inflightBytes` at which the leader stops sending until the engine's next input. Checksumming
+   * and writing a whole window for a peer that is catching up would block the event loop.
    */
   burstEnd(maxMessageBytes: number): number {
     return this.#inflightBytes + BURST_MESSAGES * maxMessageBytes;

@@ -90,7 +90,10 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   /** Until this time, this member helps to elect only `promisee`, which may be serving lease reads. */
   promiseUntil: number;
   promisee: MemberId = 0n;
-  /** The lease promise in the persisted state, and the write that persists it. */
+  /**
+   * The duration in ms of the lease promise in the persisted state. `#promiseWrite` is the number of the write that
+   * persists it.
+   */
   #savedPromiseMs: number;
   #promiseWrite = 0;
 
@@ -133,7 +136,8 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     if (this.untrusted && !saved.untrusted) this.saveState();
     this.#savedPromiseMs = saved.promiseMs;
     const wantedPromiseMs = options.leaseReads ? options.electionTimeoutMs : 0;
-    // The time of the last promise before the restart is unknown, so wait for its full duration.
+    // The time of the last lease promise before the restart is unknown, so honor the promise for its full duration from
+    // now.
     this.promiseUntil = saved.promiseMs > 0 ? now + saved.promiseMs : Number.NEGATIVE_INFINITY;
     if (wantedPromiseMs > saved.promiseMs) this.saveState();
   }
@@ -191,12 +195,15 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     return quorumReached(this.membership, reached);
   }
 
-  /** Includes the persisted state in the next write. */
+  /** Marks the persistent state as changed, so that the next write includes it. */
   saveState(): void {
     this.writes.stateChanged();
   }
 
-  /** For `encodeState`: returns the lease promise to persist, in ms, and records which write carries it. */
+  /**
+   * Returns the duration of the lease promise to persist, in ms, and records which write carries it. Called by
+   * `encodeState`.
+   */
   protected savePromise(): number {
     const { leaseReads, electionTimeoutMs } = this.options;
     const wanted = leaseReads ? Math.ceil(electionTimeoutMs) : 0;

@@ -66,7 +66,7 @@ describe("Writes", () => {
     assert.equal(writes.durableIndex, 3);
   });
 
-  it("does not truncate on disk for entries that were never written", () => {
+  it("requests no truncation on disk if the truncated entries were never written", () => {
     const { log, writes, issue } = setup();
     log.append(command(2, 3));
     log.truncateFrom(3);

@@ -47,7 +47,7 @@ const commonProperties: PropertySet = (group, inspector) => [
   new SnapshotIsSent(),
 ];
 
-/** For Raft and Zab, in which each member holds a prefix of a leader's log. */
+/** Creates the properties checked for Raft and Zab, where each member holds a prefix of a leader's log. */
 const logProperties =
   (ownEpochOnly: boolean): PropertySet =>
   (group) => [
@@ -59,7 +59,7 @@ const logProperties =
     new ConfigurationSafety(group),
   ];
 
-/** For Paxos, in which each slot holds a value accepted in some ballot. */
+/** The properties checked for Paxos, where each slot holds a value accepted in some ballot. */
 const slotProperties: PropertySet = (group) => [
   new CommitRule(group, false),
   new LeaderAppendOnly(),

@@ -16,7 +16,7 @@ export type DiskProbe = (id: MemberId, position: Position) => boolean;
 export class CommitRule implements Property {
   readonly name = "commit rule";
   readonly source = "Raft figure 2 and §5.4.2 (figure 8); openraft#1802; etcd#14370";
-  /** Checks the actual disk contents in addition to the reported ones. Null disables this check. */
+  /** If set, the property checks the actual disk contents in addition to what the members reported as durable. */
   diskProbe: DiskProbe | null = null;
   readonly #group: ObservedGroup;
   readonly #ownEpochOnly: boolean;

@@ -1,8 +1,8 @@
 /**
  * No member removes a committed entry from its log, whether or not it knows that the entry is committed.
  *
- * A commit index known before a restart does not count, because it may cover entries that had not reached the member's
- * own disk.
+ * To decide what a member knows to be committed, the check uses only the commit index of its current incarnation. A
+ * commit index from before a restart may cover entries that had not reached the member's own disk.
  */
 import type { Effects } from "../engine.ts";
 import type { ObservedMember } from "./observed-member.ts";

@@ -31,7 +31,7 @@ describe("quorumsIntersect", () => {
     );
   });
 
-  it("agrees with a search for disjoint quorums for non-joint memberships", () => {
+  it("gives the same result as a brute-force search for disjoint quorums if neither membership is joint", () => {
     fc.assert(fc.property(simple, simple, (a, b) => assert.equal(quorumsIntersect(a, b), !hasDisjointQuorums(a, b))));
   });
 

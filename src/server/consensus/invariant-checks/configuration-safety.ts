@@ -108,9 +108,9 @@ export class ConfigurationSafety implements Property {
 }
 
 /**
- * Returns true if every quorum of `a` intersects every quorum of `b`. A joint quorum contains a majority of both its
- * voter sets, so it is enough that the majorities of one set from each membership intersect. Always true if `a` is
- * empty (before bootstrap).
+ * Returns true only if every quorum of `a` intersects every quorum of `b`, or if `a` is empty (before bootstrap). A
+ * joint quorum contains a majority of both its voter sets, so it is enough that the majorities of one set from each
+ * membership intersect.
  */
 export function quorumsIntersect(a: Membership, b: Membership): boolean {
   if (a.voters.length === 0) return true;

@@ -24,7 +24,9 @@ export class LeaderCompleteness implements Property {
     if (index > 0) this.#checkContains(member, index, committed.epochAt(index));
   }
 
-  /** If an old leader commits an entry late, the current leaders of later epochs must already have it. */
+  /**
+   * If a leader of an old epoch commits an entry late, checks that the current leaders of later epochs already have it.
+   */
   advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
     if (firstNew > to) return;
     const epoch = member.engine.entryAt(to)?.epoch ?? null;

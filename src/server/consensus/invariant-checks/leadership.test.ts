@@ -109,7 +109,7 @@ describe("a leader with a stalled disk resigns", () => {
     });
   });
 
-  it("does not apply to the only voter", () => {
+  it("does not apply to a leader that is the only voter", () => {
     const t = singleVoter();
     t.lead(1n, 2);
     t.write(1n, [noop(2, 2)]);

@@ -58,7 +58,7 @@ describe("a pending snapshot is in flight", () => {
     assertViolation("a pending snapshot is in flight", /waits for a snapshot to reach 2/, () => t.drain(1n, {}));
   });
 
-  it("allows the leader to request another snapshot immediately", () => {
+  it("allows the leader to keep waiting if it requests another snapshot immediately after the transfer failed", () => {
     const t = new FakeCluster();
     t.lead(1n, 2);
     t.step(1n, { peers });

@@ -33,15 +33,18 @@ export interface Property {
   starting?(member: ObservedMember, start: EngineStart): void;
   started?(member: ObservedMember, start: EngineStart): void;
   /**
-   * Called after each input, following `advanced`. `member.before` and `member.now` hold the status before and after
-   * it.
+   * Called after each input, and after `advanced` if the input triggered that hook. `member.before` and `member.now`
+   * hold the status before and after the input.
    */
   stepped?(member: ObservedMember, input: Input): void;
-  /** Called when the commit index advances, before the entries are added to `ObservedGroup.committed`. */
+  /**
+   * Called when the commit index advances, before the entries are added to `ObservedGroup.committed`. Not called if the
+   * index advances because a snapshot is installed.
+   */
   advanced?(member: ObservedMember, advance: CommitAdvance): void;
   /** Called when the engine's effects are drained, before the bookkeeping is updated. */
   drained?(member: ObservedMember, effects: Effects): void;
-  /** Called with a decoded message when it is sent, and again when it is received. */
+  /** Called with a decoded message when it is sent, and again when it is received, unless the test forged it. */
   messageSeen?(sender: ObservedMember, to: MemberId, message: InspectedMessage): void;
   /** Called when a member passes a message to its transport. */
   sent?(sender: ObservedMember, message: Pick<Outbound, "to" | "pieces">): void;

@@ -22,7 +22,7 @@ describe("isQuorum", () => {
     );
   });
 
-  it("rejects one of two voters and accepts two of three", () => {
+  it("is false if one of two voters agrees, and true if two of three agree", () => {
     const [two, three] = [createMembership([1n, 2n]), createMembership([1n, 2n, 3n])];
     assert.equal(
       isQuorum(two, (id) => id === 1n),

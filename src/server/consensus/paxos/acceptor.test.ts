@@ -9,7 +9,7 @@ const roundsOf = (effects: HarnessEffects): unknown =>
   effects.write?.state === null || effects.write === null ? null : decodeHardState(effects.write.state).runs;
 
 describe("an acceptor", () => {
-  /** Covers every ordering of ballots and slots, following trex's property tests. */
+  /** Covers every ordering of ballots and slots, following the property tests of the trex Paxos library. */
   it("accepts a value only in the promised round or a later one, for every state of the slot", () => {
     for (const promised of [4, 5, 6]) {
       for (const held of [null, [2, 3], [3, 4], [4, 4]] as const) {
@@ -203,7 +203,7 @@ describe("an acceptor", () => {
     assert.deepEqual(harness.accept(3n, 5, [command(5, 3)]).sent, []);
   });
 
-  it("persists the decided index in the same write when a membership change is decided", () => {
+  it("persists the decided index immediately when a membership change is decided", () => {
     const harness = new PaxosHarness();
     const effects = harness.accept(2n, 5, [change(5, 2, createMembership([1n, 2n])), noop(5, 3)], 2);
     assert.equal(decodeHardState(effects.write?.state as Uint8Array).decided, 2);

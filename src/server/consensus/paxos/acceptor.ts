@@ -19,7 +19,9 @@ import { type Accepted, dropDecreasingEpochs } from "./monotonic-epochs.ts";
 import type { PaxosState } from "./state.ts";
 import { sameValue } from "./value-selection.ts";
 
-/** Maximum distance of an accepted slot from the end of the log. Far above what a leader has in flight. */
+/**
+ * How far beyond the end of the log a slot may be and still be accepted. This is far more than a leader has in flight.
+ */
 const maxGap = 4096;
 
 const emptyData = new Uint8Array(0);

@@ -9,7 +9,7 @@ import type { PromiseMessage, ReportedSlot } from "./messages.ts";
 /** A completely reassembled promise. */
 export interface PromiseReport {
   readonly incarnation: number;
-  /** All slots up to here are decided, as far as this acceptor knows. */
+  /** The acceptor's decided index: it knows that all slots up to this one are decided. */
   readonly decided: number;
   /** Index of the first element of `slots`, as requested in the prepare. */
   readonly first: number;
@@ -85,8 +85,8 @@ export class Candidacy {
   add(from: MemberId, incarnation: number, part: PromiseMessage, now: number): PromiseReport | null {
     if (this.reports.has(from)) return null;
     let reply = this.#replies.get(from);
-    // Only a newer reply replaces a partial one, so that a delayed old part does not discard the parts collected so
-    // far.
+    // A partial reply is replaced only by a newer reply or by one from another incarnation, so that a delayed part of
+    // an older reply does not discard the parts collected so far.
     const newer = reply === undefined || reply.incarnation !== incarnation || part.reply > reply.number;
     if (reply === undefined || newer) {
       reply = new Reply(incarnation, part);

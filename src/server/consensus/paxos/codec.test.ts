@@ -67,7 +67,7 @@ describe("Paxos messages", () => {
     assert.equal(pieces[1], entry.data);
   });
 
-  it("throw DecodeError if truncated, extended or random, and no other error if a byte is corrupted", () => {
+  it("fail to decode with DecodeError if truncated, extended or random, and cause no other kind of error if a byte is corrupted", () => {
     for (const message of messages) {
       const bytes = bytesOf(message);
       for (let size = 0; size < bytes.length; size++) {

@@ -7,9 +7,9 @@ import type { PaxosState } from "./state.ts";
 /**
  * Marks the local values up to `index` as decided. The next `effects()` emits them as committed.
  *
- * If this decides a membership change, the decided index is persisted in the same write as the accompanying entries. An
- * acceptor that has accepted any later slot therefore always knows that the change is decided, even after the old
- * members are gone.
+ * If this decides a membership change, the next write persists the decided index, atomically with any entries that it
+ * carries. An acceptor that has accepted any later slot therefore always knows that the change is decided, even after
+ * the old members are gone.
  */
 export function decide(s: PaxosState, index: number): void {
   const before = s.decided;

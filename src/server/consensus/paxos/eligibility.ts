@@ -49,7 +49,7 @@ export function isBlockedByLease(s: PaxosState, candidate: MemberId): boolean {
 export function isBoundToLeader(s: PaxosState, candidate: MemberId): boolean {
   if (isBlockedByLease(s, candidate)) return true;
   if (s.lead !== null) return isQuorumActive(s, s.lead);
-  // If the candidate is this member's own leader, it has stepped down.
+  // Do not reject the current leader itself: if it is campaigning, it has already stepped down.
   if (s.leader === 0n || s.leader === candidate) return false;
   return !s.leaderLinkLost && s.now < s.leaderContact + s.options.electionTimeoutMs;
 }
@@ -66,11 +66,13 @@ export function isReceivingPromise({ candidacy, now, options }: PaxosState): boo
 
 /**
  * Returns true if this member should reject a pre-vote because the candidate, whose first undecided slot is `first`,
- * lags so far that this member could become leader sooner. That is the case if the decided values that it lacks exceed
- * one message, or if the promise would exceed 1.5 times `maxInflightBytes`, which the link may be unable to buffer.
+ * lags so far that this member could become leader sooner. That is the case if the decided values that the candidate
+ * lacks exceed one message, or if the promise would exceed 1.5 times `maxInflightBytes`, which the link may be unable
+ * to buffer.
  *
- * Counts each rejection in `s.lagRejections`, and rejects at most three times while there is no leader. The lagging
- * candidate may be the only member that can reach a quorum, or every candidate may need an equally large promise.
+ * Counts each rejection in `s.lagRejections`, and rejects at most three times while there is no leader. The limit is
+ * needed because the lagging candidate may be the only member that can reach a quorum, or every candidate may need an
+ * equally large promise.
  */
 export function rejectLaggingCandidate(s: PaxosState, first: number): boolean {
   const { log, decided, options } = s;

@@ -77,8 +77,8 @@ function updatePeerProgress(s: PaxosState, p: Progress, { beat, held, resumes }:
 
 export function onHeartbeat(s: PaxosState, from: MemberId, round: number, m: Heartbeat): boolean {
   if (round < s.round) {
-    // The nack carries the higher round, which makes the stale leader step down. This also lets this member rejoin if
-    // it is the only one in that round.
+    // The nack carries this member's higher round, which makes the stale leader step down. This also lets this member
+    // rejoin the cluster if no other member has reached its round.
     s.send(from, { type: "nack", requestedRound: round });
     return true;
   }

@@ -117,7 +117,7 @@ export interface PromiseMessage {
   readonly type: "promise";
   /** The `first` slot of the prepare. */
   readonly first: number;
-  /** All slots up to here are decided. */
+  /** The sender's decided index: all slots up to this one are decided. */
   readonly decided: number;
   /**
    * Sequence number of the reply within the sender's incarnation and round. Parts of different replies cannot be

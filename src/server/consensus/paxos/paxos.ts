@@ -89,8 +89,8 @@ export class Paxos extends BaseEngine<PaxosState, Leadership, PreviousState> {
 }
 
 /**
- * Returns when a leader's deferred messages or an early election are due, or null if neither is. A candidate schedules
- * no wake-up for an early election.
+ * Returns the time at which a leader's deferred messages or an early election become due, or null if neither is
+ * scheduled. A candidate schedules no wake-up for an early election.
  */
 function wakeTime(s: PaxosState): number | null {
   if (s.lead !== null) return s.lead.noticeAt;

@@ -1,7 +1,7 @@
 /**
  * The two quorums of Paxos, for N voters:
  *
- *     phase 1 (promises)     at least a majority, and N - |phase 2| + 1
+ *     phase 1 (promises)     the larger of a majority and N - |phase 2| + 1
  *     phase 2 (acceptances)  a majority, or the size set in `EngineOptions.flexibleQuorum`
  *
  * Because |phase 1| + |phase 2| > N, a new leader learns every value that may have been chosen (Flexible Paxos, Howard,
@@ -60,7 +60,7 @@ export function phase1Possible(
 
 /**
  * Returns the highest value that a phase 2 quorum has reached, given each voter's `reached(id)`, or 0 if there are no
- * voters. Recomputed on every call, as in membership.ts.
+ * voters. The result is recomputed on every call, like that of `quorumReached` in membership.ts.
  */
 export function phase2Reached(
   membership: Membership,

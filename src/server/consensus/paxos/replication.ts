@@ -72,7 +72,8 @@ export function onAccept(s: PaxosState, from: MemberId, round: number, m: Accept
 }
 
 /**
- * Sends at most one acknowledgement per event-loop iteration. It is held until the state that it reports is durable.
+ * Sends the pending acknowledgement, if any, so that at most one is sent per event-loop iteration. The message is held
+ * until the state that it reports is durable.
  */
 export function sendAcknowledgement(s: PaxosState): void {
   const { ack } = s;

@@ -162,7 +162,7 @@ describe("phase 1 (scenario 54)", () => {
     );
   });
 
-  it("selects the value of the highest round, and fills gaps with no-ops", () => {
+  it("a new leader selects the value accepted in the highest round, and fills gaps with no-ops", () => {
     const harness = new PaxosHarness({ slots: [[2, 2], null, [3, 3]], state: { round: 4 } });
     harness.campaign();
     harness.sync();
@@ -179,7 +179,7 @@ describe("phase 1 (scenario 54)", () => {
   });
 
   // Simulator seed 200596: a damaged log ended before the write that filled a hole, while the hard state was newer.
-  it("ignores the saved decided index if the log lost its last writes", () => {
+  it("a member ignores its saved decided index if its log lost its last writes", () => {
     const harness = new PaxosHarness({
       slots: [[1, 1], null, [1, 1]],
       state: { decided: 4 },
@@ -283,7 +283,7 @@ describe("dueling proposers (scenario 54)", () => {
 });
 
 describe("slots", () => {
-  it("retransmits only the lost slot, and only once", () => {
+  it("the leader retransmits only the lost slot, and only once", () => {
     const c = cluster({ voters: [1n, 2n, 3n] });
     const leader = c.elect();
     const [lossyPeer] = [...c.members.keys()].filter((id) => id !== leader) as [MemberId];
@@ -336,7 +336,7 @@ describe("slots", () => {
     assert.deepEqual(committed, [noop(3, 2)]);
   });
 
-  it("persists the ballot of an acceptance before acknowledging it", () => {
+  it("an acceptor persists the ballot of an acceptance before acknowledging it", () => {
     const harness = new PaxosHarness({ slots: [[2, 2]] });
     // The same value in a later round is not written again, but the acknowledgement waits for the ballot to be durable.
     const { sent, write } = harness.accept(2n, 3, [command(2, 2)]);
@@ -359,7 +359,7 @@ describe("slots", () => {
     );
   });
 
-  it("drops accepted values whose epoch is lower than that of a preceding decided slot", () => {
+  it("an acceptor drops accepted values whose epoch is lower than that of a preceding decided slot", () => {
     // This member accepted slots 2 to 4 in round 2, but no quorum did. The leader of round 3 then decides slot 2.
     const harness = new PaxosHarness({
       slots: [
@@ -373,7 +373,7 @@ describe("slots", () => {
     assert.deepEqual([harness.slots, committed.map(({ epoch }) => epoch)], [["=3/2"], [3]]);
   });
 
-  it("keeps the values accepted after an installed snapshot's index", () => {
+  it("an acceptor that installs a snapshot keeps the values that it accepted after the snapshot's index", () => {
     const harness = new PaxosHarness({
       slots: [
         [2, 2],
@@ -447,7 +447,7 @@ describe("flexible quorums", () => {
     assert.equal(text(c, c.leader, c.proposals.get(call)?.index ?? 0), "alone");
   });
 
-  it("drops messages from a member with a different phase 2 size, and refuses to restart with a changed size", () => {
+  it("a member drops messages from a peer with a different phase 2 size, and refuses to restart with a changed size", () => {
     const harness = new PaxosHarness({ options: flexible, state: { phase2: 1 } });
     const { sent, notices } = harness.receive(2n, { type: "preVote", first: 2 }, { phase2: 2 });
     assert.deepEqual(

@@ -51,17 +51,17 @@ function sendAccept(s: PaxosState, p: Progress, first: number, last: number): { 
 }
 
 /**
- * Returns the last slot to send to a peer. A removed peer gets only the slots up to its removal and the next one, which
- * shows that it can shut down.
+ * Returns the last slot to send to a peer. A removed peer gets only the slots up to its removal and the slot after it.
+ * Once that extra slot is decided, the peer knows that it can shut down.
  */
 function lastSlotFor(s: PaxosState, p: Progress): number {
   return p.departing === null ? s.log.lastIndex : Math.min(s.log.lastIndex, p.departing.index + 1);
 }
 
 /**
- * Returns the decided index to send to a peer. A removed peer may be shut down as soon as it learns of its removal, so
- * that is withheld until a later slot is decided. By then, a quorum of the remaining members has durably recorded the
- * change.
+ * Returns the decided index to send to a peer. A removed peer may be shut down as soon as it learns that its removal is
+ * decided, so the leader withholds that decision until a later slot is decided. By then, a quorum of the remaining
+ * members has durably recorded the change.
  */
 export function decidedIndexFor(s: PaxosState, { departing }: Progress): number {
   if (departing === null) return s.decided;

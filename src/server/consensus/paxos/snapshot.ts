@@ -53,8 +53,9 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
 }
 
 /**
- * Reports this member's position to the leader. The session is unknown here, so the message carries 0. The leader
- * accepts that only from an incarnation that it already knows, which is the case after sending it a snapshot.
+ * Reports this member's position to the leader. The session is unknown here, so the message carries session 0. The
+ * leader accepts session 0 only from an incarnation that it already knows, and it knows the incarnation of any peer to
+ * which it has sent a snapshot.
  */
 function acknowledgeSnapshot(s: PaxosState, from: MemberId): void {
   const to = s.leader === 0n ? from : s.leader;

@@ -22,8 +22,8 @@ export interface Leadership extends BaseLeadership<Progress> {
   /** Slot of the no-op that started this leadership. `committedInEpoch` is true once it is decided. */
   readonly noopIndex: number;
   /**
-   * The write that persists the leader's own acceptance of the recovered values. The leader counts towards a quorum
-   * only once it is durable.
+   * The number of the write that persists the leader's own acceptance of the recovered values. The leader counts
+   * towards a quorum only once that write is durable.
    */
   acceptWrite: number;
   /** Values queued for the slots after a pending membership change. They are proposed once the change is decided. */
@@ -74,8 +74,8 @@ export class PaxosState extends EngineState<Leadership> {
     const saved = start.state === null ? noHardState : decodeHardState(start.state);
     super(options, start, now, { ...saved, epoch: saved.round, commit: saved.decided });
     this.phase2 = this.#checkPhase2(saved.phase2);
-    // A snapshot may have raised the round: a member that knows a membership change is never in a round below the one
-    // that proposed it (docs/internals/paxos.md).
+    // A snapshot may have raised the round, because a member that knows of a membership change is never in a round
+    // below the one that proposed it (docs/internals/paxos.md). The saved proposer applies only to the saved round.
     this.proposer = this.round === saved.round ? saved.proposer : 0n;
     this.ballots = new Ballots(saved.runs.filter((run) => run.from <= this.log.lastIndex));
     // If storage lost the tail of the log, the saved ballots may describe later writes than the log contains. Fall back

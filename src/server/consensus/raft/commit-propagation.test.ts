@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type HarnessEffects, ofType, RaftHarness } from "../testing/raft-harness.ts";
 
-/** Elects a leader, then commits its no-op and one more entry. Returns the effects of the step that commits it. */
+/**
+ * Elects a leader, then commits its no-op and one more entry. Returns the effects of the step that commits the latter.
+ */
 function committed(commitNoticeMs: number): { harness: RaftHarness; index: number; effects: HarnessEffects } {
   const harness = new RaftHarness({ options: { commitNoticeMs } });
   harness.settle();

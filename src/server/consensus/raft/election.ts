@@ -59,7 +59,7 @@ function isBlockedByLease(s: RaftState, candidate: MemberId): boolean {
 function isBoundToLeader(s: RaftState, candidate: MemberId): boolean {
   if (isBlockedByLease(s, candidate)) return true;
   if (s.lead !== null) return isQuorumActive(s, s.lead);
-  // If the candidate is this member's own leader, it has stepped down.
+  // Do not reject the current leader itself: if it is campaigning, it has already stepped down.
   if (s.leader === 0n || s.leader === candidate) return false;
   return !s.leaderLinkLost && s.now < s.leaderContact + s.options.electionTimeoutMs;
 }

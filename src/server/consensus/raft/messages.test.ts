@@ -112,7 +112,7 @@ describe("messages", () => {
     assert.ok(read.type === "append" && read.entries[0]?.data.buffer === bytes.buffer);
   });
 
-  it("throw DecodeError if truncated or followed by extra bytes", () => {
+  it("are rejected with DecodeError if truncated or followed by extra bytes", () => {
     fc.assert(
       fc.property(envelope, message, fc.nat(), (e, m, cut) => {
         const bytes = concatBytes(encodeMessage(e, m));
@@ -122,7 +122,7 @@ describe("messages", () => {
     );
   });
 
-  it("either decode or throw DecodeError if any byte is changed", () => {
+  it("are either decoded or rejected with DecodeError if any byte is changed", () => {
     fc.assert(
       fc.property(envelope, message, fc.nat(), fc.nat(255), (e, m, at, value) => {
         const bytes = concatBytes(encodeMessage(e, m));

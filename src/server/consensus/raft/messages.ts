@@ -118,7 +118,8 @@ export type Message =
 
 const version = 1;
 /**
- * The highest epoch that the decoder accepts. Elections never reach it, and higher epochs still fit in a safe integer.
+ * The highest epoch that the decoder accepts. Elections never reach it, and it leaves enough margin that incrementing
+ * an accepted epoch still gives a safe integer.
  */
 const maxEpoch = 2 ** 52;
 const headerSize = 20;
@@ -228,7 +229,7 @@ function encodeAppend(envelope: Envelope, message: AppendMessage): Uint8Array[] 
 
 /**
  * Decodes a message. Entry data is returned as views of `bytes`.
- * @throws DecodeError for input that a correct engine would not have sent.
+ * @throws DecodeError if the message is malformed, or has an impossible value such as an incarnation of 0.
  */
 export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope; readonly message: Message } {
   const reader = new ByteReader(bytes);

@@ -175,7 +175,7 @@ describe("a Raft engine's assertions", () => {
   });
 });
 
-describe("messages from peers", () => {
+describe("a Raft engine that receives messages", () => {
   it("drops and counts malformed messages, and logs them at a decreasing rate", () => {
     const harness = new RaftHarness();
     let noticeCount = 0;

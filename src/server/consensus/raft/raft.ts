@@ -80,8 +80,8 @@ export class Raft extends BaseEngine<RaftState, Leadership, PreviousState> {
 }
 
 /**
- * Returns when a leader's deferred messages or an early election are due, or null if neither is. A candidate schedules
- * no wake-up for an early election.
+ * Returns the time at which a leader's deferred messages or an early election are due, or null if neither is scheduled.
+ * A candidate schedules no wake-up for an early election.
  */
 function wakeTime(s: RaftState): number | null {
   if (s.lead !== null) return s.lead.noticeAt;

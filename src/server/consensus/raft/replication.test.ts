@@ -68,8 +68,8 @@ describe("commit", () => {
   });
 });
 
-describe("a follower's log", () => {
-  it("is truncated at the first conflict with a newer leader's log", () => {
+describe("a follower", () => {
+  it("truncates its log at the first conflict with a newer leader's log", () => {
     const harness = new RaftHarness({ epochs: [2, 2, 2] });
     const { write } = harness.append(2n, 4, { index: 2, epoch: 2 }, [command(3, 3), command(4, 4)]);
     assert.deepEqual([write?.truncateFrom, write?.entries.map((entry) => entry.epoch)], [3, [3, 4]]);
@@ -132,7 +132,7 @@ describe("flow control", () => {
     );
   });
 
-  it("batches the proposals of one event-loop iteration into one message, marked as bulk", () => {
+  it("the leader batches the proposals of one event-loop iteration into one message per peer, marked as bulk", () => {
     const harness = new RaftHarness();
     harness.settle();
     const { epoch } = harness.engine.status;
@@ -159,7 +159,7 @@ describe("flow control", () => {
     assert.deepEqual([harness.engine.status.peers.get(2n)?.match, harness.engine.status.droppedMessages], [2, 2]);
   });
 
-  it("refuses a proposal on a non-leader or with a stale epoch, and gives the reason", () => {
+  it("a proposal is refused, with the reason, if the member is not the leader or the proposal's epoch is stale", () => {
     const harness = new RaftHarness();
     assert.equal(harness.propose().refused[0]?.reason, "not leader");
     harness.settle();

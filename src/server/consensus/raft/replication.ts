@@ -75,8 +75,8 @@ function onRejected(s: RaftState, p: Progress, m: AppendResponse): void {
   // The peer's entry at `hintIndex` has `hintEpoch`, so the logs can match only where the leader's epoch is no higher
   // than that.
   const possibleMatch = s.log.findConflictByEpoch(Math.min(m.hintIndex, m.index - 1), m.hintEpoch);
-  // All logs match at index 0. A hint before the start of the leader's log requires a snapshot, which `sendAppend`
-  // detects.
+  // The probe never starts before entry 1, because all logs match at index 0. A hint before the start of the leader's
+  // log means that the peer needs a snapshot, which `sendAppend` detects.
   p.becomeProbe(m.hintIndex < s.log.base.index ? m.hintIndex + 1 : Math.max(possibleMatch, 0) + 1);
   // Each rejection must move `next` back. If this one did not, wait for the next heartbeat response to avoid a busy
   // loop.

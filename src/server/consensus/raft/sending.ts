@@ -67,14 +67,19 @@ export function requestSnapshot(s: RaftState, p: Progress): void {
   });
 }
 
-/** Starts a heartbeat round, which confirms all reads that arrived before it. */
+/**
+ * Starts a heartbeat round. Once a quorum has responded, the round confirms all reads that arrived before it started.
+ */
 export function startHeartbeatRound(s: RaftState, lead: Leadership): void {
   lead.heartbeatRound++;
   lead.reads.batch(lead.heartbeatRound, s.commit);
   for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, true);
 }
 
-/** Sends a heartbeat with the commit index. The peer responds only if `wantsResponse` is true. */
+/**
+ * Sends a heartbeat with the commit index. If `wantsResponse` is false, the peer responds only if it is in a higher
+ * epoch.
+ */
 export function sendHeartbeat(s: RaftState, lead: Leadership, p: Progress, wantsResponse: boolean): void {
   const commitEpoch = s.log.epochAt(s.commit) ?? 0;
   s.send(p.id, {

@@ -88,7 +88,7 @@ describe("sending a snapshot", () => {
     assert.equal(harness.engine.status.peers.get(3n)?.state, "replicate");
   });
 
-  it("a wiped member catches up from a snapshot while writes continue", () => {
+  it("a wiped member that restarts during a stream of writes catches up from a snapshot", () => {
     const c = cluster({ checkDurable: false });
     const leader = c.elect();
     for (let i = 0; i < 40; i++) {
@@ -128,7 +128,7 @@ describe("receiving a snapshot", () => {
     );
   });
 
-  it("only advances the commit index if the log already contains the snapshot's entries", () => {
+  it("advances the commit index without installing the snapshot if the log already contains its entries", () => {
     const harness = new RaftHarness({ epochs: [1, 1, 1] });
     harness.take();
     const effects = received(harness, meta(1, 3));

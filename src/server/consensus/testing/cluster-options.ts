@@ -12,8 +12,8 @@ export interface ClusterOptions {
   readonly perMember?: (id: MemberId) => Partial<EngineOptions>;
   readonly tickMs?: number;
   /**
-   * Number of applied entries between snapshots, or 0 for no snapshots. Compaction keeps the last `keepEntries` in
-   * memory.
+   * Number of applied entries between snapshots, or 0 for no snapshots. Compaction keeps the last `keepEntries` entries
+   * that the snapshot covers in memory.
    */
   readonly snapshotEvery?: number;
   readonly keepEntries?: number;

@@ -70,8 +70,9 @@ export class SimDisk {
   }
 
   /**
-   * Removes the entries up to `index` once all in-flight writes have completed. One of those writes may replace the
-   * entries after the snapshot, which would otherwise look like a valid continuation of it after a crash.
+   * Removes the entries up to `index` once the writes now in flight have completed. One of those writes may replace
+   * stale entries after the snapshot. If the removal came first and a crash lost that write, the stale entries would
+   * look like a valid continuation of the snapshot.
    */
   release(index: number): void {
     this.#release = { index, after: this.inFlight.at(-1)?.number ?? 0 };

@@ -21,7 +21,10 @@ export class SimNetwork implements NetworkFaults {
   maxDelayMs = 1;
   /** The links that are cut, one direction each, as `from>to`. */
   readonly cut: Set<string> = new Set();
-  /** Called before each message is sent. Return false to drop the message. */
+  /**
+   * Called before a message is sent, unless the engine's inspector could not parse it. Return false to drop the
+   * message.
+   */
   filter: (from: MemberId, to: MemberId, message: InspectedMessage, bytes: Uint8Array) => boolean = () => true;
   /** Returns an extra delay in ms for a message, which is added to the random delay. */
   extraDelayMs: (from: MemberId, to: MemberId, message: InspectedMessage) => number = () => 0;

@@ -1,6 +1,7 @@
 /**
- * The configuration of one swarm run. The seed also determines which faults are enabled and how often they occur (swarm
- * testing), because a run without crashes reaches states that a run with every fault enabled never does.
+ * Generates the configuration of one swarm run from a seed. The configuration includes which faults are enabled and how
+ * often they occur (swarm testing), because a run that omits a fault, such as crashes, reaches states that a run with
+ * every fault enabled never does.
  */
 import { faultTolerance } from "../invariant-checks/quorum.ts";
 import { SeededRandom } from "../random.ts";

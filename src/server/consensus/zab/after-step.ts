@@ -36,7 +36,8 @@ function afterCommit(s: ZabState, lead: Leadership, before: number): void {
 
 /**
  * Prepares the next epoch when the zxid counter is exhausted (ZOOKEEPER-1277). The leader's own followers may accept
- * the new epoch immediately. Its last proposals are part of its history and are committed with that history.
+ * the new epoch immediately. The leader's last proposals in the old epoch are part of its history, and are committed
+ * with that history.
  */
 function endEpoch(s: ZabState): void {
   startDiscovery(s, s.epoch + 1, false, `the ${s.limits.entriesPerEpoch} entries of epoch ${s.epoch} are used up`);

@@ -19,7 +19,7 @@ describe("a prospective leader", () => {
     assert.deepEqual([acceptedEpoch, acceptedFrom, currentEpoch], [2, 1n, 1]);
   });
 
-  it("prepares an epoch above the accepted epochs of all its voters", () => {
+  it("prepares an epoch above the accepted epochs of all members that voted for it", () => {
     const harness = new ZabHarness();
     harness.startElection();
     harness.vote(2n, 1n, harness.history, 1, { epoch: 41 });
@@ -116,7 +116,7 @@ describe("a member that receives LEADERINFO", () => {
     assert.equal(harness.engine.status.epoch, 3);
   });
 
-  it("accepts an epoch only from an established leader while it is untrusted", () => {
+  it("while untrusted, accepts an epoch only from an established leader", () => {
     const harness = new ZabHarness({ start: { untrusted: true } });
     assert.equal(ofType(harness.invite(2n, 4).sent, "ackEpoch").length, 0);
     assert.equal(ofType(harness.invite(2n, 4, { leads: true }).sent, "ackEpoch")[0]?.message.counts, false);

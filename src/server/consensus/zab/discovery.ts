@@ -3,7 +3,7 @@
  * history.
  *
  *     prospective leader                             follower
- *       e' = highest accepted epoch of its voters + 1
+ *       e' = highest accepted epoch of the members that voted for it + 1
  *       accepts e' itself, durably
  *       LEADERINFO(e') ────────────────────────────▶ accepts e' if above its accepted epoch and it has no live leader
  *                                                    persists the accepted epoch and its proposer

@@ -105,9 +105,9 @@ export function startLooking(s: ZabState, reason: string, round = 0): void {
 }
 
 /**
- * Ends a round that elected no leader. If the round lasted at least half the minimum election timeout, a member that
- * received votes from less than a quorum is marked as cut off. It could not prepare an epoch, and if it had the best
- * vote it would block the members that can.
+ * Ends a round that elected no leader. If the round lasted at least half the minimum election timeout and this member
+ * received votes from less than a quorum, marks it as cut off, which stops it from voting for itself. Such a member
+ * would be unable to prepare an epoch, and as the best candidate it would block the members that can.
  */
 function endRound(s: ZabState): void {
   const startedAt = s.deadline - s.timeoutMs;

@@ -52,7 +52,7 @@ export function encodeHardState(state: HardState): Uint8Array {
   return writer.finish();
 }
 
-/** @throws DecodeError if the bytes were not written by `encodeHardState`. */
+/** @throws DecodeError if the bytes are not a valid encoding of a hard state. */
 export function decodeHardState(bytes: Uint8Array): HardState {
   const reader = new ByteReader(bytes);
   const found = reader.u8();

@@ -1,4 +1,4 @@
-/** Registers Zab as a selectable consensus engine. */
+/** Defines the `EngineKind` through which Zab is selected as the consensus engine. */
 import type { EngineKind } from "../engine-kind.ts";
 import { acceptedEpochs } from "./accepted-epochs.ts";
 import { genesis } from "./genesis.ts";

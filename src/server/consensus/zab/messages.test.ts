@@ -108,7 +108,7 @@ describe("messages", () => {
     assert.equal(pieces[1], entry.data);
   });
 
-  it("throw only DecodeError when decoded from arbitrary bytes", () => {
+  it("decoding arbitrary bytes throws no error other than DecodeError", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 120 }), (bytes) => {
         try {
@@ -120,7 +120,7 @@ describe("messages", () => {
     );
   });
 
-  it("are rejected if truncated or extended, and throw only DecodeError if corrupted", () => {
+  it("are rejected if truncated or extended, and cause no error other than DecodeError if corrupted", () => {
     fc.assert(
       fc.property(envelope, message, fc.nat(), fc.nat(255), (head, body, at, value) => {
         const bytes = concatBytes(encodeMessage(head, body));
@@ -136,7 +136,7 @@ describe("messages", () => {
     );
   });
 
-  it("are rejected if they contain values that a correct engine would not send", () => {
+  it("are rejected if they contain an impossible value, such as entry epochs out of order or an unknown flag", () => {
     const base = { type: "propose", ...stream, prevIndex: 1, prevEpoch: 3 } as const;
     const refused = (entries: readonly Entry[], pattern: RegExp, head: Partial<Envelope> = {}): void => {
       const bytes = concatBytes(encodeMessage({ ...sampleEnvelope, ...head }, { ...base, entries }));

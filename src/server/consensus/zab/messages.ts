@@ -26,7 +26,7 @@
  * - leaderInfo is LEADERINFO (NEWEPOCH).
  * - The first propose of a session is DIFF or TRUNC.
  * - The commit index in propose and ping is COMMIT or INFORM.
- * - The first ping after NEWLEADER is acknowledged is UPTODATE (COMMIT-LD).
+ * - The first ping that follows the acknowledgement of NEWLEADER is UPTODATE (COMMIT-LD).
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -101,9 +101,9 @@ export interface Ack {
   /** True if the sender has adopted the epoch. This is its acknowledgement of NEWLEADER. */
   readonly adopted: boolean;
   /**
-   * If `ok`, the sender's log matches the leader's and is durable up to this index, and the epoch is 0. Otherwise the
-   * sender missed a message or lacks the session's base entry, and the leader must resynchronise from this entry of the
-   * sender's log.
+   * If `ok`, the sender's log matches the leader's and is durable up to `position.index`, and `position.epoch` is 0.
+   * Otherwise the sender missed a message or lacks the entry from which the session starts, and the leader must
+   * resynchronise from this position in the sender's log.
    */
   readonly position: Position;
 }
@@ -169,7 +169,7 @@ export const typeNumbers: { readonly [T in Message["type"]]: number } = {
   readResponse: 11,
 };
 
-/** The flags that each message type may have. */
+/** The mask of valid flags, by message type number. A type that is not listed may have only flag 1. */
 const knownFlags: { readonly [number: number]: number } = {
   [typeNumbers.ack]: 3,
   [typeNumbers.ping]: 3,

@@ -13,7 +13,7 @@
  * sends no entries.
  *
  * A session is one synchronisation and the stream of proposals that follows it. Its messages are numbered, so that the
- * peer can detect a gap.
+ * peer can detect a gap. The base entry is the log entry after which the session's stream starts.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -98,7 +98,8 @@ export class Progress extends BaseProgress<NumberedInflight> {
     if (!this.isStreaming) return 0;
     const oldest = this.oldestInflight;
     const hasUnacknowledged = oldest !== undefined && oldest.counter < before;
-    // Check NEWLEADER separately. An earlier acknowledgement of the same index would otherwise hide that it was lost.
+    // Check NEWLEADER separately. An earlier acknowledgement of the same index would otherwise hide the loss of
+    // NEWLEADER.
     const unadopted = !this.synced && this.state === "replicate" && this.newLeaderAt === null;
     return hasUnacknowledged || unadopted ? before : 0;
   }

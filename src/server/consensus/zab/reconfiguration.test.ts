@@ -14,7 +14,7 @@ const reconfigure = (harness: ZabHarness, requested: MembershipChange): HarnessE
   harness.step({ type: "reconfigure", id: 4, change: requested, context: new Uint8Array(0) });
 
 describe("a membership change", () => {
-  it("is refused with a reason if it is invalid or the member is not ready for it", () => {
+  it("is refused with a reason if it is invalid, the member is not a leader that has committed in its epoch, a learner is not ready, or another change is in progress", () => {
     const harness = new ZabHarness({ learners: [4n] });
     const reason = (requested: MembershipChange): string | undefined =>
       reconfigure(harness, requested).refused[0]?.reason;

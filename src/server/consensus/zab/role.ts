@@ -75,7 +75,8 @@ export function join(s: ZabState, leader: MemberId, reason: string): void {
 export function recordLeaderContact(s: ZabState, leads: boolean): void {
   if (s.role === "preCandidate") s.role = "follower";
   s.lastLeaderContact = s.now;
-  // A crashed leader's last messages may arrive after its link is reported lost, so require another message soon.
+  // A crashed leader's last messages may arrive after its link is reported lost. The first message after a link loss
+  // therefore schedules an early election, which a second message cancels.
   s.earlyElectionAt = s.leaderLinkLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
   s.leaderLinkLost = false;
   s.deadline = s.now + s.timeoutMs;

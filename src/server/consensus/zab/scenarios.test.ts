@@ -78,7 +78,7 @@ describe("write ordering", () => {
 });
 
 describe("issues found by ZooKeeper's TLA+ specification project", () => {
-  it("1: a follower that joins during writes misses none of them", () => {
+  it("issue 1: a follower that joins during writes misses none of them", () => {
     const cluster = createCluster({ joiners: [4n] });
     const leader = cluster.elect();
     cluster.reconfigure(leader, { set: [{ id: 4n, role: "voter" }], remove: [] });
@@ -89,7 +89,7 @@ describe("issues found by ZooKeeper's TLA+ specification project", () => {
     assertConverges(cluster, [...three, 4n]);
   });
 
-  it("2: duplicate proposals have no effect", () => {
+  it("issue 2: duplicate proposals have no effect", () => {
     const cluster = createCluster();
     cluster.network.duplicateRate = 1;
     const calls = proposeValues(cluster, cluster.elect(), 1, 2, 3);
@@ -98,7 +98,7 @@ describe("issues found by ZooKeeper's TLA+ specification project", () => {
     assertConverges(cluster);
   });
 
-  it("3: a follower that adopts the epoch late receives the latest commit index", () => {
+  it("issue 3: a follower that adopts the epoch late receives the latest commit index", () => {
     const harness = new ZabHarness();
     harness.settle([2n]);
     harness.accept(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { counts: false });

@@ -130,7 +130,10 @@ export function sendHeartbeats(s: ZabState, lead: Leadership): void {
   }
 }
 
-/** Sends a ping, which includes the commit index if the peer has adopted the epoch. `wantsResponse` requests a pong. */
+/**
+ * Sends a ping. It includes the commit index if this member is the established leader and the peer has adopted the
+ * epoch. `wantsResponse` requests a pong.
+ */
 export function sendPing(
   s: ZabState,
   lead: Leadership,

@@ -11,7 +11,10 @@ export interface Stream {
   expected: number;
   /** The log matches the leader's up to this index. */
   match: number;
-  /** True if a message is missing or the log lacks the base entry. The rest of the session is then ignored. */
+  /**
+   * True if a message is missing, the log lacks the entry that the session starts from, or a snapshot has replaced the
+   * log. The rest of the session is then ignored.
+   */
   broken: boolean;
 }
 

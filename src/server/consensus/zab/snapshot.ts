@@ -1,4 +1,7 @@
-/** Handles the sending and receiving of snapshots (SNAP), for followers that cannot catch up from the log. */
+/**
+ * Handles completed snapshot transfers (SNAP), on the sender and on the receiver. A follower is sent a snapshot if it
+ * cannot catch up from the log.
+ */
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";

@@ -24,8 +24,9 @@ export interface ZabLimits {
 export const defaultLimits: ZabLimits = { entriesPerEpoch: 2 ** 32 - 1 };
 
 /**
- * In discovery, members are asked to accept the epoch. In synchronisation, a quorum has accepted it and receives this
- * member's history. In broadcast, a quorum has adopted that history and this member is the leader.
+ * The phase of a leader or prospective leader. In discovery, members are asked to accept the epoch. In synchronisation,
+ * a quorum has accepted it and receives this member's history. In broadcast, a quorum has adopted that history and this
+ * member is the leader.
  */
 export type Phase = "discovery" | "synchronisation" | "broadcast";
 

@@ -3,7 +3,7 @@
  * quorum that holds the same value from different ballots is not enough, because a later leader may select another
  * value.
  *
- * An acceptance in a higher ballot also counts, because that ballot's leader had to learn of this one first.
+ * An acceptance in a higher ballot also counts, because that ballot's leader had to learn of the lower one first.
  */
 
 import type { Input } from "../../engine.ts";

@@ -63,8 +63,9 @@ export class Nontriviality implements Property {
   }
 
   /**
-   * Returns true if the value was proposed. Leaders create no-ops and membership entries themselves. A single voter may
-   * decide a proposal before its effects are drained, so pending proposals count too.
+   * Returns true if the value was proposed. No-ops and membership entries always count as proposed, because leaders
+   * create them themselves. A single voter may decide a proposal before its effects are drained, so pending proposals
+   * count too.
    */
   #wasProposed(member: ObservedMember, epoch: number, kind: EntryKind, data: Uint8Array): boolean {
     if (kind === EntryKind.noop || kind === EntryKind.membership) return true;

@@ -77,8 +77,8 @@ export class Clients {
   }
 
   /**
-   * Returns a proposal's outcome: "committed", "lost" if another entry was committed at its index, or "pending" if
-   * undecided.
+   * Returns a proposal's outcome: "committed", "lost" if another entry was committed at its index, or otherwise
+   * "pending". A refused proposal stays "pending".
    */
   outcomeOf(name: string): "committed" | "lost" | "pending" {
     const { position } = this.byName(name);

@@ -15,7 +15,7 @@ export interface ProtocolFormat {
 export interface FormattedMessage {
   /** The protocol's name for the message type. Scripts use it to select messages to hold, deliver or drop. */
   readonly type: string;
-  /** The message text, without sender and receiver: `[3] append 3/4 x after 2/3, commit 2`. */
+  /** The message text without sender and receiver, such as `[3] append 3/4 x after 2/3, commit 2`. */
   readonly text: string;
   /** True for periodic messages such as heartbeats. During `wait`, the transcript omits them unless they are held. */
   readonly routine: boolean;

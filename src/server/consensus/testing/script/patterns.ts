@@ -12,17 +12,17 @@ import { ScriptError } from "./scenario-file.ts";
 const kinds = {
   /** A member ID. */
   member: String.raw`[1-9]\d*`,
-  /** `2, 3` */
+  /** A list of member IDs, such as `2, 3`. */
   members: String.raw`[1-9]\d*(?:, [1-9]\d*)*`,
   /** A sender or receiver: a member ID, or `*` for any member. */
   endpoint: String.raw`[1-9]\d*|\*`,
   count: String.raw`\d+`,
   number: String.raw`-?\d+(?:\.\d+)?`,
-  /** `300 ms`, `2.5 s` */
+  /** A duration, such as `300 ms` or `2.5 s`. */
   duration: String.raw`\d+(?:\.\d+)? m?s`,
-  /** The name of a proposal, a read, a disk image or a message type. */
+  /** A name, such as that of a proposal, a read or a message type. */
   name: String.raw`[A-Za-z][\w-]*`,
-  /** `x, y` */
+  /** A list of names, such as `x, y`. */
   names: String.raw`[A-Za-z][\w-]*(?:, [A-Za-z][\w-]*)*`,
   /** The rest of the line. */
   text: ".+",
@@ -108,7 +108,7 @@ export function compilePattern(pattern: string): (line: string) => Slots | null 
 /** A script command. */
 export interface Command<Subject> {
   readonly pattern: string;
-  /** A one-sentence description for the reference in src/server/consensus/scenarios/README.md. */
+  /** A short description for the reference in src/server/consensus/scenarios/README.md. */
   readonly description: string;
   readonly run: (subject: Subject, slots: Slots) => void;
   /** How much of the command's output is recorded (see `Detail` in transcript.ts). Defaults to everything. */

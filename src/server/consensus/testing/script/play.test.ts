@@ -12,7 +12,7 @@ const recorded = (...steps: string[]): string[] => {
 };
 
 describe("playing a scenario", () => {
-  it("records every effect of a proposal or a read, but only the status changes of an election", () => {
+  it("records every effect of `propose` and `read`, but only the status changes for `elect`", () => {
     assert.deepEqual(recorded("cluster 1 voter", "elect 1", "propose x on 1", "read r on 1", "expect r returns x"), [
       "cluster 1 voter",
       "elect 1",

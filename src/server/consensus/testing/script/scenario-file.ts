@@ -34,7 +34,7 @@ export interface Prose {
 
 export interface Scenario {
   readonly title: string;
-  /** Numbers in the table of known failures, docs/internals/scenarios.md. */
+  /** The numbers of the known failures that this file covers, as listed in docs/internals/scenarios.md. */
   readonly numbers: readonly number[];
   readonly source: string;
   /** Describes how an incorrect implementation fails. */

@@ -194,7 +194,7 @@ export class ScriptedCluster {
     this.clients.dropPendingReads(id);
   }
 
-  /** Simulates SIGSTOP: the member's inputs are queued. */
+  /** Simulates SIGSTOP. The member's inputs are queued until it resumes, except for ticks, which are dropped. */
   pause(id: MemberId): void {
     this.member(id).paused = true;
   }
@@ -256,7 +256,8 @@ export class ScriptedCluster {
   }
 
   /**
-   * Sets whether the commit rule checker inspects the simulated disks. This is valid only while no disk has lost data.
+   * Sets whether the commit rule checker inspects the simulated disks. Inspecting them is valid only while no disk has
+   * lost data.
    */
   #setDiskChecks(enabled: boolean): void {
     if (this.#properties === null) return;

@@ -26,7 +26,8 @@ export function delayedHeartbeats(context: ScenarioContext): void {
     isInCategory("heartbeatResponse", type) || (acknowledgements && isInCategory("acknowledgement", type));
   cluster.network.extraDelayMs = (from, to, { type }) =>
     to === leader && late.includes(from) && isResponse(type) ? delayMs : 0;
-  // Once deposed, the old leader can send nothing, and receives only the response types that are delayed above.
+  // Once `deposed` is set, the old leader can send nothing, and receives only the response types that are delayed
+  // above.
   cluster.network.filter = (from, to, { type }) => !deposed || (from !== leader && (to !== leader || isResponse(type)));
   context.inSteps(random.between(delayMs, delayMs + 600), 40, () => context.readFromLeaders());
   deposed = true;

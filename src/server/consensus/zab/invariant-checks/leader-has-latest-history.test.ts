@@ -55,7 +55,7 @@ class Group {
 describe("leader has latest history", () => {
   const entries = [command(2, 2), command(2, 3)];
 
-  it("reports a leader if a member of its minimal quorum has a longer log", () => {
+  it("reports a leader whose quorum depends on a member with a longer log", () => {
     const group = new Group().start(1n, entries.slice(0, 1)).start(2n, entries);
     assertViolation("leader has latest history", /epoch 3 .* 2 had epoch 2, last entry 3 of epoch 2/, () =>
       group.lead(1n, 2n),

@@ -16,7 +16,8 @@ export class Leadership2 implements Property {
 
   drained(member: ObservedMember, { write }: Effects): void {
     const { role } = member.now;
-    // A member that failed to establish an epoch may later adopt it as a follower.
+    // Ignore writes by other roles, because a member that failed to establish an epoch may later adopt it as a
+    // follower.
     if (write === null || write.state === null || (role !== "candidate" && role !== "leader")) return;
     const epoch = ownAdoptedEpoch(member.id, write.state);
     if (epoch === null) return;

@@ -56,7 +56,7 @@ export function logOf(epochs: readonly number[], voters: readonly MemberId[] = [
   );
 }
 
-/** Runs member 1, whose initial membership is in log entry 1. */
+/** Runs one Zab engine. By default it is member 1, and its initial membership is in log entry 1. */
 export class ZabHarness {
   readonly engine: Zab;
   now = 1000;
@@ -147,7 +147,7 @@ export class ZabHarness {
     throw new Error("the member did not start an election");
   }
 
-  /** Delivers a looking peer's vote for `leader`. */
+  /** Delivers a vote for `leader` from a peer that is looking for a leader. */
   vote(
     from: MemberId,
     leader: MemberId,
@@ -193,7 +193,8 @@ export class ZabHarness {
   }
 
   /**
-   * Makes `supporters` accept and adopt the epoch. Returns the effects of the step in which the member becomes leader.
+   * Wins an election as `prepare` does, and makes `supporters` accept and adopt the new epoch. Returns the effects of
+   * the step in which the member becomes leader.
    */
   lead(supporters: readonly MemberId[] = [2n]): HarnessEffects {
     const before = this.history;
