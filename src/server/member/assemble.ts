@@ -62,7 +62,10 @@ export interface RunningMember {
   readonly metricsAddresses: readonly Address[];
   readonly peerAddresses: readonly Address[];
   readonly replica: GroupReplica;
-  /** Resolves with the cause if the member cannot continue: disk failure, invariant violation or removal. */
+  /**
+   * Resolves with the cause if the member cannot continue, such as after a disk failure, an invariant violation or its
+   * removal from the cluster.
+   */
   readonly failed: Promise<Error>;
   /** Shuts down gracefully: transfers leadership unless `handOver` is false, drains requests and closes storage. */
   stop(options?: StopOptions): Promise<void>;

@@ -30,7 +30,10 @@ export class BootstrapId {
   #id: bigint;
   #isSaved: boolean;
   #saving: Promise<void> | null = null;
-  /** The local member. Null before `start` and after `stop`. */
+  /**
+   * The local member. Null before `start` and after `stop`. It stays null if the ID was already saved when `start` was
+   * called.
+   */
   #member: LocalMember | null = null;
   #retry: Scheduled | null = null;
   #unsubscribe: (() => void) | null = null;

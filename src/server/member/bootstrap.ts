@@ -129,8 +129,8 @@ export function existingCluster(
 }
 
 /**
- * Throws if the description is of this member's cluster and shows that the member was removed or has run before. It may
- * have voted and acknowledged entries, so it must not bootstrap again with an empty data directory.
+ * Throws if the description is of this member's cluster and shows that the member was removed or has run before. Such a
+ * member may have voted and acknowledged entries, so it must not bootstrap again with an empty data directory.
  */
 export function refuseIfBootstrapped(description: ClusterDescription, cluster: InitialCluster, dataDir: string): void {
   if (description.clusterId !== cluster.clusterId) return;

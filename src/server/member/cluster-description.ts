@@ -37,7 +37,7 @@ export function decodeDescription(bytes: Uint8Array): ClusterDescription | null 
       isLearner: member["isLearner"] === true,
     }));
     const removed = (value["removed"] as unknown[]).map((id) => BigInt(String(id)));
-    // A member that omits the field supports only the default engine.
+    // A member that omits `engine` supports only the default engine.
     const engine = typeof value["engine"] === "string" ? value["engine"] : DEFAULT_ENGINE;
     const responder = value["responder"] === undefined ? {} : { responder: decodeResponder(value["responder"]) };
     return { clusterId: BigInt(String(value["clusterId"])), engine, members, removed, ...responder };

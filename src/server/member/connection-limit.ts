@@ -1,4 +1,4 @@
-/** Limits the client connections per port, so that the member never runs out of file descriptors. */
+/** Limits the client connections per port, to keep clients from using up the member's file descriptors. */
 import { readFileSync } from "node:fs";
 import type { Environment } from "../../environment.ts";
 import { onceAMinute } from "../../shared/node/throttle.ts";

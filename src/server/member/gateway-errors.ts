@@ -28,7 +28,7 @@ export function errorJson({ status, message }: Failure): string {
   return JSON.stringify({ error: message, code: status, message });
 }
 
-/** Returns the last line of a stream that failed. */
+/** Formats an error as the JSON line that ends a failed streaming response. */
 export function streamErrorLine({ status, message }: Failure): string {
   const http = HTTP_STATUS[status];
   const error = { grpc_code: status, http_code: http, code: status, message, http_status: nodeHttp.STATUS_CODES[http] };

@@ -17,7 +17,7 @@ export interface GatewayRequestOptions {
   /** Called with each JSON message. An empty body counts as one empty message. */
   readonly onMessage: (json: string) => void;
   readonly onEnd: () => void;
-  /** Called on failure, including when another handler throws. No handler is called afterwards. */
+  /** Called if a message is too large or another handler throws. No handler is called afterwards. */
   readonly onError: (error: unknown) => void;
 }
 

@@ -45,7 +45,8 @@ const listRoutes = (): [string, DescMethod][] => [
   ["/v3/maintenance/alarm", Maintenance.method.alarm],
   ["/v3/maintenance/status", Maintenance.method.status],
   ["/v3/maintenance/defragment", Maintenance.method.defragment],
-  // Since 3.5, etcd maps this path to `Hash`, whose response is a subset of the `HashKV` response.
+  // Since 3.5, etcd maps this path to `Hash`. `HashKV` can serve it, because its response has all the fields of the
+  // `Hash` response.
   ["/v3/maintenance/hash", Maintenance.method.hashKV],
   ["/v3/maintenance/hashkv", Maintenance.method.hashKV],
   ["/v3/maintenance/snapshot", Maintenance.method.snapshot],

@@ -35,7 +35,10 @@ export interface GrpcListenerOptions {
    */
   readonly keepaliveIntervalMs: number;
   readonly keepaliveTimeoutMs: number;
-  /** A client that pings an idle connection more often is disconnected. Default: 5 s. */
+  /**
+   * The minimum interval between a client's pings on an idle connection. A client that keeps pinging more often is
+   * disconnected. Default: 5 s.
+   */
   readonly minPingIntervalMs?: number;
 }
 

@@ -9,8 +9,8 @@ import type { KeyspaceHash } from "../state-machine/keyspace.ts";
 import type { Call } from "./grpc-listener.ts";
 
 /**
- * The hash that etcd reports for an empty store. The CRC of no records is 0, which protobuf and JSON responses would
- * omit.
+ * The hash that etcd reports for an empty store. It replaces 0, the CRC of no records, which protobuf and JSON
+ * responses would omit.
  */
 const EMPTY_HASH = 1_084_519_789;
 

@@ -1,4 +1,4 @@
-/** The liveness and readiness checks behind `/health`, `/livez` and `/readyz`. They follow etcd's. */
+/** The liveness and readiness checks behind `/health`, `/livez` and `/readyz`, modelled on those of etcd. */
 
 import { isError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";

@@ -163,7 +163,7 @@ for (const [version, open] of Object.entries({ http1, http2 })) {
         input.destroy();
       }));
 
-    test("only listed origins and hosts are served", () =>
+    test("a POST is refused if its origin or host is not listed, and only a listed origin gets CORS headers", () =>
       withServer(
         async (harness) => {
           const probe = async (method: string, headers: Headers): Promise<unknown[]> => {

@@ -30,7 +30,7 @@ export interface IdentifyOptions {
   readonly initialCluster: readonly InitialMember[];
   readonly initialClusterState: "new" | "existing";
   readonly initialClusterToken: string;
-  /** As in `MemberOptions`. */
+  /** `engine` and `phase2Quorum` have the same meaning as in `MemberOptions`. */
   readonly engine?: string;
   readonly phase2Quorum?: number;
 }

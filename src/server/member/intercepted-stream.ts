@@ -59,8 +59,8 @@ export class InterceptedStream implements BidiCall, Linked<InterceptedStream> {
   }
 
   /**
-   * Registers a cancellation handler, which also runs when the server ends the stream. The gRPC server does not
-   * reliably report that, because it does not finish a stream whose client has stopped reading.
+   * Registers a cancellation handler, which also runs when the service ends the stream. The gRPC server does not
+   * reliably report such an end, because it does not finish a stream whose client has stopped reading.
    */
   onCancel(handle: () => void): void {
     if (this.#ended === null) handle();

@@ -59,8 +59,8 @@ export class Interceptor {
     this.#options = options;
     this.#unsubscribe = options.view.onChange(() => {
       this.#updateNoLeaderTimer();
-      // A joining member accepts streams before its log shows that it is a learner. End them, because a learner can lag
-      // arbitrarily far behind.
+      // A joining member accepts streams before its log shows that it is a learner. End the streams that a learner does
+      // not serve, because a learner can lag arbitrarily far behind.
       if (options.view.isLearner)
         this.#endStreams(etcdErrors.notSupportedForLearner, ({ path }) => !LEARNER_METHODS.has(path));
     });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { defaultTuning, tuningForCapacity } from "./member-tuning.ts";
 
-test("for any disk capacity from 64 MiB up, the log size limits leave enough space for the latest snapshot and the next snapshot", () => {
+test("for disks from 64 MiB to 1 TiB, the log size limits leave space for two snapshots that each take a fifth of the disk", () => {
   for (let capacity = 64 * 2 ** 20; capacity < 2 ** 40; capacity *= 1.5) {
     const { segmentBytes, snapshotLogBytes, deferredLogBytes } = tuningForCapacity(capacity);
     const snapshot = capacity / 5;

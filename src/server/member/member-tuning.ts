@@ -30,7 +30,7 @@ export interface MemberTuning {
   readonly snapshotChunkBytes: number;
   /** Snapshot chunks are sent again if no acknowledgement arrives for this long. */
   readonly snapshotResendMs: number;
-  /** As in `EngineOptions`. */
+  /** This field and the next three have the same meaning as in `EngineOptions`. */
   readonly maxMessageBytes: number;
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
@@ -40,7 +40,7 @@ export interface MemberTuning {
    * serializable reads lag accordingly.
    */
   readonly commitNoticeMs: number;
-  /** As in `ReplicaOptions`. */
+  /** This field and the next two have the same meaning as in `ReplicaOptions`. */
   readonly maxPendingCommands: number;
   readonly maxPendingBytes: number;
   readonly maxStateBytes: number;

@@ -55,8 +55,9 @@ export function fitDataLimits(given: DataLimits, memory: MemoryLimits): Required
 }
 
 /**
- * Returns the bytes to reserve per key if the default quota was reduced to fit the memory limits, and 0 otherwise.
- * Deleting keys, which is the remedy for a full quota, first allocates a tombstone for each.
+ * Returns the bytes to reserve per key if the default quota was reduced to fit the memory limits, and 0 otherwise. The
+ * reserve is needed because deleting keys, which is the remedy for a full quota, first allocates a tombstone for each
+ * key.
  */
 export function keyReserveBytes(given: DataLimits, memory: MemoryLimits): number {
   const isFitted = !given.quotaBackendBytes && fitDataLimits(given, memory).quotaBackendBytes < DEFAULT_QUOTA_BYTES;

@@ -54,8 +54,8 @@ export function* jsonParts(schema: DescMessage, bytes: Uint8Array): Generator<st
 }
 
 /**
- * Returns the JSON value of one encoded field, or its comma-separated values if it is packed. No response has a scalar
- * in a oneof.
+ * Returns the JSON value of one encoded field, or its comma-separated values if it is packed. A scalar in a oneof is
+ * not supported, because no response has one.
  */
 function scalarsJson(field: DescField, encoded: Uint8Array): string {
   const values: Values = fromBinary(field.parent, encoded);

@@ -48,7 +48,7 @@ export interface MethodOptions extends SnapshotOptions {
   readonly quotaBytes?: number;
   /** Maximum total size of the calls that wait for this member to catch up. Default: 128 MiB. */
   readonly maxPendingBytes?: number;
-  /** As in `MemberTuning`. */
+  /** Bytes charged against the quota for each key, in addition to the key's size. See `MemberTuning`. */
   readonly keyReserveBytes?: number;
   /** The engine's election timeout in milliseconds. Default: 1,000. */
   readonly electionTimeoutMs?: number;

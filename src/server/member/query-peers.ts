@@ -42,7 +42,7 @@ export async function queryPeers(
 
 export interface PeerReport {
   readonly member: Member;
-  /** Null if the member did not respond. */
+  /** Null if the member did not respond, or if the response came from a different member or cluster. */
   readonly description: ClusterDescription | null;
 }
 

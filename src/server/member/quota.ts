@@ -1,6 +1,7 @@
 /**
  * Rejects writes that would take live data over the quota, and raises the NOSPACE alarm so that all members reject
- * writes until space is freed. History does not count, because it is compacted automatically when it grows too large.
+ * writes that add data until space is freed. History does not count, because it is compacted automatically when it
+ * grows too large.
  */
 
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";

@@ -47,7 +47,7 @@ export function soleMemberState(members: MemberRegistry, self: Member, random: R
 /**
  * Opens a data directory and writes the seed that `plan` returns, if any. Publishing the snapshot is the atomic step:
  * recovery discards a log that lacks the position of the newest snapshot.
- * @throws QuorateError as `openStorage`, or DISK_FULL
+ * @throws QuorateError DISK_FULL, or any error that `openStorage` throws
  */
 export async function seedStorage(
   environment: Environment,

@@ -38,7 +38,10 @@ export interface ServerOptions extends MethodOptions {
 export interface StartOptions {
   readonly replica: Replica;
   readonly environment: Environment;
-  /** `http://`, `https://`, `unix://` or `unixs://`; port 0 lets the system choose. */
+  /**
+   * The URLs to listen on for clients. The scheme is `http://`, `https://`, `unix://` or `unixs://`. With port 0, the
+   * system chooses a port.
+   */
   readonly clientListenUrls: readonly string[];
   /** URLs that serve only the HTTP health, version and metrics routes. */
   readonly metricsListenUrls?: readonly string[];

@@ -22,7 +22,7 @@ export interface SnapshotHeader {
   readonly format: number;
   /** The etcd storage version that the member reported. */
   readonly version: string;
-  /** The member's wall clock, in ms. */
+  /** When the snapshot was saved, in milliseconds of wall-clock time. */
   readonly savedAt: number;
   readonly revision: number;
   readonly keys: number;

@@ -3,7 +3,7 @@
  * that the operation runs on: a command when it is applied (`server/state-machine/auth/authorize.ts`), and a read when it
  * is served.
  *
- * `REQUIRED` follows etcd 3.7; `test/conformance/permissions.test.ts` compares every method with it.
+ * `REQUIRED` follows etcd 3.7; `test/conformance/permissions.test.ts` compares every method with etcd.
  */
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -116,7 +116,8 @@ export class Access {
    */
   needsCatchUp(path: string, request: Uint8Array, call: Call): boolean {
     const replica = this.#replica;
-    // A follower may not have applied the entry that enabled authentication yet.
+    // A follower might not yet have applied the entry that enabled authentication, so it catches up before a membership
+    // change.
     if (!replica.auth.isEnabled) return MEMBERSHIP_CHANGES.has(path) && replica.status().engine.role !== "leader";
     const required = REQUIRED.get(path);
     if (required === "nothing" || NO_CATCH_UP.has(path)) return false;
@@ -137,7 +138,8 @@ export class Access {
       if (claims === null) throw etcdErrors.invalidAuthToken();
       return new Caller(replica, claims.user, claims);
     }
-    // The owner of the data directory has every permission, unless it logs in as a user.
+    // A local call comes from the process that runs the member or from one that shares its data directory. It has every
+    // permission, unless it logs in as a user.
     if (call.isLocal === true) return new Caller(replica, CLUSTER);
     // As in etcd, ignore the certificate of a gateway call, because a browser or proxy may present it on behalf of
     // other users.

@@ -98,7 +98,10 @@ export class CryptoQueue<T> {
     return job;
   }
 
-  /** Rejects one job of the host and user with the most queued jobs. On a tie, it picks the job that would run last. */
+  /**
+   * Rejects one job. It picks the host with the most queued jobs, then that host's user with the most queued jobs. On a
+   * tie, it picks the job that would run last.
+   */
   #evict(): void {
     const lastMax = <V>(values: Iterable<V> | undefined, weight: (value: V) => number): V | undefined =>
       firstMax([...(values ?? [])].reverse(), weight);

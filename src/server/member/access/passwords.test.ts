@@ -46,7 +46,7 @@ test("a burst of logins with the correct password succeeds", async () => {
   assert.deepEqual(new Set(await Promise.all(logins)), new Set([true]));
 });
 
-test("when the hashing queue is full, a correct password is accepted only from a host that has logged in with it before", async () => {
+test("a host that has filled the hashing queue is refused even with the correct password, but a host that has logged in before bypasses the queue", async () => {
   const passwords = new Passwords();
   const hashed = await passwords.hash("right", from("a:1"));
   assert.equal(await passwords.isValid("ann", "right", hashed, from("a:1")), true);

@@ -22,7 +22,7 @@ export class Passwords {
   readonly #correct = new RecentCache<true>(CACHED_LOGINS);
   readonly #key = randomBytes(32);
 
-  /** Returns `salt.hash`. */
+  /** Hashes the password with a random salt. Returns the salt and the hash in base64url, joined by a dot. */
   async hash(password: string, call: Requester): Promise<string> {
     const salt = randomBytes(16);
     const id = salt.toString("base64url");

@@ -158,7 +158,7 @@ test("a waiter whose password has changed does not get the lock, and leaves the 
     assert.equal((await call(KV.method.range, { key, rangeEnd: btoa("a0") }, root))["kvs"], undefined);
   }));
 
-test("a lagging follower refuses a membership change once authentication is enabled", () =>
+test("a follower that has not yet applied the enabling of authentication refuses an unauthenticated membership change", () =>
   withUsers({}, async (harness) => {
     apply(harness, { operation: Op.disable });
     harness.replica.setStatus({ leader: 2n });

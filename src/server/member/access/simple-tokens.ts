@@ -3,7 +3,7 @@
  *
  *     user . expiry . HMAC-SHA-256( secret, user, expiry, the user's password hash )
  *
- * A password change or re-enabling authentication therefore invalidates it.
+ * A password change therefore invalidates the token. So does re-enabling authentication, which replaces the secret.
  */
 import { timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../../environment.ts";

@@ -12,7 +12,10 @@ export interface Claims {
   readonly login?: Login;
 }
 
-/** A login is revoked by a password change, the user's deletion, or a new secret. */
+/**
+ * The credentials at the time of a login. The login is revoked by a password change, the user's deletion, or a new
+ * secret.
+ */
 export interface Login {
   readonly secret: string;
   /** The password hash. */

@@ -121,8 +121,8 @@ interface MethodCounts {
 }
 
 /**
- * Registers the latency histograms that do not require extensive metrics. Returns a function that looks up a method's
- * histogram, or null if the method has none.
+ * Registers the latency histograms that do not require extensive metrics, and returns a lookup function for them. The
+ * lookup returns null for a method that has no histogram.
  */
 function addDurations(
   metrics: Metrics,

@@ -63,8 +63,8 @@ export class LogReader {
   /** @param hasSetAsideFiles whether the directory has snapshots that were set aside */
   finish(hasSetAsideFiles: boolean): LogFindings {
     this.#endFragment();
-    // The member was marked untrusted at an earlier start, but no evidence of the damage remains. Version 0.1.0 keeps
-    // none.
+    // The member was marked untrusted at an earlier start, but no evidence of the damage remains. Quorate 0.1.0 does
+    // not keep such evidence.
     const isUnexplained = this.#isUntrusted && this.#damage.length === 0 && !hasSetAsideFiles;
     return { damage: this.#damage, isEndKnown: this.#isEndKnown && !isUnexplained };
   }

@@ -23,7 +23,7 @@ export interface Rebuilt {
   /** The index of the last entry that was applied. */
   readonly applied: number;
   readonly missing: readonly MissingEntries[];
-  /** The revision just before the first missing entry. */
+  /** The revision just before the first missing entry, or the final revision if no entry is missing. */
   readonly intactRevision: number;
   /** The number of intact entries after the first missing entry. */
   readonly laterEntries: number;

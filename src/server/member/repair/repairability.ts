@@ -1,7 +1,7 @@
 /**
  * Decides whether a member with damaged data starts and waits for its peers to repair it, or refuses to start. The
- * decision uses only the stored membership. Flags describe the cluster at bootstrap, and are outdated after a
- * membership change or a restore.
+ * decision uses only the stored membership, because the command-line flags describe the cluster at bootstrap and are
+ * outdated after a membership change or a restore.
  */
 import type { Environment, MemberId } from "../../../environment.ts";
 import { QuorateError } from "../../../errors.ts";

@@ -23,7 +23,8 @@ export function backupMethods(
   return [
     unaryMethod(exportState.path, wire.ExportRequestSchema, wire.ExportResponseSchema, async (_, call) => {
       await linearize(replica);
-      // Check access again, because the first check may have used outdated roles.
+      // Check access again, because the check on arrival ran before this member caught up and may have used outdated
+      // roles.
       access.check(exportState.path, null, call);
       return exportedState(replica.keyspace);
     }),

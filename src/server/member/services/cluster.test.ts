@@ -23,7 +23,7 @@ const two: Member = {
   isLearner: false,
 };
 
-test("members are listed, added, promoted, updated and removed; headers carry no revision", async () => {
+test("members are listed, added, promoted, updated and removed; the header of the member list has no revision", async () => {
   await withServer(
     async ({ client, replica }) => {
       const list = await client.call(

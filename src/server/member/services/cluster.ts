@@ -67,7 +67,7 @@ export function clusterMethods({ replica, view, access }: ServiceContext): Metho
     ),
     unaryMethod(MEMBER_LIST, MemberListRequestSchema, MemberListResponseSchema, async ({ linearizable }, call) => {
       if (linearizable) await linearize(replica);
-      // Check access again, because the first check may have used outdated users.
+      // Check access again, because the check on arrival may have run before this member applied a change to the users.
       access.check(MEMBER_LIST, null, call);
       // The list includes a pending addition. Adding a second member cannot commit until that member runs, but the
       // caller must already see it.

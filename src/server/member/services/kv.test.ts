@@ -131,7 +131,7 @@ test("a transaction evaluates its comparison and applies all writes at one revis
   });
 });
 
-test("errors have etcd's status codes and messages", async () => {
+test("KV errors have etcd's status codes and messages", async () => {
   await withServer(
     async ({ client, replica }) => {
       const failures = {

@@ -64,8 +64,8 @@ export function kvMethods(context: ServiceContext, space: QuotaGuard): Method[] 
   };
 
   /**
-   * Runs a serializable read immediately, and a linearizable read once this member has applied everything that was
-   * committed when it arrived.
+   * Runs a serializable read immediately. Runs a linearizable read once this member has applied everything that was
+   * committed when the read arrived.
    */
   const read = (serializable: boolean, respond: Respond, run: () => void): void => {
     if (serializable) return run();

@@ -26,7 +26,7 @@ function grant(client: TestClient, ttl: bigint, id = 0n): Promise<{ ID: bigint; 
   return client.call(GRANT, LeaseGrantRequestSchema, LeaseGrantResponseSchema, { TTL: ttl, ID: id });
 }
 
-test("a grant uses the client's lease ID or generates one, and raises the TTL to the minimum", async () => {
+test("a grant uses the client's lease ID or generates one, and raises a TTL that is too short to the minimum", async () => {
   await withServer(async ({ client }) => {
     const own = await grant(client, 30n, 77n);
     assert.deepEqual([own.ID, own.TTL], [77n, 30n]);

@@ -43,7 +43,8 @@ export function leaseMethods(context: ServiceContext, space: QuotaGuard): Method
         if (TTL > MAX_TTL) throw etcdErrors.leaseTtlTooLarge();
         space.check(LEASE_BYTES);
         const ttl = Math.max(Number(TTL), limits.minLeaseTtlSeconds);
-        // The ID is generated before the proposal, so that all members apply the same one. It is positive, as in etcd.
+        // If the client gives no ID, one is generated before the proposal, so that all members apply the same one. A
+        // generated ID is positive, as in etcd.
         const id = ID === 0n ? BigInt.asUintN(63, random.uint64()) || 1n : ID;
         const result = await execute(
           replica,
@@ -146,8 +147,8 @@ function keepAlive({ replica, view, access, audit }: ServiceContext, call: BidiC
     return replica.renewLease(id);
   };
   /**
-   * Catches up and authorizes the renewal again. The leader does not know the caller, and this member's users and roles
-   * may be outdated.
+   * Waits until this member has caught up, authorizes the renewal again, and renews the lease. The second check is
+   * needed because this member's users and roles may have been outdated, and the leader does not know the caller.
    */
   const catchUpAndRenew = async (id: LeaseId): Promise<number> => {
     try {

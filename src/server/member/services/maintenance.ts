@@ -36,8 +36,9 @@ export function maintenanceMethods(context: ServiceContext, options: SnapshotOpt
     snapshotMethod(context, options),
     unaryMethod("/etcdserverpb.Maintenance/Status", StatusRequestSchema, StatusResponseSchema, () => {
       const { engine, liveBytes } = replica.status();
-      // Reports live data, as the quota does. History is excluded, because it would look like space to defragment. The
-      // size is never 0, as in etcd: since 3.6, `etcdctl endpoint status` divides by it and would crash.
+      // Reports the size of live data, which is what the quota counts. History is excluded, because it would look like
+      // space to defragment. As in etcd, the size is never 0: since 3.6, `etcdctl endpoint status` divides by the size
+      // and would crash.
       const dbSize = BigInt(Math.max(1, Math.round(liveBytes)));
       const errors = replica.keyspace.alarms.list().map(alarmText);
       if (engine.leader === 0n) errors.unshift(etcdErrors.noLeader().message);

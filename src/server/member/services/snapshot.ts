@@ -43,7 +43,7 @@ async function send(
       () => true,
       () => false,
     ));
-  // Check access again, because the first check may have used outdated roles.
+  // Check access again, because the check on arrival may have run before this member applied a change to the roles.
   access.check(PATH, null, call);
   if (!isCurrent && replica.status().engine.untrusted) throw lostData();
   const keyspace = (await unconfirmedState?.()) ?? replica.keyspace;

@@ -28,8 +28,8 @@ class Member extends FakeReplica {
   readonly #log: Uint8Array[];
   readonly #others: Member[];
   /**
-   * If a test sets this field, the next proposal fails with a timeout, and the field is replaced with a function that
-   * commits that proposal late.
+   * While this field is not null, each proposal fails with a timeout and replaces the field with a function that
+   * commits the proposal late. A test must reset the field to null before it calls that function.
    */
   commitLate: (() => void) | null = null;
   #appliedCount = 0;

@@ -118,7 +118,8 @@ export class WaitQueue {
 
   /** Updates the key's value. Returns false if the key was deleted or has a different create revision. */
   async proclaim({ key, revision }: WaiterKey, value: ByteString): Promise<boolean> {
-    // A comparison with create revision 0 matches a missing key, so the put would create the key.
+    // Reject revision 0, because a comparison with create revision 0 matches a missing key, and the put would then run
+    // for a key that does not exist.
     if (revision === 0) return false;
     const request = { ...plainPut, key, value, ignoreLease: true };
     return await this.#commitIf({ key, ...createdBy(revision) }, { type: "put", request });

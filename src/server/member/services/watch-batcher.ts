@@ -9,8 +9,8 @@ import { sizeOf, type WatchOutbox } from "./watch-outbox.ts";
 import type { WatchPacer } from "./watch-pacer.ts";
 
 /**
- * Limits on the bytes per batch and the batched events per stream. Above either limit, a batch is moved to the outbox,
- * whose backpressure then pauses the watcher.
+ * Limits on the bytes per batch and the batched events per stream. When either limit is reached, the batch is moved to
+ * the outbox, whose backpressure can then pause the watcher.
  */
 const MAX_BATCH_BYTES = 64 * 1024;
 const MAX_STREAM_EVENTS = 250_000;

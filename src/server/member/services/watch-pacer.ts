@@ -16,8 +16,8 @@ const INTERVAL_MS_PER_WATCHER = 0.05;
 const MIN_INTERVAL_MS = 1.5;
 const MAX_INTERVAL_MS = 200;
 /**
- * A watcher counts as idle after this many intervals without a response. That is longer than a saturated client takes
- * to handle one unmerged event.
+ * A watcher counts as idle after this many pacing intervals without a response. That time is longer than a saturated
+ * client needs to handle one unmerged event.
  */
 const IDLE_INTERVALS = 3;
 const MAX_SUSPENDED_INTERVALS = 127;

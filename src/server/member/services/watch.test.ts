@@ -60,8 +60,8 @@ function describeEvents({ events }: WatchResponse): string[] {
 }
 
 /**
- * Creates and cancels a dummy watcher as a barrier. Any response to an earlier request would have arrived before it
- * completes.
+ * Creates and cancels a dummy watcher as a barrier. Fails if a response to an earlier request arrives before the dummy
+ * watcher's responses.
  */
 async function settle(stream: Stream): Promise<void> {
   create(stream, { key: bytes("settle"), watchId: 4_242n });
@@ -100,7 +100,7 @@ test("a watcher receives events between its creation and its cancellation", asyn
   });
 });
 
-test("history is replayed with previous values; filters apply", async () => {
+test("a watcher with a past start revision receives the history with previous values, and the NOPUT and NODELETE filters apply to it", async () => {
   await withServer(async ({ client, replica }) => {
     put(replica, "a", "1");
     put(replica, "a", "2");
@@ -210,7 +210,7 @@ test("a watcher with a compacted start revision is created, then cancelled with 
   });
 });
 
-test("a progress request gets one response for the stream, and only if every watcher is synced", async () => {
+test("a progress request gets one response for the whole stream, but none if a watcher starts at a future revision", async () => {
   await withServer(async ({ client, replica }) => {
     put(replica, "a", "1");
     const stream = open(client);

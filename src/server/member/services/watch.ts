@@ -248,8 +248,8 @@ class WatchStream {
     this.#watchers.delete(id);
     this.#paused.delete(state.watcher);
     this.#batcher.flush(state.batch);
-    // If the server cancels the watcher, the client resumes from the last revision that it received, so it needs the
-    // queued events.
+    // Drop the queued events only if the client asked to cancel. If the server cancels the watcher, the client resumes
+    // from the last revision that it received, so it needs them.
     if (cancelReason === "") this.#outbox.drop(id);
     this.#outbox.sendResponse(
       this.#response(id, this.#context.replica.keyspace.revision, { canceled: true, cancelReason }),
@@ -284,8 +284,9 @@ class WatchStream {
   }
 
   /**
-   * Scans the watchers at most once per revision and event-loop iteration. A stream may have a million watchers, and a
-   * client may send thousands of progress requests at once.
+   * Returns true if every watcher is synced to `revision`. Scans the watchers at most once per revision and event-loop
+   * iteration, because a stream may have a million watchers and a client may send thousands of progress requests at
+   * once.
    */
   #areAllSynced(revision: number): boolean {
     if (this.#syncCache?.revision === revision) return this.#syncCache.allSynced;

@@ -48,8 +48,8 @@ async function makePrivate(folder: string): Promise<void> {
 }
 
 /**
- * Saves the host's settings, so that a CLI command that becomes the host does not compact history or reject data that
- * the application's limits allow.
+ * Saves the host's settings. A CLI command that becomes the host uses them, so that it neither compacts history that
+ * the application keeps nor rejects data that the application's limits allow.
  */
 export async function saveSettings(dataDir: string, options: EmbeddedMemberOptions): Promise<void> {
   const file = settingsFile(dataDir);

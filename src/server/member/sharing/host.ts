@@ -27,6 +27,7 @@ function drainAll(): void {
 }
 
 /**
+ * Starts the member in this process, unless another process holds the host lock.
  * @param settings the member's options, or null to use those of the last host
  * @returns null if another process is the host, or is about to be
  * @throws DiskError EBUSY if a process has the directory open without sharing it; the errors of `MemberThread.start`
@@ -46,8 +47,8 @@ export async function tryHosting(
     for (const undo of cleanUp.splice(0).reverse()) await undo();
   };
   try {
-    // Probes the lock before starting a thread. Failing must be cheap, because the remaining processes retry until the
-    // directory is free.
+    // Probe the data directory's lock before starting a thread. A failed attempt must be cheap, because the processes
+    // that share the directory retry until it is free.
     await (await lockDirectory(dataDir)).release();
     const address = await socketAddress(dataDir);
     cleanUp.push(() => address.close());

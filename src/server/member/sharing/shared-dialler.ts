@@ -88,7 +88,7 @@ function isTransient(error: unknown): boolean {
 export async function dialHost(dataDir: string, timeoutMs: number, signal?: AbortSignal): Promise<Channel> {
   const address = await socketAddress(dataDir);
   try {
-    // The response size is unlimited, as it is for an embedded member.
+    // Use the largest possible response limit, because an embedded member does not limit the response size either.
     return await dialPath(address.path, `shared:${dataDir}`, { maxResponseBytes: 2 ** 31 - 1 }, timeoutMs, signal);
   } finally {
     await address.close();

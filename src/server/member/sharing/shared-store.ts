@@ -80,7 +80,8 @@ export class SharedStore extends RemoteStore {
     const dialler = new SharedDialler(dataDir, settings);
     super({
       ...options,
-      // Local connection attempts are cheap, and their interval adds to the takeover time.
+      // Use a short backoff, because local connection attempts are cheap and the delay between them adds to the
+      // takeover time.
       firstBackOffMs: 20,
       longestBackOffMs: 100,
       diallers: [dialler],

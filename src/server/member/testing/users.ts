@@ -26,7 +26,10 @@ const USERS: readonly AuthChange[] = [
 ];
 
 export interface UsersHarness extends Harness {
-  /** Resolves to the response, or to `{ error }`. */
+  /**
+   * Makes a unary call with JSON messages. Resolves to the response, or to `{ error }` with the error message if the
+   * call fails.
+   */
   readonly call: (method: DescMethod, request: JsonObject, token?: string) => Promise<JsonObject>;
   readonly login: (name: string) => Promise<string>;
 }

@@ -93,7 +93,7 @@ export class MemberThread {
     this.#logger = logger ?? WARNING_LOGGER;
     this.#worker = launch(script, config);
     this.#worker.on("message", (message: FromThread) => this.#handleMessage(message));
-    // Emitted if the script could not be loaded or the thread ran out of heap.
+    // Emitted for an uncaught error in the thread, for example if the script could not be loaded or the heap ran out.
     this.#worker.on("error", (error) =>
       this.#fail(this.#failureError(isError(error) ? error : new Error(String(error)))),
     );
@@ -203,7 +203,8 @@ function launch(script: URL | string, config: ThreadConfig): Worker {
     name: "quorate-member",
     workerData: isBundled ? { ...config, script } : config,
     transferList: [config.calls],
-    // The application's flags (`--eval`, `--input-type`, `--import`) apply to its own code only.
+    // Do not inherit the application's Node flags, such as `--eval`, `--input-type` and `--import`, because they are
+    // meant for the application's code.
     execArgv: [],
   });
 }

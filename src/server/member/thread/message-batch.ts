@@ -33,7 +33,10 @@ export class MessageBatcher<Message extends AnyMessage> {
     this.#clock = clock;
   }
 
-  /** Adds a message to the batch. `bytes` is copied before the current event-loop iteration ends. */
+  /**
+   * Adds a message to the batch. `bytes` is not copied until the batch is sent, which happens before the current
+   * event-loop iteration ends.
+   */
   add(message: Message, bytes: Uint8Array = NOTHING): void {
     if (this.#size === 0) this.#clock.afterEvent(this.flush);
     const kind = KINDS.indexOf(message.is);

@@ -33,7 +33,7 @@ describe("defaults", () => {
   });
 });
 
-test("flag names in a message are replaced with option names, and suggested commands are unchanged", () => {
+test("flag names in a message are replaced with option names, and a flag without a matching option is unchanged", () => {
   const message =
     "--engine is paxos; start it with --initial-cluster-state existing, or run: quorate member add a --peer-urls=u";
   assert.equal(

@@ -29,7 +29,10 @@ import type { FromApplication, FromMember, Metadata } from "./protocol.ts";
 export class PortChannel implements Channel {
   readonly endpoint: string;
   readonly #port: MessagePort;
-  /** Loaded lazily, because every application that imports the library loads this file. */
+  /**
+   * Loaded when a channel is created instead of by an import, because every application that imports the library loads
+   * this file.
+   */
   readonly #receiveMessage = process.getBuiltinModule("node:worker_threads").receiveMessageOnPort;
   readonly #clock: Clock;
   readonly #batcher: MessageBatcher<FromApplication>;

@@ -52,8 +52,8 @@ export class PortServer implements ExtraListener {
       flow: new Flow(new FairQueue(clock), 1),
       sendEnd: (message, bytes) => this.#batcher.add(message, bytes),
       onClosed: (id) => {
-        // Flush immediately if no other call is open, apart from keep-alive streams, because there is no other response
-        // or event to wait for.
+        // If this call was the last one open, not counting keep-alive streams, flush immediately, because there is no
+        // other response or event to batch with.
         if (this.#calls.get(id)?.path !== KEEP_ALIVE && --this.#activeCalls === 0) this.#batcher.flush();
         this.#calls.delete(id);
         spinner?.responded();

@@ -24,7 +24,7 @@ test("a QuorateError keeps its code, status, retryable flag, stack and cause", (
   assert.equal((seen.cause as { code?: unknown }).code, "ENODEV");
 });
 
-test("other errors keep their name, a non-error value becomes the message, and a circular cause is tolerated", () => {
+test("an error that is not a QuorateError keeps its name, a non-error value becomes the message, and a circular cause is tolerated", () => {
   assert.equal(String(across(new InvariantViolation("match < next"))), "InvariantViolation: match < next");
   assert.equal(across("just words").message, "just words");
   const circle = new Error("a");

@@ -7,7 +7,8 @@ import type { Clock } from "../../../environment.ts";
 
 export const SPIN_MS = 0.3;
 /**
- * Spinning starts after this many consecutive requests arrive before the deadline, and stops at the first late request.
+ * Spinning starts after this many consecutive requests have each arrived within `SPIN_MS` of the previous response. It
+ * stops at the first request that arrives later.
  */
 export const MIN_STREAK = 4;
 

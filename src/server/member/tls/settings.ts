@@ -5,7 +5,7 @@ import type { MemberOptions } from "../member-options.ts";
 export interface TlsSettings {
   readonly side: "client" | "peer";
   readonly listenUrls: readonly string[];
-  /** Whether the certificate is generated. Certificate files take precedence. */
+  /** Whether a self-signed certificate is generated. False if a certificate or key file is set, even with `autoTls`. */
   readonly isAuto: boolean;
   readonly autoTls: boolean | undefined;
   readonly certFile: string | undefined;
@@ -22,7 +22,8 @@ export function clientSettings(options: Partial<MemberOptions>): TlsSettings {
   const { autoTls, certFile, keyFile } = options;
   return {
     side: "client",
-    // A plaintext metrics URL together with TLS client URLs is normal, and needs no warning.
+    // Plaintext metrics URLs are left out, because using them together with TLS client URLs is normal and needs no
+    // warning.
     listenUrls: [...listenClientUrls, ...listenClientHttpUrls, ...listenMetricsUrls.filter(isTlsUrl)],
     isAuto: autoTls === true && (certFile ?? keyFile) === undefined,
     autoTls,
