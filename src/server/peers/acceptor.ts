@@ -138,8 +138,8 @@ export class Acceptor {
     }
     const existing = this.#connected.get(hello.from);
     if (existing !== undefined && existing.hello.nonce !== hello.nonce && existing.inbound.isAlive) {
-      // The second process may have been started from a copy of the data directory. Two processes that vote and
-      // acknowledge under one member ID could lose committed entries.
+      // The peer has a live connection from another process, so one of the two may have been started from a copy of the
+      // data directory. Two processes that vote and acknowledge under one member ID could lose committed entries.
       return refusal(
         identity,
         HandshakeCode.sameMember,

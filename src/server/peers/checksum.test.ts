@@ -10,7 +10,7 @@ suite("crc32", () => {
     assert.equal(crc32(new Uint8Array(0), 0), 0);
   });
 
-  test("equals zlib's for all lengths, offsets and seeds", () => {
+  test("matches zlib's CRC-32 for random inputs, offsets and seeds", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat(3), fc.nat(), (bytes, offset, seed) => {
         const part = bytes.subarray(Math.min(offset, bytes.length));

@@ -60,8 +60,8 @@ export interface Hello {
   readonly to: MemberId;
   readonly nonce: bigint;
   /**
-   * True if the sender dials only because the receiver is connected to it. The receiver does not dial back in turn, or
-   * the two links would keep each other open forever.
+   * True if the sender dials only because the receiver is connected to it. The receiver does not dial back in response
+   * to such a connection, because the two links would then keep each other open forever.
    */
   readonly isDialBack?: boolean;
   /** The sender's advertised addresses. Missing if the sender is an older version or is not listening. */

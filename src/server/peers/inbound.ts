@@ -132,7 +132,7 @@ export class Inbound {
     state.sequence = (state.sequence + 1) >>> 0;
   }
 
-  /** Responds to a cluster query. The caller of the query closes the connection after reading the response. */
+  /** Responds to a cluster query. The querying side closes the connection after reading the response. */
   #sendDescription(): void {
     const { checksum, identity } = this.#context;
     this.#state = { type: "refused", deadline: this.#deadline("its cluster information request is complete") };

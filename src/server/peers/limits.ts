@@ -24,7 +24,7 @@ export interface TransportLimits {
   readonly maxRetryMs: number;
   /**
    * Maximum number of connected peers that were not passed to `setPeers`. Such peers are accepted and dialled back,
-   * because a new member may learn of us before we learn of it.
+   * because a new member may connect before this member has learned that it was added.
    */
   readonly maxUnknownPeers: number;
   /** Maximum number of inbound connections that are still in the handshake, or were refused and are still open. */

@@ -132,7 +132,7 @@ suite("membership changes and transport lifecycle", () => {
     await w.advance(5000);
     assert.deepEqual(w.a.events, ["up 2"]);
     assert.equal(w.network.dialled(portOf(2n)).length, 0);
-    // The unlisted peer can still send to us.
+    // Member 2 is no longer in member 1's member list, but can still send to member 1.
     send(w.b, 1n, "bye");
     w.b.transport.flush();
     await w.advance(10);
@@ -182,7 +182,7 @@ suite("membership changes and transport lifecycle", () => {
     await w.close();
   });
 
-  test("a closed transport emits no events and keeps no links or timers", async () => {
+  test("a closed transport delivers no frames, emits no events and opens no links", async () => {
     const w = await startPair();
     send(w.b, 1n, "too late");
     w.b.transport.flush();

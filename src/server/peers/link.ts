@@ -83,7 +83,10 @@ export class Link {
   readonly #events: LinkEvents;
   #peer: LinkTarget;
   #state: LinkState;
-  /** Number of consecutive failures, which determines the backoff. Reset when the link is up at a ping tick. */
+  /**
+   * Number of consecutive failures, which determines the backoff. Reset at a ping tick if the link is up and has
+   * received data since the previous tick.
+   */
   #failures = 0;
   /** The `isDialBack` flag of the last hello that was sent. */
   #sentDialBack = false;

@@ -56,7 +56,7 @@ suite("links", () => {
     await w.close();
   });
 
-  test("drop and count frames that are sent while the link is down, and are not created for unknown members", async () => {
+  test("frames sent while a link is down are dropped and counted, and an unknown member has no link", async () => {
     const w = createWorld();
     const a = await w.start({ id: 1n });
     assert.equal(send(a, 2n, "x"), false);

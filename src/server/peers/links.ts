@@ -9,7 +9,7 @@
  * to the leader. Each hello therefore carries the sender's addresses, like etcd's `X-PeerURLs` header. A peer that was
  * not passed to `setPeers` is dialled back at those addresses while it stays connected, unless its own connection is a
  * dial-back. For a listed peer, the advertised addresses are tried after the listed ones, which may be out of date.
- * Until the peer has advertised any, `otherAddresses` are tried instead.
+ * Until the peer has advertised any, `otherAddresses` are tried after the listed ones.
  */
 import type { Address, Connection, Environment, Listener, MemberId, Scheduled } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";

@@ -170,7 +170,7 @@ suite("a connected peer that is not in the member list", () => {
     assert.equal(send(absent, 1n, "still here"), true);
   });
 
-  test("exchanges frames in both directions if it adds the leader to its peer list just as the leader removes it", async () => {
+  test("exchanges frames in both directions if it stops listing a member just as that member starts listing it", async () => {
     const { net, leader, absent } = await leaderAndAbsent();
     absent.transport.setPeers([peer(1n)]);
     leader.transport.setPeers([]);
@@ -263,7 +263,10 @@ suite("a connected peer that is not in the member list", () => {
 });
 
 suite("a peer that moved", () => {
-  /** Member 2 lists member 1 at its old address, and member 1 lists member 2 at the correct one. */
+  /**
+   * Starts two members. Member 2 lists member 1, the leader, at its old address, and member 1 lists member 2 at the
+   * correct one.
+   */
   async function startWithMovedLeader(): Promise<{ net: TestNetwork; leader: Member; absent: Member }> {
     const net = new TestNetwork();
     const absent = await net.start({ id: 2n });
@@ -331,7 +334,7 @@ suite("a removed member", () => {
     assert.deepEqual([member.events, member.frames], [[], []]);
   });
 
-  test("is notified of its removal over an existing connection once the other member drops it from the peer list", async () => {
+  test("keeps its link while it is still listed, and is notified of its removal once the other member stops listing it", async () => {
     const net = new TestNetwork();
     const removedIds = new Set<MemberId>();
     const member = await net.start({ id: 1n, removed: removedIds });
@@ -340,7 +343,7 @@ suite("a removed member", () => {
     removed.transport.setPeers([peer(1n)]);
     await net.advance(50);
     removedIds.add(2n);
-    // The member stays listed for a while, so that it receives the log entry that removes it.
+    // The removed member stays listed for a while, so that it receives the log entry that removes it.
     member.transport.setPeers([peer(2n)]);
     await net.advance(4_000);
     assert.deepEqual(removed.events, ["up 1"]);
