@@ -189,7 +189,8 @@ async function runIncarnations(seed: number, count: number): Promise<void> {
       }
       return "left";
     })();
-    // The workload also calls `settle`, so it counts as stopped only after several rounds without disk operations.
+    // `resultOrNull` also returns null while the workload is merely waiting in its own call to `settle`. The workload
+    // therefore counts as stopped only after several rounds without disk operations.
     let ended: string | null = null;
     for (let idle = 0; ended === null && idle < 3; idle++) {
       const before: number = machine.disk.operations;

@@ -58,7 +58,7 @@ test("scenario 44: a torn last batch is dropped and reported", async () => {
   assert.equal(Buffer.from(again.entries[2]?.data ?? "").toString(), "another third");
 });
 
-test("scenario 44: a bad record followed by valid ones is treated as damage, not as a torn tail", async () => {
+test("scenario 44: a bad record followed by a valid batch is treated as damage, not as a torn tail", async () => {
   for (const damagedBatch of [0, 1, 2]) {
     const machine = new Machine(2);
     const ends = await writeLog(machine, 4);
@@ -345,7 +345,7 @@ test("write() starts the disk operation synchronously", async () => {
   assert.equal(running.durable.get(0), 2);
 });
 
-test("scenario 40: an open snapshot stays readable when newer ones are published, and is deleted on close", async () => {
+test("scenario 40: an open snapshot stays readable when newer ones are published, and is deleted when its reader is closed", async () => {
   const machine = new Machine(13);
   const { storage } = await machine.open();
   const group = storage.group(0);

@@ -81,7 +81,8 @@ export function describeIdentity(identity: StorageIdentity): string {
 
 /**
  * Reads the identity file. Returns "missing" if it does not exist, and "damaged" if it fails verification.
- * @throws QuorateError with code `DATA_DIR` if the directory cannot be read or has another version's format
+ * @throws QuorateError with code `DATA_DIR` if the path is not a directory, read permission is denied, or the directory
+ * has another version's format
  */
 export async function readIdentityFile(
   disk: Disk,

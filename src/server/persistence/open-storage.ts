@@ -248,7 +248,8 @@ export async function lockDirectory(disk: Disk, directory: string): Promise<{ re
   try {
     await disk.makeDirectory(directory);
     await disk.syncDirectory(parentOf(directory)).catch((error: unknown) => {
-      // A volume may be mounted under a directory that this user can enter but not read.
+      // Syncing the parent directory requires read permission, but a volume may be mounted under a directory that this
+      // user can enter but not read.
       if (!isDenied(error)) throw error;
     });
     return await disk.lock(directory);
@@ -357,7 +358,8 @@ async function create(disk: Disk, directory: string, identity: StorageIdentity):
     throw new InvariantViolation(`invalid engine name "${identity.engine}": it must have 1 to 32 bytes`);
   await disk.makeDirectory(`${directory}/${logName}`);
   await disk.makeDirectory(`${directory}/${snapshotsName}`);
-  // `findUnexpectedEntry` relies on this order, even after a crash.
+  // Make both subdirectories durable before any file is created. `findUnexpectedEntry` relies on this order, even after
+  // a crash.
   await disk.syncDirectory(directory);
   const tail = await TailFile.open(disk, directory, identity, null);
   try {

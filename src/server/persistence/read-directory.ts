@@ -78,7 +78,10 @@ export async function readStoredIdentity(disk: Disk, directory: string): Promise
   return copy.identity;
 }
 
-/** @throws QuorateError DATA_DIR if a member is running in the directory */
+/**
+ * Locks the directory, if a lock can be created in it.
+ * @throws QuorateError DATA_DIR if the directory is already locked, for example by a running member
+ */
 export async function lockForReading(disk: Disk, directory: string): Promise<{ release(): Promise<void> }> {
   try {
     return await disk.lock(directory, { keepStale: true });

@@ -7,7 +7,10 @@
 export type LogEnd =
   /** Nothing follows the last valid batch. */
   | "clean"
-  /** The log ends with a partly written batch, which was never durable or acknowledged. */
+  /**
+   * The log ends with an invalid batch, and there is no evidence of a later one. The batch is assumed to be partly
+   * written, and so never durable or acknowledged.
+   */
   | "torn"
   /** There is evidence of later batches after an invalid one, so durable data was lost. */
   | "damaged";
@@ -19,7 +22,7 @@ export interface EndEvidence {
   readonly header: boolean;
   /** Whether only zeros follow the last valid batch. */
   readonly zeros: boolean;
-  /** Whether the rest of the segment has a valid record from a batch after the missing one. */
+  /** Whether the rest of the segment has a valid record from a batch later than the first invalid batch. */
   readonly later: boolean;
 }
 
@@ -34,7 +37,10 @@ export function logEnd(evidence: EndEvidence): LogEnd {
 
 export interface GroupEvidence {
   readonly end: LogEnd;
-  /** "reached" if the log contains the batch that the tail hint reports as durable, and "beyond" if it does not. */
+  /**
+   * "reached" if the log contains the batch that the tail hint reports as durable, "beyond" if it does not, and "none"
+   * if there is no tail hint.
+   */
   readonly hint: "none" | "reached" | "beyond";
   /**
    * "whole" if the entries continue from the newest valid snapshot (or from index 1 without one), and "gap" if some are
@@ -48,7 +54,7 @@ export interface GroupEvidence {
 }
 
 export type Verdict =
-  /** All acknowledged data is present. */
+  /** No loss of acknowledged data was detected. */
   | "trust"
   /** Start with the data that was verified, and mark the group as `untrusted`. */
   | "distrust"

@@ -86,7 +86,8 @@ export class RecycledSegments {
       if (isFull(error)) return false;
       throw error;
     }
-    // Make the rename durable first. After a crash, a new header under the old name would look like corruption.
+    // Make the rename durable before the file is reused. After a crash, a new header under the old name would look like
+    // corruption.
     await disk.syncDirectory(directory);
     this.#files.push({ path, bytes: segment.bytes });
     if (this.#expiry === null) await this.clear();

@@ -111,7 +111,7 @@ test("a corrupt byte is harmless or stops the scan at its batch, in which case i
         bytes[at] = (bytes[at] ?? 0) ^ change;
         const hit = ends.findIndex((end) => at < end);
         const found = scan(bytes);
-        // A record's padding is not checksummed.
+        // A record's padding is not checksummed, so a corrupt byte in it does not stop the scan.
         if (found.batches.length === batches.length) assert.deepEqual(found.batches, formatBatches(batches));
         else {
           assert.deepEqual(found.batches, formatBatches(batches.slice(0, hit)));

@@ -84,11 +84,11 @@ function readBatch(
 
 /** Describes the bytes after the last valid batch of a segment. */
 export interface SegmentRemainder {
-  /** True if they are all zeros. */
+  /** True if the remaining bytes are all zeros. */
   readonly zeros: boolean;
   /**
-   * True if they include a valid record from a batch after the missing one, which proves that the missing batch was
-   * durable.
+   * True if the remaining bytes include a valid record from a batch after the missing or invalid one, which proves that
+   * the missing or invalid batch was durable.
    */
   readonly later: boolean;
 }

@@ -24,8 +24,8 @@ import type { TailHint } from "./tail.ts";
  */
 const onDemandSegmentBytes = 4 * 1024 * 1024;
 /**
- * Each segment is at most this many times larger than the previous one, up to `segmentBytes`, so that an idle member
- * uses little disk space.
+ * A new spare segment is this many times as large as the previous segment, up to `segmentBytes`. Segments thus start
+ * small, so that an idle member uses little disk space.
  */
 const growthFactor = 4;
 /**
@@ -211,7 +211,7 @@ export class SegmentChain {
     for (;;) {
       // A cleanup failure is reported by the write that started the cleanup.
       await this.#cleanup.catch(() => undefined);
-      // Another process may own the directory by now.
+      // Stop if the log has been closed, because another process may own the directory by now.
       if (this.#isClosed) return;
       const [oldest] = this.#sealed;
       // Keep the newest segment, because its checkpoints hold the engine states from older segments.
@@ -232,8 +232,8 @@ export class SegmentChain {
   }
 
   /**
-   * Truncates stale records from a recycled active segment, which recovery would report as a torn batch. Call it after
-   * the last write.
+   * If the active segment is a recycled one, truncates its stale records, which recovery would otherwise report as a
+   * torn batch. Call this after the last write.
    */
   async trim(): Promise<void> {
     if (this.#active?.isRecycled !== true) return;

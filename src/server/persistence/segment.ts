@@ -60,7 +60,7 @@ export function decodeSegmentHeader(bytes: Buffer): SegmentHeader | null {
   const previousEnd = readNumber(bytes, 48);
   const firstBatch = readNumber(bytes, 56);
   if (sequence === null || previousSequence === null || previousEnd === null || firstBatch === null) return null;
-  // Recovery follows these links, so they must not form a cycle.
+  // Recovery follows `previousSequence` from segment to segment, so these links must not form a cycle.
   if (previousSequence >= sequence) return null;
   return {
     sequence,

@@ -25,8 +25,8 @@ interface Context {
 }
 
 /**
- * Renames a file by adding the suffix. If the disk is too full for the rename, logs a warning and leaves the name
- * unchanged.
+ * Renames a file by adding a `.damaged-N` suffix. If the disk is too full for the rename, logs a warning and leaves the
+ * name unchanged.
  * @throws DiskError
  */
 export async function setAside({ disk, logger }: Context, path: string): Promise<void> {

@@ -47,7 +47,10 @@ export class SnapshotFile implements SnapshotReader {
     this.#onClose = onClose;
   }
 
-  /** @throws QuorateError with code `DATA_CORRUPT` if header or footer are damaged. */
+  /**
+   * Opens a snapshot file, and verifies its header and footer.
+   * @throws QuorateError with code `DATA_CORRUPT` if the header or the footer is damaged
+   */
   static async open(disk: Disk, path: string, onClose: () => void): Promise<SnapshotFile> {
     const file = await disk.open(path, "read");
     try {

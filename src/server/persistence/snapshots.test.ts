@@ -98,7 +98,7 @@ test("a lost snapshot counts as data loss if the entries that it covered were re
   assert.equal(Buffer.from(recovered.state ?? "").toString(), "vote 60", "the vote is still known");
 });
 
-test("a snapshot that is aborted or interrupted by a crash leaves no file", async () => {
+test("an aborted snapshot leaves no file, and the file of one that a crash interrupted is deleted at the next startup", async () => {
   const machine = new Machine(3);
   const group = await groupOf(machine);
   const aborted = await group.beginSnapshot(meta);

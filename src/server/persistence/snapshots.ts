@@ -38,7 +38,9 @@ export interface FoundSnapshots {
   /** The newest intact snapshot of each group. */
   readonly newest: ReadonlyMap<GroupId, SnapshotMeta>;
   readonly findings: ReadonlyMap<GroupId, readonly string[]>;
-  /** Paths of newer snapshots that failed verification. */
+  /**
+   * Paths of the snapshots that failed verification. Those older than their group's newest intact one are not verified.
+   */
   readonly damaged: readonly string[];
 }
 

@@ -20,7 +20,7 @@ test("a tail hint slot round-trips through encoding, and is rejected if a byte i
   assert.throws(() => encodeSlot({ ...state, identity: { ...identity, engine: "e".repeat(33) } }), /longer than 32/);
 });
 
-test("after a crash during a write, either the previous or the new state is read", async () => {
+test("after a crash while the tail hint is being written, either the previous or the new hint is read", async () => {
   for (let seed = 1; seed <= 50; seed++) {
     const random = new SeededRandom(seed);
     const machine = new Machine(seed);

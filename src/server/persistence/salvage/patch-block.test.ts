@@ -14,7 +14,7 @@ const damages = {
 };
 
 for (const [name, damage] of Object.entries(damages)) {
-  test(`${name} is restored from a snapshot with other insertions, deletions and damage`, () => {
+  test(`a block damaged by ${name} is restored from another snapshot that has insertions, deletions and damage of its own`, () => {
     for (let seed = 1; seed <= 5; seed++) {
       const random = new SeededRandom(seed);
       const original = noise(random, BLOCK);

@@ -4,7 +4,7 @@ import { segmentHeaderBytes } from "../segment.ts";
 
 const CRC32_POLYNOMIAL = 0xedb88320;
 
-/** Returns the seed under which the first intact record with data verifies, or null if there is no such record. */
+/** Returns the seed under which the first intact record verifies, or null if there is no intact record. */
 export function recoverSegmentSeed(bytes: Buffer): number | null {
   for (let at = segmentHeaderBytes; at + recordHeaderBytes <= bytes.length; at += 8) {
     if (!looksLikeHeader(bytes, at, bytes.length)) continue;

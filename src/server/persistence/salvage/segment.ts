@@ -23,9 +23,9 @@ export interface LostRange {
 export type SegmentPart = SalvagedRecord | LostRange;
 
 /**
- * Returns a segment's parts in order. A last batch that may have been torn by a crash ends before its first bad record,
- * and is not reported as lost.
- * @param header null if it is damaged
+ * Returns a segment's parts in order. If a crash may have torn the last batch, the result stops before that batch's
+ * first bad record, and the rest is not reported as lost.
+ * @param header the segment's header, or null if it is damaged
  * @param durableBatch the highest batch number known to be durable when the segment was last written, or 0
  */
 export function salvageSegment(bytes: Buffer, header: SegmentHeader | null, durableBatch: number): SegmentPart[] {
