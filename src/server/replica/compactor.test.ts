@@ -27,7 +27,7 @@ test("reaching the quota and dropping below it again are each logged once", () =
   assert.deepEqual(driver.keyspace.alarms.list(), []);
 });
 
-test("history that exceeds its budget is compacted to fit it, and only one compaction is proposed at a time", () => {
+test("history that exceeds its budget is compacted to fit it, and between periodic checks only one compaction is pending at a time", () => {
   const driver = new Driver();
   const proposed: Uint8Array[] = [];
   const options = { historyBudgetBytes: 5_000, autoCompaction: { mode: "off" }, quotaBytes: 0 } as const;

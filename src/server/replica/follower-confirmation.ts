@@ -1,7 +1,7 @@
 /**
- * A follower includes its epoch when it forwards lease renewals. The clients sent those renewals earlier, so the epoch
- * is equivalent to the follower's response to a heartbeat round. With up to three voters, the leader can therefore skip
- * the round.
+ * A follower includes its epoch when it forwards lease renewals. It reads the epoch after the clients sent those
+ * renewals, so the epoch is equivalent to the follower's response to a heartbeat round. With up to three voters, the
+ * leader and that follower form a quorum, and the leader can skip the round.
  *
  * A later leader needs the vote of this follower or of the current leader. Neither had cast that vote when the clients
  * sent the renewals, so a later leader starts counting down the leases after that moment.

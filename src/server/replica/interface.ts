@@ -51,8 +51,8 @@ export interface ProposeOptions extends CallOptions {
   /** Execute the command only in this epoch. In any other epoch it fails with `leader changed`. */
   readonly onlyInEpoch?: number;
   /**
-   * Receives the result if the command is applied on this member after `done` has reported a timeout. May not be called
-   * if a snapshot is installed in between.
+   * Receives the result if the command is applied on this member after `done` has reported a timeout. It might not be
+   * called if a snapshot is installed in between.
    */
   readonly late?: (result: CommandResult) => void;
 }
@@ -81,7 +81,10 @@ export interface Replica {
    * called exactly once, in a later event-loop iteration.
    */
   propose(command: Uint8Array, done: (result: CommandResult) => void, options?: ProposeOptions): void;
-  /** Calls back when this replica has applied everything that was committed when the call was made. */
+  /**
+   * Calls `done` with null when this replica has applied everything that was committed when the call was made, or with
+   * an error, such as a timeout.
+   */
   linearize(done: (error: QuorateError | null) => void, options?: CallOptions): void;
   /** Renews a lease on the leader. Resolves to the TTL in seconds, or 0 if the lease is unknown or expired. */
   renewLease(id: LeaseId): Promise<number>;

@@ -176,7 +176,7 @@ export class Leasing {
     await new Promise<void>((resolve, reject) => {
       this.#ports.linearize((error) => (error === null ? resolve() : reject(error)));
     });
-    // The read may have been retried and confirmed by a newer leader.
+    // `linearize` may have been retried and confirmed by a newer leader, so check that this member still leads.
     if (this.epoch === 0) throw etcdErrors.notLeader();
   }
 

@@ -71,12 +71,12 @@ describe("a change that would leave no working majority is refused", () => {
   const remove: MemberChange = { type: "remove", id: 3n };
   const add: MemberChange = { type: "add", peerUrls: ["http://10.0.0.9:2380"], learner: false };
 
-  test("the change is proposed if all voters are healthy", async () => {
+  test("an addition or a removal is proposed if all voters are healthy", async () => {
     assert.equal(await tryChange(remove, {}), null);
     assert.equal(await tryChange(add, {}), null);
   });
 
-  test("a change is refused if a voter that remains after it is unresponsive", async () => {
+  test("with three voters, a change is refused if it would leave an unresponsive voter in the cluster", async () => {
     const code = await tryChange(remove, { 2: { active: false } });
     assert.match(String(code), /UNHEALTHY/);
     assert.equal(await tryChange(add, { 2: { active: false } }), code);

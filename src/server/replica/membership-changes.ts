@@ -76,7 +76,7 @@ function planChange(change: MemberChange, members: readonly Member[], ports: Mem
         change: { set: [{ id, role }], remove: [] },
         context: encodeMemberContext({ op: "add", member }),
         // With a single voter, the commit needs the new member, but the operator starts that member only after this
-        // call returns.
+        // call returns. The call therefore returns as soon as the entry is on disk.
         isFinalOnDisk: !change.learner && isOnlyVoter(ports.status()),
         member,
       };
@@ -172,8 +172,8 @@ function requireHealthy(status: Status): void {
 }
 
 /**
- * Throws unless enough of the remaining voters are healthy to make progress. Otherwise even the removal could not be
- * undone.
+ * Throws unless enough of the remaining voters are healthy to make progress. Without them, the cluster could not even
+ * commit a change that undoes the removal.
  */
 function requireReachableWithout(removed: MemberId, status: Status): void {
   const remaining = status.membership.voters.filter((id) => id !== removed);

@@ -37,7 +37,10 @@ export interface ReplicaOptions {
   /** Limits on the number and the total size of the commands that are waiting for a result. */
   readonly maxPendingCommands: number;
   readonly maxPendingBytes: number;
-  /** Bytes of entries that may wait for the disk or the applier before backpressure starts. */
+  /**
+   * The backpressure limit. Proposals stop when this many bytes of entries are waiting to be applied, or half as many
+   * are waiting for the disk.
+   */
   readonly maxBacklogBytes: number;
   /**
    * Heap budget in bytes for live data and history, including history retained by frozen keyspaces. Default: no limit.
@@ -50,7 +53,10 @@ export interface ReplicaOptions {
 }
 
 export interface ReplicaEvents {
-  /** Called on an invariant violation or data corruption. The replica has stopped, and the member must shut down. */
+  /**
+   * Called on a fatal error, such as an invariant violation or data corruption. The replica has stopped, and the member
+   * must shut down.
+   */
   failed(error: unknown): void;
   /** Called when this member has been removed from the cluster. */
   removed(): void;

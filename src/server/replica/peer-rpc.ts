@@ -96,7 +96,8 @@ export class PeerRpc {
   }
 
   /**
-   * Fails the pending calls to all members except the new leader. Their responses will either not arrive or be stale.
+   * Fails the pending calls to all members except the new leader, because a former leader's response would either not
+   * arrive or be stale.
    */
   leaderChanged(leader: MemberId): void {
     for (const [id, pending] of this.#pending) {
@@ -104,7 +105,9 @@ export class PeerRpc {
     }
   }
 
-  /** Fails the pending calls to a peer whose connection broke, because their responses will not arrive. */
+  /**
+   * Fails the pending calls to a peer whose connection broke, because their requests or responses may have been lost.
+   */
   linkLost(peer: MemberId): void {
     for (const [id, pending] of this.#pending) {
       if (pending.to === peer) this.#fail(id, etcdErrors.timeoutDueToConnectionLost());

@@ -78,7 +78,8 @@ export class Peers {
   }
 
   /**
-   * Parses peer URLs. An invalid URL is logged and skipped, because the contents of the log must never stop a member.
+   * Parses peer URLs. An invalid URL is logged and skipped, because bad data in the replicated log must never stop a
+   * member.
    */
   #addresses(urls: readonly string[]): Address[] {
     return urls.flatMap((url) => {

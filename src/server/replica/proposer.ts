@@ -122,7 +122,8 @@ export class Proposer {
       this.#ports.step({ type: "awaited", peer: queued.from });
     }
     if (this.#proposals.hasWaiting) {
-      // Count the bytes already queued on the link, because heartbeat responses have to wait for the forwarded batches.
+      // Subtract the bytes already queued on the link to the leader, because heartbeat responses have to wait behind
+      // the forwarded batches.
       let left = allowance - (role === "leader" ? 0 : (this.#transport.link(leader)?.queuedBytes ?? 0));
       while (left > 0 && this.#proposals.hasWaiting) {
         const batch = this.#proposals.takeBatch(epoch, (sequence, all) => encodeBatch(this.#batchId(sequence), all));

@@ -80,7 +80,7 @@ test("if the leader does not support batches, one batch is attempted and then ea
   assert.equal(requests(), 1 + 4);
 });
 
-test("a batch of renewals succeeds when the leader is partitioned from the other members", async () => {
+test("a batch of renewals on a follower still succeeds after the leader is partitioned from the other members", async () => {
   const { cluster, leader, renew } = await withLeases();
   cluster.network.isolate(leader);
   assert.deepEqual(await cluster.settle(renew([10n, 11n])), [10, 11]);

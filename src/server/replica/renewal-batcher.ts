@@ -10,7 +10,10 @@ const MAX_BATCH = 1_000;
  */
 const MAX_WAIT_MS = 2;
 
-/** Returns the TTL of each lease in order, or a promise for a renewal that takes longer than the others. */
+/**
+ * Renews a batch of leases and returns their TTLs in order. If one renewal takes longer than the others, its element is
+ * a promise of the TTL.
+ */
 type RenewBatch = (ids: readonly LeaseId[]) => Promise<readonly (number | Promise<number>)[]>;
 
 interface Renewal {

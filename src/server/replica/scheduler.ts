@@ -5,7 +5,7 @@ export interface SchedulerEvents {
   iteration(): void;
   /** Called once per tick interval. */
   tick(): void;
-  /** Called at the time passed to `wakeAt`. */
+  /** Called when the timer set by `wakeAt` fires. */
   earlyTick(): void;
 }
 
@@ -53,8 +53,8 @@ export class Scheduler {
   }
 
   /**
-   * Schedules a tick before the next regular one, as requested by the engine. If an earlier timer is already set, it is
-   * kept, and the engine repeats its request when that timer fires.
+   * Schedules an extra tick at `time`, as requested by the engine. If an extra tick is already scheduled for that time
+   * or earlier, it is kept instead, and the engine repeats its request when that tick runs.
    */
   wakeAt(time: number, now: number): void {
     if (this.#earlyTimer !== null && this.#earlyAt <= time) return;

@@ -1,6 +1,6 @@
 /**
  * Receives a snapshot from the leader in chunks, writes it to disk, and notifies the engine when it is complete. One
- * snapshot is received at a time. A different snapshot replaces it, unless that one is older and comes from the same
+ * snapshot is received at a time. A different snapshot replaces the current one unless it is older and from the same
  * sender. An out-of-order chunk is acknowledged with the expected offset, so duplicates and gaps after a broken
  * connection cost only that acknowledgement.
  */

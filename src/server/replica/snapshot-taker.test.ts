@@ -109,7 +109,7 @@ test("DISK_FULL is not reported as a failure, and the snapshot is due again afte
   assert.equal(snapshotTaker.due, true);
 });
 
-test("any other error is reported as a failure, and no snapshot is published", async () => {
+test("an error other than IMAGE_OVERTAKEN or DISK_FULL is reported as a failure, and no snapshot is published", async () => {
   const { taker: snapshotTaker, disk, failures } = setup();
   snapshotTaker.take(meta, image(new Error("disk gone")));
   while (snapshotTaker.busy) await Promise.resolve();

@@ -53,10 +53,9 @@ export class SnapshotTaker {
   #entriesSinceSnapshot = 0;
   #bytesSinceSnapshot = 0;
   #lastSnapshotBytes = 0;
-  /**
-   * `LogUsage.changes` at the last snapshot, and the value of `#bytesSinceSnapshot` at which to check the usage again.
-   */
+  /** The value of `LogUsage.changes` at the last snapshot. */
   #changesBefore = 0;
+  /** The value of `#bytesSinceSnapshot` at which to check the log usage again for a deferred snapshot. */
   #deferredUntil = 0;
   readonly #usage: (() => LogUsage) | undefined;
   /** The time at which to retry an aborted snapshot, or Infinity if there is none. */

@@ -43,8 +43,8 @@ export class Snapshots {
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
   /**
-   * True if a peer needs a newer snapshot than the one on disk. It is taken when the next entry is applied, if not
-   * sooner.
+   * True if a new snapshot is needed because the one on disk is unreadable or too old for a peer. It is taken at the
+   * next opportunity, such as when an entry is applied.
    */
   #isSnapshotRequested = false;
   /** Peers that are waiting for a snapshot to be taken, with the minimum index that each needs. */
