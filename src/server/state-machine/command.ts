@@ -40,7 +40,7 @@ export const CommandKind = {
   memberUpdate: 10,
   auth: 11,
   signed: 12,
-  /** Since command format 2. */
+  /** Added in command format 2. */
   bumpRevision: 13,
 } as const;
 export type CommandKind = (typeof CommandKind)[keyof typeof CommandKind];
@@ -48,7 +48,7 @@ export type CommandKind = (typeof CommandKind)[keyof typeof CommandKind];
 /** The newest set of commands that this version can apply. A command is proposed only if all members support it. */
 export const COMMAND_FORMAT = 2;
 
-/** A proposed bootstrap ID; see docs/internals/transport.md. Members of command format 1 ignore it. */
+/** A proposed bootstrap ID; see docs/internals/transport.md. Members that support only command format 1 ignore it. */
 export interface BootstrapProposal {
   readonly id: bigint;
   /**
@@ -139,8 +139,8 @@ function bodyOffset(command: Uint8Array): number {
 }
 
 /**
- * Commands share buffer chunks, which saves an allocation per command. Responses use a separate writer, because a
- * pending command would otherwise keep them in memory.
+ * Encodes commands into shared buffer chunks, which saves an allocation per command. Responses use a separate writer,
+ * because a pending command would otherwise keep the responses in its chunk in memory.
  */
 const commandWriter: Writer = new Writer();
 

@@ -53,7 +53,7 @@ export class History {
     return this.#superseded;
   }
 
-  /** Appends a change that supersedes this many bytes. */
+  /** Appends a change. `superseded` is the number of bytes that it supersedes. */
   push(record: KeyRecord, superseded: number): void {
     const offset = this.#end - this.#base;
     let block = this.#blocks[offset >>> BLOCK_BITS];

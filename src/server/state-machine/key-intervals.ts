@@ -43,8 +43,8 @@ export class KeyIntervals {
   }
 
   /**
-   * Returns true if the set contains all keys with `from` <= key < `to` (unbounded if null). `from` must be in the set
-   * even if the range is empty.
+   * Returns true if the set contains all keys with `from` <= key < `to` (unbounded if null). Returns false if `from` is
+   * not in the set, even if the range is empty.
    */
   hasAll(from: ByteString, to: ByteString | null): boolean {
     const interval = this.#before(this.#firstIndexAfter(from));

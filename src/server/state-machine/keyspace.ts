@@ -59,7 +59,10 @@ export type CommandResult =
   | { readonly type: "leaseGrant"; readonly revision: number; readonly id: LeaseId; readonly ttl: number }
   /** Any other successful command. */
   | { readonly type: "done"; readonly revision: number }
-  /** The command was rejected and changed nothing. */
+  /**
+   * The command failed. If the keyspace rejected it, it changed no data. The replica also reports timeouts this way,
+   * and a command that timed out may still be applied.
+   */
   | { readonly type: "error"; readonly revision: number; readonly error: QuorateError };
 
 export interface KeyspaceOptions {
@@ -153,7 +156,7 @@ export class Keyspace implements HistorySource {
   apply(command: Uint8Array, respond = true): CommandResult {
     try {
       const decoded = decodeCommand(command);
-      // The entry is in the log even if it is rejected below.
+      // Raise the required format first, because the entry stays in the log even if the command is rejected below.
       if (decoded.type === "bumpRevision") this.#members.requiredFormat = 2;
       if (this.#auth.isEnabled) authorize(this.#auth, this.#leases, principalOf(command), decoded);
       return this.#execute(decoded, respond);
@@ -269,9 +272,10 @@ export class Keyspace implements HistorySource {
   }
 
   /**
-   * Reads a range in pages of at most `maxBytes`, all at the requested revision (by default, the current one). Commands
-   * may be applied between pages.
-   * @throws QuorateError like `range`; `next` also throws if the revision has been compacted in the meantime
+   * Reads a range in pages, all at the requested revision (by default, the current one). A page holds at most
+   * `maxBytes` of key-value pairs, unless a single pair is larger. Commands may be applied between pages.
+   * @throws QuorateError like `range`, or if the request cannot be streamed; `next` also throws if the revision has
+   * been compacted in the meantime
    */
   pages(request: RangeRequest, maxBytes: number): Generator<RangeResult, void, undefined> {
     this.counts.ranges++;
@@ -306,7 +310,7 @@ export class Keyspace implements HistorySource {
     return this.#mvcc.pinnedBytes;
   }
 
-  /** Invalidates all frozen images. Reads in progress fail with IMAGE_OVERTAKEN. */
+  /** Invalidates all frozen images. A read of such an image that is in progress fails with IMAGE_OVERTAKEN. */
   releaseImages(): void {
     this.#mvcc.releaseAll();
   }

@@ -91,7 +91,7 @@ export class SnapshotReader {
     const taken = Math.min(this.#blockLength - this.#blockFilled, bytes.length);
     const needed = this.#blockFilled + taken;
     if (needed > block.length) {
-      // The declared length may be false, so the buffer grows with the bytes that have arrived.
+      // A damaged snapshot may declare a wrong length, so the buffer grows only with the bytes that have arrived.
       this.#block = new Uint8Array(Math.min(this.#blockLength, BUFFER_GROWTH * needed));
       this.#block.set(block);
       block = this.#block;
@@ -123,7 +123,7 @@ export class SnapshotReader {
     this.#blocks++;
     const kind = block[0] as number;
     const repeats = kind === BlockKind.leases || kind === BlockKind.records || kind === BlockKind.floor;
-    // The header and state blocks must each appear exactly once. Optional block kinds may be skipped.
+    // The header and state blocks must each appear exactly once. Optional block kinds may be absent.
     const expected = this.#lastBlockKind < BlockKind.state ? this.#lastBlockKind + 1 : kind;
     if (kind !== expected || kind < this.#lastBlockKind || (kind === this.#lastBlockKind && !repeats)) {
       throw this.#damaged(`a block of kind ${kind} after one of kind ${this.#lastBlockKind}`);
@@ -283,7 +283,8 @@ export class SnapshotReader {
   }
 
   /**
-   * Returns the lease's own bigint, so that its records share one object. An old version may refer to a revoked lease.
+   * Returns the stored lease's own bigint ID, so that its records share one object. Returns `id` itself if the lease
+   * does not exist, because an old version of a key may refer to a revoked lease.
    */
   #internLeaseId(id: LeaseId): LeaseId {
     return this.#leases.get(id)?.id ?? id;

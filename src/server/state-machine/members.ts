@@ -124,7 +124,8 @@ export class Members implements MemberRegistry {
   }
 }
 
-// A protobuf message, so that fields can be added: MemberContext { 1 op, 2 member (repeated), 3 id }.
+// A member context is encoded as a protobuf message, so that fields can be added: MemberContext { 1 op, 2 member
+// (repeated), 3 id }.
 const OPS = ["genesis", "add", "remove", "promote"] as const;
 
 export function encodeMemberContext(context: MemberContext): Uint8Array {

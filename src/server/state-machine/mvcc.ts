@@ -66,8 +66,9 @@ export class Mvcc {
   #liveBytes: number;
   /** The value of `history.superseded` at the compacted revision. */
   #freed = 0;
-  /** The history index of the next change to sweep, and the revision of the last change swept. */
+  /** The history index of the next change to sweep. */
   #swept = 0;
+  /** The revision of the last change swept. Initially the compacted revision. */
   #sweptRevision: number;
   /** The number of changes in the current write transaction. */
   #pendingChanges = 0;

@@ -47,7 +47,7 @@ test("rangeEnd selects a single key, a half-open range, an unbounded range or an
   }
 });
 
-test("the count field ignores the limit and the revision filters, and the more flag reports whether filtered keys remain", () => {
+test("the count field ignores the limit and the revision filters, and the more flag reports whether the limit cut off keys that pass the filters", () => {
   const driver = filled();
   const table: [Partial<RangeRequest>, string[], boolean, number][] = [
     [{ limit: 2 }, ["a", "b"], true, 4],

@@ -30,7 +30,7 @@ export const FORMAT_VERSION = 1;
 export const BlockKind = { header: 1, state: 2, leases: 3, records: 4, floor: 5, end: 6 } as const;
 export type BlockKind = (typeof BlockKind)[keyof typeof BlockKind];
 
-/** Flags of a record. */
+/** The flag bits of a record are `OLDER`, `TOMBSTONE`, `LEASE` and `SUB`. The layout above shows their effects. */
 export const OLDER = 1;
 export const TOMBSTONE = 2;
 export const LEASE = 4;
@@ -40,7 +40,8 @@ export const SUB = 8;
 const BLOCK_PREFIX_BYTES = 5;
 
 /**
- * A block that declares a greater length is damaged. The size of a single record is bounded by the request size limit.
+ * Maximum length of a block. A block that declares a greater length is damaged, because the request size limit bounds
+ * the size of a single record.
  */
 export const MAX_BLOCK_BYTES: number = 1 << 30;
 

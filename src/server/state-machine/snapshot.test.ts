@@ -154,7 +154,7 @@ test("a corrupted snapshot is either rejected with a QuorateError or loads as a 
     }),
     { numRuns: 500 },
   );
-  // Only about a fifth are rejected, because most bytes belong to values.
+  // Only about a fifth of the corrupted snapshots are rejected, because most bytes belong to values.
   assert.ok(rejected > 20, `${rejected} rejected`);
 });
 
@@ -163,7 +163,7 @@ test("loadSnapshot() rejects a snapshot that has a revision without changes, or 
   driver.put("a");
   driver.put("b");
   const bytes = bytesOf(driver.keyspace.freeze());
-  // Header: length, kind, magic, version, then the revision: 3.
+  // Byte 10 is the revision, which follows the header block's length, kind, magic and version.
   assert.equal(bytes[10], 3);
   const later = bytes.slice();
   later[10] = 4;

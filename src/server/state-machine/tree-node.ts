@@ -33,7 +33,8 @@ export interface Inner {
   readonly leaf: false;
   readonly owner: Owner;
   /**
-   * One fewer than `children`. Keys in `children[i]` are < `separators[i]`, and keys in `children[i + 1]` are >= it.
+   * The keys that separate the children, so there is one fewer than there are children. Keys in `children[i]` are <
+   * `separators[i]`, and keys in `children[i + 1]` are >= `separators[i]`.
    */
   readonly separators: ByteString[];
   readonly children: Node[];

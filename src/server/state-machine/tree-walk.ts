@@ -7,10 +7,11 @@ import { childIndex, type Inner, type Leaf, lowerBound, MAX_FANOUT, type Node, s
 /** Called for each record. Returning false stops the traversal. */
 export type Visitor = (record: KeyRecord) => boolean;
 
-/** A resumable traversal. Unlike `visit`, it keeps its position between calls. */
+/** A resumable traversal. Unlike `Tree.visit`, it keeps its position between calls. */
 export class TreeCursor {
-  /** The inner nodes on the path to the current leaf, and the index of the next child of each. */
+  /** The inner nodes on the path to the current leaf. */
   readonly #nodes: Inner[] = [];
+  /** For each node in `#nodes`, the index of its next child to visit. */
   readonly #next: number[] = [];
   #leaf: Leaf;
   #index = 0;

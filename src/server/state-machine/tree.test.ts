@@ -266,7 +266,7 @@ test("scans and counts skip fully deleted subtrees, such as the consumed head of
   assert.ok(recordReads < 200, `read ${recordReads} records`);
 });
 
-test("keys can be deleted from the end of an append-only tree, for a range of tree sizes", () => {
+test("the last keys can be deleted from a tree built by ascending inserts, for a range of tree sizes", () => {
   // Regression test: splitting off only the tail must not leave an inner node with one child, which has no sibling to
   // merge with.
   for (let size = 1000; size < 1200; size++) {

@@ -36,7 +36,7 @@ test("a put increments the revision and version even if the value is unchanged; 
   assert.deepEqual(driver.changesFrom(2), ["k@2", "k@3<v", "k!@4<v", "k@5"]);
 });
 
-test("deleting nothing does not bump the revision, deleting a range bumps it once", () => {
+test("deleting nothing does not advance the revision, and deleting a range advances it once", () => {
   const driver = new Driver();
   for (const key of ["a", "b", "c"]) driver.put(key);
   assert.deepEqual(driver.delete("x", { prevKv: true }), { deleted: 0, prevKvs: [] });

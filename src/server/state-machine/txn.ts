@@ -49,8 +49,9 @@ interface TxnContext {
   /** Whether the comparisons held, for each transaction that runs, in execution order. */
   readonly outcomes: boolean[];
   nextOutcome: number;
-  /** Upper bounds on the keys that the planned operations return, and on those that they add. */
+  /** Upper bound on the number of keys that the planned ranges return. */
   keysRead: number;
+  /** The number of planned puts, which is an upper bound on the number of keys that they add. */
   puts: number;
   /** The number of comparisons and operations executed. */
   executed: number;
@@ -224,7 +225,9 @@ function checkPrevious({ mvcc }: State, { key, ignoreValue, ignoreLease }: PutRe
   if ((ignoreValue || ignoreLease) && mvcc.get(key) === null) throw etcdErrors.keyNotFound();
 }
 
-/** Whether a comparison holds for all keys in its range. */
+/**
+ * Returns true if a comparison holds for all keys in its range. A range without keys is evaluated like one missing key.
+ */
 function evaluateCompare(mvcc: Mvcc, compare: Compare): boolean {
   if (compare.rangeEnd === "") return evaluateForKey(mvcc.get(compare.key), compare);
   let found = false;

@@ -71,7 +71,7 @@ test("range, put and delete requests are rejected if they have no key, or invali
   for (const [expected, check] of table) assert.equal(code(check), expected);
 });
 
-test("the operation limit applies to the longest of compare, success and failure, and a nested transaction may use only what is left", () => {
+test("the operation limit applies to the longest of compare, success and failure, and a nested transaction may use only what its parent leaves of that limit", () => {
   const many = (count: number): RequestOp[] => Array.from({ length: count }, () => range("k"));
   const compares = (count: number): Compare[] => Array.from({ length: count }, () => compare("k"));
   const check = (request: Partial<TxnRequest>): string => code(() => checkTxnRequest({ ...EMPTY_TXN, ...request }, 10));
@@ -126,7 +126,7 @@ test("a transaction that could put a key twice, or put and delete it, is rejecte
     ["DUPLICATE_KEY", [txn([del("a")]), put("a")]],
     ["DUPLICATE_KEY", [txn([], [del("a", "b")]), put("a")]],
     ["DUPLICATE_KEY", [txn([del("a")]), txn([put("a")])]],
-    // etcd checks a put only against the deletes of earlier nested transactions.
+    // etcd does not check a put in a nested transaction against the deletes of later nested transactions.
     ["ok", [txn([put("a")]), txn([del("a")])]],
   ];
   for (const [index, [expected, ops]] of table.entries()) {

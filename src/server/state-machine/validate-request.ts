@@ -25,7 +25,7 @@ export const DEFAULT_MAX_TXN_OPS = 128;
 const SORT_ORDERS: readonly number[] = Object.values(SortOrder);
 const SORT_TARGETS: readonly number[] = Object.values(SortTarget);
 
-/** @throws QuorateError */
+/** @throws QuorateError if the key is empty, or the sort order or sort target is unknown */
 export function checkRangeRequest(request: RangeRequest): void {
   if (request.key === "") throw etcdErrors.keyNotProvided();
   if (!SORT_ORDERS.includes(request.sortOrder) || !SORT_TARGETS.includes(request.sortTarget)) {
@@ -33,14 +33,14 @@ export function checkRangeRequest(request: RangeRequest): void {
   }
 }
 
-/** @throws QuorateError */
+/** @throws QuorateError if the key is empty, or the request gives a value or lease and also asks to ignore it */
 export function checkPutRequest(request: PutRequest): void {
   if (request.key === "") throw etcdErrors.keyNotProvided();
   if (request.ignoreValue && request.value !== "") throw etcdErrors.valueProvided();
   if (request.ignoreLease && request.lease !== 0n) throw etcdErrors.leaseProvided();
 }
 
-/** @throws QuorateError */
+/** @throws QuorateError if the key is empty */
 export function checkDeleteRangeRequest(request: DeleteRangeRequest): void {
   if (request.key === "") throw etcdErrors.keyNotProvided();
 }
@@ -48,7 +48,7 @@ export function checkDeleteRangeRequest(request: DeleteRangeRequest): void {
 /**
  * @param maxTxnOps maximum length of each of the compare, success and failure lists. The limit of a nested transaction
  * is its parent's limit minus the length of the parent's longest list.
- * @throws QuorateError
+ * @throws QuorateError if a list is too long, a comparison or operation is invalid, or writes to a key conflict
  */
 export function checkTxnRequest(request: TxnRequest, maxTxnOps: number): void {
   checkTxnOps(request, maxTxnOps);

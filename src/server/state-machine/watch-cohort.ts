@@ -50,7 +50,7 @@ export class WatcherState implements Watcher {
   ownNextRevision: number;
   /** The events collected for this watcher in the current pass. */
   pending: WatchEvent[] | null = null;
-  /** The number of watchers whose `pending` begins with the same change. */
+  /** The number of watchers, including this one, whose `pending` begins with the same change as this watcher's. */
   fanOut = 0;
 
   constructor(owner: WatcherOwner, request: WatchRequest, sink: WatchSink, nextRevision: number) {

@@ -104,7 +104,7 @@ test("a watcher created between a change and its publication starts after that c
   assert.deepEqual(there.seen, ["put a@2", "put a@3"]);
 });
 
-test("a watcher that starts below the compacted revision is told of the compaction; a watcher that starts at it receives all changes", () => {
+test("a watcher that starts below the compacted revision is told of the compaction; one that starts at that revision receives every change from it on", () => {
   const history = new History();
   for (let n = 0; n < 8; n++) history.change("a");
   history.compactRevision = 5;
@@ -265,7 +265,7 @@ test("catchUp does bounded work, and a watcher that is slightly behind does not 
   assert.equal(far.synced, false);
 });
 
-test("the cost of a catchUp call does not grow with the number of synced watchers on the same key", () => {
+test("a catchUp call does bounded work even if 10,000 synced watchers watch the same key", () => {
   const history = new History();
   for (let n = 0; n < 1_000; n++) history.change("a");
   const hub = new WatchHub(history);

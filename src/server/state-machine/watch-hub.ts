@@ -61,7 +61,9 @@ export class WatchHub {
   readonly #owner: WatcherOwner;
   readonly counters: WatchCounters = { changes: 0, lookups: 0, events: 0 };
 
-  /** @param wake called when a watcher starts to lag, so that the owner can schedule `catchUp` */
+  /**
+   * @param wake called when a watcher starts to lag while no other is lagging, so that the owner can schedule `catchUp`
+   */
   constructor(source: HistorySource, wake: () => void = () => undefined) {
     this.#source = source;
     this.#wake = wake;

@@ -48,7 +48,7 @@ export class WatchIndex<T extends object> {
    * examined.
    */
   match(key: ByteString, visit: (watcher: T) => void): number {
-    // Skip the lookup if the map is empty, because it would still hash the key.
+    // Skip the lookup if the map is empty, because even a lookup in an empty map hashes the key.
     const group = this.#single.size === 0 ? undefined : this.#single.get(key);
     if (group !== undefined) forEachInGroup(group, visit);
     return 1 + this.#ranges.stab(key, visit);

@@ -28,8 +28,9 @@ export function authorize(auth: AuthRegistry, leases: LeaseRegistry, principal: 
       return checker.checkLease(command.id);
     case "leaseGrant":
     case "compact":
-      // Compaction requires the root role, but that is checked before it is proposed (`server/member/access/access.ts`), as in
-      // etcd. Existing logs hold compactions by other users, and replaying them must give the same state.
+      // Compaction requires the root role, but as in etcd, the role is checked before the command is proposed
+      // (`server/member/access/access.ts`) and not here. Existing logs hold compactions by other users, and replaying
+      // them must give the same state.
       if (auth.passwordOf(principal) === null) throw etcdErrors.permissionDenied();
       return;
     default:

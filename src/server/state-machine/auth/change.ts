@@ -8,7 +8,7 @@ import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Reader } from "../../../shared/wire/reader.ts";
 import type { Writer } from "../../../shared/wire/writer.ts";
 
-/** These values are part of the disk format. */
+/** The operation codes of an auth change. These values are part of the disk format. */
 export const AuthOperation = {
   enable: 1,
   disable: 2,
