@@ -17,7 +17,7 @@ export function parseDuration(text: string): number | null {
   return Number((text.startsWith("-") ? -total : total).toPrecision(15));
 }
 
-/** Formats milliseconds as `1m30s`, `5s` or `250ms`. Fractions of a millisecond keep three digits. */
+/** Formats milliseconds as `1m30s`, `5s` or `250ms`. The smallest unit shown keeps up to three decimal places. */
 export function formatDuration(ms: number): string {
   if (ms < 1000) return `${trimFraction(ms)}ms`;
   const hours = Math.floor(ms / 3_600_000);

@@ -118,7 +118,9 @@ function findLoss(given: unknown, key: string | number, ancestors: object[]): Lo
   return change;
 }
 
-/** Returns advice for a value that JSON cannot represent, or null if it can. Nested values are not checked. */
+/**
+ * Returns advice for a value that JSON cannot represent, or null for any other value. Nested values are not checked.
+ */
 function remedyFor(value: unknown): string | null {
   if (typeof value === "string" || typeof value === "boolean" || value === null) return null;
   if (typeof value === "number") return Number.isFinite(value) ? null : "give a finite number, a string or null";

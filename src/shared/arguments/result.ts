@@ -31,7 +31,7 @@ export function stringifyResult(value: unknown, description: string, maxBytes: n
     warnLossy(description, `is stored only as far as JSON allows (${why}): use plain data`);
     text = JSON.stringify(copy(value, "", [], { values: MAX_COPIED_VALUES }));
   }
-  // A UTF-16 code unit takes at most three bytes.
+  // A UTF-16 code unit takes at most three bytes in UTF-8, so short text need not be encoded to check its size.
   if (text === undefined || 3 * text.length <= maxBytes) return text;
   const bytes = byteLength(text);
   if (bytes <= maxBytes) return text;

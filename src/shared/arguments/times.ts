@@ -1,7 +1,7 @@
 import type { Rule } from "./check.ts";
 import * as is from "./rules.ts";
 
-/** The longest delay that `setTimeout` supports. It replaces a longer one with 1 ms. */
+/** The longest delay that `setTimeout` supports. `setTimeout` replaces a longer delay with 1 ms. */
 export const MAX_TIMER_MS: number = 2 ** 31 - 1;
 
 /** 100 years. Due times and lease TTLs up to this length still fit their encodings. */
