@@ -37,7 +37,8 @@ function outcome(server: TestServer, client: RawClient): unknown {
   server.clock.runImmediates();
   return {
     responses: [...client.responses.entries()]
-      // A response that ends before its request is complete is followed by RST_STREAM with NO_ERROR.
+      // A response that ends before its request is complete is followed by RST_STREAM with NO_ERROR. Whether that
+      // happens depends on how the input is split, so such a reset is ignored.
       .map(([id, { texts, status, message, reset, isEnded }]) => ({
         id,
         texts,

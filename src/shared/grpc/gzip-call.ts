@@ -74,7 +74,8 @@ export class GzipCall extends ServerCall {
   #schedule(): void {
     if (this.#isPaused || this.#scheduled !== null) return;
     if (this.#waiting.length === 0) return this.#stream.resume();
-    // A work item that runs immediately may schedule the next one.
+    // If the work item runs immediately, `add` returns null, and the item may already have scheduled the next one. Keep
+    // `#scheduled` in that case.
     this.#scheduled = this.#stream.flow.add(() => this.#deliverNext()) ?? this.#scheduled;
   }
 

@@ -11,7 +11,8 @@ import { fieldValue } from "./request-headers.ts";
 
 const NO_TRAILERS: Trailers = { block: null, trailersOnly: null };
 /**
- * Lower than the high-water mark of a gRPC stream, so that thousands of large responses fit in one connection's limit.
+ * The number of queued response bytes at which `write` returns false. It is lower than the high-water mark of a gRPC
+ * stream, so that thousands of large responses fit in one connection's limit.
  */
 const HIGH_WATER_BYTES = 64 * 1024;
 

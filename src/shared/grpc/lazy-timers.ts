@@ -1,6 +1,6 @@
 /**
- * Timers for call deadlines. Almost all are cancelled within milliseconds, so a clock timer is created only for those
- * that last longer.
+ * Timers for call deadlines. Almost all are cancelled within milliseconds, so a timer gets its own clock timer only if
+ * it is still pending when a shared timer fires. A delay of at most `ARM_AFTER_MS` uses a clock timer from the start.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
 import { type Linked, LinkedQueue } from "./http2/linked-queue.ts";

@@ -75,7 +75,8 @@ export function readCallHead(
   const target = methods.get(path);
   if (target === undefined) return refused(head, unknownMethodError(path, methods));
   const encoding = fieldValue(fields, "grpc-encoding") ?? "identity";
-  // Copy the fields individually, because spreading `head` is slow and this runs for every request with a deadline.
+  // Copy the fields individually, because spreading `head` is slow. This can run for every request that has a deadline,
+  // because a different `grpc-timeout` makes a different header block.
   const { contentLength } = head;
   return {
     fields,

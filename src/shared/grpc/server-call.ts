@@ -134,7 +134,7 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
 
   /**
    * Rejects an invalid or already expired call. Otherwise starts the deadline timer and, for a bidirectional call,
-   * invokes the handler. This is the first of the `StreamConsumer` methods.
+   * invokes the handler. The methods from here to `closed` implement `StreamConsumer`.
    */
   opened(): void {
     const { target, refusal, timeoutMs } = this.#head;
@@ -229,7 +229,9 @@ export class ServerCall implements BidiCall, StreamConsumer, MessageConsumer {
     this.#notifyCancelled();
   }
 
-  /** False once the response has ended. This is the first of the `MessageConsumer` members. */
+  /**
+   * False once the response has ended. The public members from here to `consumeMessage` implement `MessageConsumer`.
+   */
   get wantsMessages(): boolean {
     return !this.#isResponseEnded;
   }

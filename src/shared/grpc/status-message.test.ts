@@ -9,7 +9,7 @@ test("percent signs, control characters, non-ASCII characters and leading or tra
   assert.equal(percentEncode(" 100%\n naïve "), "%20100%25%0A na%C3%AFve%20");
 });
 
-test("any text encodes to a valid field value and decodes to the original", () => {
+test("any text within the size limit encodes to a valid field value and decodes to the original", () => {
   fc.assert(
     fc.property(fc.string({ unit: "binary" }), (text) => {
       const field = new Field("grpc-message", percentEncode(text));

@@ -31,7 +31,10 @@ export interface CallFault {
 export interface CallEvents {
   /** Receives a response message. A successful unary call delivers exactly one, just before `ended`. */
   message(bytes: Uint8Array): void;
-  /** Reports the status that the server sent. `status` is 0 on success. */
+  /**
+   * Reports the gRPC status that the server sent, or one derived from the HTTP status of a non-gRPC response. `status`
+   * is 0 on success.
+   */
   ended(status: number, text: string, notApplied?: boolean): void;
   failed(fault: CallFault): void;
 }

@@ -285,7 +285,8 @@ export class ClientConnection {
 
   #onDataFrame(bytes: Uint8Array, start: number, end: number, flags: number, id: number): void {
     mustHaveStream(id, "DATA");
-    // The window is replenished at half its size. A frame is far smaller than that, so the window never runs out.
+    // The window is replenished once half of it is used. A frame is far smaller than the other half, so the window
+    // never runs out.
     this.#receiveWindow -= end - start;
     if (this.#receiveWindow < CONNECTION_WINDOW / 2) {
       this.#sendControl(windowUpdateFrame(0, CONNECTION_WINDOW - this.#receiveWindow));
@@ -419,8 +420,8 @@ export class ClientConnection {
   }
 
   /**
-   * Schedules a stream that has data to send, unless it is still waiting for a stream slot. This is the first of the
-   * `ClientStreamHost` methods.
+   * Schedules a stream that has data to send, unless it is still waiting for a stream slot. This method, `grant` and
+   * `cancel` implement `ClientStreamHost`.
    */
   queued(stream: ClientStream): void {
     if (!stream.isAdmitted) return;

@@ -31,7 +31,7 @@ export interface StreamFault {
   readonly mayHaveArrived: boolean;
 }
 
-/** Receives a response. The last call is either `ended` or `failed`. */
+/** Receives a response. Unless the stream is cancelled, the last method to be called is either `ended` or `failed`. */
 export interface ResponseConsumer {
   /** Receives the response headers, which precede the messages. */
   head(head: ResponseHead): void;

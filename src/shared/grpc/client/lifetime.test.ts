@@ -164,7 +164,8 @@ test("each call expires at its own deadline regardless of start order, and a str
 test("a response or PING acknowledgement that arrived during an event-loop stall does not count as a timeout", () => {
   const t = new TestClient();
   const { recorder } = t.call("a", 30_000);
-  // Timers run before pending input is read, but work that a timer defers to the end of the iteration runs after it.
+  // Timers run before pending input is read, but work that a timer defers to the end of the iteration runs after the
+  // input is read.
   t.clock.advance(10_000);
   assert.equal(t.server.count(FrameType.ping), 1);
   t.clock.stall(40_000, () => {

@@ -11,7 +11,7 @@ import { MAX_BLOCK_BYTES } from "../http2/sender.ts";
 /** The custom metadata of a request. Names must be lower case. */
 export type Metadata = Readonly<Record<string, string>>;
 
-/** The cache is cleared at this size, which it reaches only if metadata, such as a token, keeps changing. */
+/** The cache is cleared at this size, which it reaches only if timeouts or metadata, such as a token, keep changing. */
 const MAX_CACHED_BLOCKS = 256;
 
 export class RequestBlocks {
@@ -66,8 +66,9 @@ const SIGNIFICANT_DIGITS = 2;
 const MAX_TIMEOUT_VALUE = 99_999_999;
 
 /**
- * Returns the `grpc-timeout` value, or an empty string for no timeout. It is rounded up to two significant digits, so
- * that header blocks repeat and hit the caches of both endpoints. The client enforces the exact deadline itself.
+ * Returns the `grpc-timeout` value, or an empty string for no timeout. The timeout is rounded upwards, keeping two
+ * significant digits, so that header blocks repeat and hit the caches of both endpoints. The client enforces the exact
+ * deadline itself.
  */
 function formatTimeout(timeoutMs: number): string {
   if (timeoutMs === Number.POSITIVE_INFINITY) return "";

@@ -196,7 +196,7 @@ const MALFORMED: readonly (readonly [name: string, play: Play, code: ErrorCode, 
     "more DATA than the window allows",
     (t) => {
       t.server.head(1);
-      // A single large message would be granted a window for its whole length, so send many empty ones.
+      // The test pauses the stream, so its window is not replenished. Send empty messages until they exceed the window.
       const many = new Uint8Array(16_000).fill(0);
       for (let n = 0; n < 3_300; n++) many[n * 5 + 4] = 0;
       for (let n = 0; n < 70 && t.server.request(1).reset === null; n++) t.server.send(t.server.script.data(1, many));

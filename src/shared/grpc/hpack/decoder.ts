@@ -10,8 +10,8 @@ import { huffmanDecode } from "./huffman.ts";
 import { FIRST_DYNAMIC_INDEX, STATIC_TABLE } from "./static-table.ts";
 
 /**
- * A header block cannot be decoded. The dynamic tables are then permanently out of sync, so the connection must be
- * closed.
+ * Thrown when a header block cannot be decoded. The dynamic tables are then permanently out of sync, so the connection
+ * must be closed.
  */
 export class HpackError extends Error {
   override readonly name = "HpackError";

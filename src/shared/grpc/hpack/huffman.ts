@@ -62,7 +62,7 @@ interface TransitionTable {
 }
 
 const ROOT = 0;
-// Built on first use, to keep it out of the import time.
+// The table is built on first use, so that importing this module stays fast.
 let transitions: TransitionTable | undefined;
 
 function buildTransitions(): TransitionTable {

@@ -13,8 +13,8 @@ import { Flag, FrameType, frame } from "./frames.ts";
 const PAYLOAD = Uint8Array.of(2, 4, 16, 16, 9, 14, 7, 7);
 const ACK = frame(FrameType.ping, Flag.ack, 0, PAYLOAD);
 /**
- * Acknowledgements are delayed only below this many response bytes, a quarter of the initial window. The client grows
- * its window once a sample reaches two thirds of it.
+ * Acknowledgements are delayed only below this many response bytes, a quarter of the initial window. grpc-go grows its
+ * window once the bytes received during a probe reach two thirds of the window.
  */
 const SIGNIFICANT_BYTES = 16 * 1024;
 const MAX_DELAY_MS = 100;

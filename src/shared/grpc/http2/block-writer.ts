@@ -8,7 +8,10 @@ import type { Slab } from "./slab.ts";
 
 /** The initial size of the dynamic table, in octets (RFC 9113 §6.5.2). */
 const DEFAULT_TABLE_SIZE = 4_096;
-/** A dynamic table size update to 0 (RFC 7541 §6.3). The table cannot shrink further, so it is sent at most once. */
+/**
+ * A dynamic table size update to 0 (RFC 7541 §6.3). The table cannot shrink further, so the update is sent at most once
+ * per connection.
+ */
 const ZERO_TABLE_SIZE_UPDATE = 0x20;
 
 export class BlockWriter {

@@ -273,7 +273,8 @@ export class Http2Connection<Head extends RequestHead> {
   #onDataFrame(bytes: Uint8Array, start: number, end: number, flags: number, id: number): void {
     mustHaveStream(id, "DATA");
     const length = end - start;
-    // The window is replenished at half its size. A frame is far smaller than that, so the window never runs out.
+    // The window is replenished once half of it is used. A frame is far smaller than the other half, so the window
+    // never runs out.
     this.#receiveWindow -= length;
     if (this.#receiveWindow < CONNECTION_WINDOW / 2) {
       this.#sendControl(windowUpdateFrame(0, CONNECTION_WINDOW - this.#receiveWindow));
@@ -348,7 +349,8 @@ export class Http2Connection<Head extends RequestHead> {
     const stream = this.#streams.get(id);
     if (stream === null) return this.#abuseLimits.recordLateReset();
     this.#close(stream, false);
-    // A reset after a response is not counted, because Go clients end streams that way, as in every KeepAliveOnce.
+    // A reset after a response message is not counted, because Go clients end streams that way, for example in every
+    // `KeepAliveOnce` call of etcd's client.
     if (stream.sentMessages === 0) this.#abuseLimits.recordReset();
   }
 

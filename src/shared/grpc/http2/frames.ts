@@ -68,7 +68,9 @@ export const Setting = {
   maxHeaderListSize: 6,
 } as const;
 
-/** The initial values, which apply until the peer's SETTINGS change them (RFC 9113 §6.5.2). */
+/**
+ * The initial window size and maximum frame size, which apply until the peer's SETTINGS change them (RFC 9113 §6.5.2).
+ */
 export const DEFAULT_WINDOW = 65_535;
 export const DEFAULT_MAX_FRAME = 16_384;
 export const MAX_FRAME_SIZE: number = 2 ** 24 - 1;

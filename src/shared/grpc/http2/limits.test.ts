@@ -337,7 +337,7 @@ test("both partial and complete requests count against the memory limit until th
   for (let n = 0; n < 101; n++) begin(1 + 2 * n);
   assert.equal(server.grpcServer.calls, 100);
   assert.equal(client.response(201).status, 8);
-  // Complete requests hold the same memory until they get a response.
+  // Completing a request does not free its memory: it still counts against the limit until it gets a response.
   for (let n = 0; n < 50; n++) client.send(client.script.data(1 + 2 * n, EMPTY, true));
   assert.equal(server.held.length, 50);
   client.send(client.script.call(203, "/t.T/Hold", "x".repeat(10_000)));

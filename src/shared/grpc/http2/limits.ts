@@ -10,8 +10,9 @@ export interface Limits {
   /** The maximum number of open streams per connection. A compliant client waits; excess streams get REFUSED_STREAM. */
   readonly maxConcurrentStreams: number;
   /**
-   * The maximum response bytes queued for the client to read. A message that would exceed it is not sent. Its call
-   * fails with UNAVAILABLE, or with RESOURCE_EXHAUSTED if the message alone exceeds the limit.
+   * The maximum response bytes queued for the client to read. A message that would exceed it is not sent, unless it is
+   * a small unary response. The message's call fails with UNAVAILABLE, or with RESOURCE_EXHAUSTED if the message alone
+   * exceeds the limit.
    */
   readonly maxUnreadBytes: number;
   /**
@@ -44,8 +45,9 @@ export interface Limits {
    */
   readonly maxQueuedControlFrames: number;
   /**
-   * The rate limit for streams that either side resets, which waste the work of starting a call (CVE-2023-44487,
-   * CVE-2025-8671). Exceeding it causes GOAWAY with ENHANCE_YOUR_CALM.
+   * The rate limit for streams that the client resets before it gets a response message, or that the server refuses or
+   * resets because of a client error. Such streams waste the work of starting a call (CVE-2023-44487, CVE-2025-8671).
+   * Exceeding the limit causes GOAWAY with ENHANCE_YOUR_CALM.
    */
   readonly resets: RateLimit;
   /**

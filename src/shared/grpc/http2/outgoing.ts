@@ -11,7 +11,7 @@ import type { Linked, LinkedQueue } from "./linked-queue.ts";
 /** Backpressure thresholds, in queued bytes. A stream becomes full at `HIGH_WATER` and is drained at `LOW_WATER`. */
 const HIGH_WATER = 1 << 20;
 const LOW_WATER = HIGH_WATER / 4;
-/** Number of cleared slots that the message list may start with before it is compacted. */
+/** The list of waiting messages is compacted once it starts with more than this many cleared slots. */
 const MAX_CLEARED_SLOTS = 1_024;
 
 export abstract class Outgoing<S extends Outgoing<S>> implements Linked<S> {

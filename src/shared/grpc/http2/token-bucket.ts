@@ -13,7 +13,7 @@ export class TokenBucket {
     this.#updatedAt = now;
   }
 
-  /** Takes one token. Returns false if none was available. */
+  /** Takes one token. Returns false if none was available; the token is then deducted from future refills. */
   spend(now: number): boolean {
     const { burst, perSecond } = this.#limits;
     this.#tokens = Math.min(burst, this.#tokens + ((now - this.#updatedAt) / 1_000) * perSecond) - 1;

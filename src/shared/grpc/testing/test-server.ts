@@ -18,7 +18,10 @@ const bytesOf = (string: string): Uint8Array => new TextEncoder().encode(string)
 export class TestServer {
   readonly clock: ManualClock = new ManualClock();
   readonly grpcServer: GrpcServer;
-  /** Calls of `/t.T/Hold`, `/t.T/Stream` and `/t.T/Bidi`, in arrival order. */
+  /**
+   * `held`, `streams` and `bidis` record the calls of `/t.T/Hold`, `/t.T/Stream` and `/t.T/Bidi` respectively, in
+   * arrival order.
+   */
   readonly held: HeldCall[] = [];
   readonly streams: { readonly request: string; readonly call: StreamCall }[] = [];
   readonly bidis: { readonly call: BidiCall; readonly messages: string[]; isEnded: boolean }[] = [];
