@@ -31,7 +31,8 @@ export async function bind(
       return listen({ host: "0.0.0.0", port, reusePort });
     });
   } else await listen({ host, port, reusePort });
-  // Once the server is listening, an error only means that one connection could not be accepted (too many open files).
+  // Once the server is listening, an error only means that one connection could not be accepted, for example because
+  // too many files are open.
   server.on("error", () => undefined);
   if (path !== undefined) return { host, port, path };
   const bound = server.address();

@@ -95,8 +95,9 @@ function isCurrent({ validFromDate, validToDate }: X509Certificate): boolean {
 }
 
 /**
- * Returns true if the certificate is a root without basic constraints. OpenSSL accepts such an anchor if it has version
- * 1, or a key usage that allows signing.
+ * Returns true if the certificate may serve as a trust anchor although it has no basic constraints. As in OpenSSL, it
+ * must either be self-issued and have no extensions (as in version 1), or have a key usage extension, which OpenSSL
+ * requires to allow certificate signing.
  */
 function isLegacyRoot(certificate: X509Certificate): boolean {
   try {

@@ -66,7 +66,7 @@ export function isValidFor(certificate: X509Certificate, host: string): boolean 
 }
 
 async function sourceProblem(certificate: X509Certificate, source: string): Promise<string | null> {
-  // Node escapes commas within a name.
+  // Splitting at commas is safe, because Node escapes the commas within a name.
   const entries = certificate.subjectAltName?.split(", ") ?? [];
   const names = entries.flatMap((entry) => /^(?:DNS|IP Address):(.*)$/.exec(entry)?.[1] ?? []);
   if (names.length === 0 || isValidFor(certificate, source)) return null;

@@ -24,7 +24,9 @@ export interface CertificateRequest {
 }
 
 const DAY_MS = 86_400_000;
-/** Validity starts this much earlier, for machines whose clocks are behind. */
+/**
+ * A certificate's validity starts this long before it is issued, so that machines whose clocks are behind accept it.
+ */
 const CLOCK_SKEW_MS = 3_600_000;
 const LAST_TIME_MS = Date.UTC(9999, 11, 31);
 const COMMON_NAME = "2.5.4.3";

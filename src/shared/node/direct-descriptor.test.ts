@@ -88,7 +88,7 @@ describe("direct appends", { skip: lacksDirectIo() }, () => {
     });
   }
 
-  it("are not repeated after an IO error", async (t) => {
+  it("are not repeated after EIO", async (t) => {
     const log = await openLog(t);
     completeWrites(t, "EIO", 0);
     await assert.rejects(log.add(100), { code: "EIO" });

@@ -183,7 +183,7 @@ export async function listenOnPath(
       resolve();
     });
   });
-  // `accept` can fail if a client connects and disconnects immediately. That must not crash the process.
+  // Accepting a connection can fail if the client disconnects immediately. That must not crash the process.
   server.on("error", () => undefined);
   return server.unref();
 }

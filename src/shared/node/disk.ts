@@ -1,5 +1,6 @@
 /**
- * The `Disk` implementation for Node. Blocking IO runs in the thread pool, except for the appends of `blockingDisk`.
+ * The `Disk` implementation for Node. Blocking IO runs in the thread pool, except for small writes to the page cache
+ * and the appends of `blockingDisk`.
  */
 import fs from "node:fs";
 import { dirname } from "node:path";
@@ -11,7 +12,10 @@ import { NodeDirectDescriptor } from "./direct-descriptor.ts";
 import { lockDirectory } from "./directory-lock.ts";
 import { diskError } from "./disk-error.ts";
 
-/** Batches up to this size are written to the page cache synchronously, without using the thread pool. */
+/**
+ * `writeAndSync` writes batches up to this size to the page cache on the calling thread. Only the sync uses the thread
+ * pool.
+ */
 const smallBatchBytes = 64 * 1024;
 
 /** Maximum number of buffers in one system call (IOV_MAX on Linux and macOS). */
@@ -34,7 +38,8 @@ export const nodeDisk: Disk = {
     return (await withDescriptor(() => fs.promises.readdir(directory))).sort();
   },
   async makeDirectory(directory: string): Promise<void> {
-    // Node's recursive mkdir loops forever if the OS refuses a directory with ENOENT, as it does under /proc.
+    // The parents are created one by one, because Node's recursive mkdir loops forever if the OS refuses a directory
+    // with ENOENT, as it does under /proc.
     if (await isDirectory(directory)) return;
     const parent = dirname(directory);
     if (parent !== directory && !(await isDirectory(parent))) await nodeDisk.makeDirectory(parent);

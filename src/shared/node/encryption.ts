@@ -35,7 +35,10 @@ export interface CertificateFiles {
   /** The certificate, followed by its intermediates. Without it, only outgoing connections work. */
   readonly certFile: string | undefined;
   readonly keyFile: string | undefined;
-  /** Default: the system's CAs. */
+  /**
+   * The trusted CAs. Without this file, the operating system's CAs are trusted if `clientCertAuth` or `policy` is set,
+   * and Node's default CAs otherwise.
+   */
   readonly trustedCaFile?: string | undefined;
   /** The certificate for outgoing connections. Default: `certFile`. */
   readonly clientCertFile?: string | undefined;
@@ -137,7 +140,7 @@ export class Encryption implements Disposable {
       // Node leaves the socket open after a handshake timeout.
       socket.destroy();
       const untrusted = socket.authorizationError;
-      // Port probes close the connection without a handshake.
+      // Do not log port probes, which close the connection without a handshake.
       if (error.code === "ECONNRESET" && !untrusted) return;
       const reason = untrusted ? `the remote side's certificate is not trusted: ${untrusted}` : reasonOf(error);
       warnHandshake(`${rejected} because the TLS handshake failed: ${reason}${source}`);

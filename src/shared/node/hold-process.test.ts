@@ -16,7 +16,7 @@ test("stayAlive keeps an otherwise idle process alive until the promise settles"
   assert.equal(run(`await stayAlive(${soon}); console.log("done");`).stdout, "done\n");
 });
 
-test("the process exits after the promise resolves or rejects", () => {
+test("the process can exit once the promise passed to stayAlive resolves or rejects", () => {
   assert.equal(run("await stayAlive(Promise.resolve());").status, 0);
   assert.equal(run("await stayAlive(Promise.reject(new Error())).catch(() => {});").status, 0);
 });

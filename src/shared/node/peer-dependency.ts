@@ -7,7 +7,8 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 let fallbackDirectory: string | null = null;
 
 /**
- * Adds `directory` as a fallback for resolving peer dependencies. A globally installed CLI passes the current project.
+ * Sets `directory` as the fallback for resolving peer dependencies. A globally installed CLI passes the directory of
+ * the current project.
  */
 export function searchPeersIn(directory: string): void {
   fallbackDirectory = directory;

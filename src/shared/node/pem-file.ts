@@ -10,6 +10,7 @@ export function readPemFile(path: string): string | null {
   const marker = "-----BEGIN ";
   const isAscii = bytes.includes(marker);
   if (!isAscii && !bytes.includes(Buffer.from(marker, "utf16le"))) return null;
-  // OpenSSL ignores the text between blocks, which exporters write in any encoding.
+  // Exporters write the text between PEM blocks in any encoding. OpenSSL ignores that text, so it need not be valid
+  // UTF-8.
   return isAscii && !isUtf8(bytes) ? bytes.toString("latin1") : decodeText(bytes, path);
 }

@@ -42,7 +42,7 @@ export function readSocket(
   internals[buffer] = shared;
   internals[callback] = (length: number): boolean => {
     const bytes = new Uint8Array(source, 0, length);
-    // Bytes that the stream has buffered come first.
+    // If the stream is paused or still has buffered bytes, queue the chunk in the stream to preserve the order.
     const mustQueue = socket.readableLength > 0 || !socket.readableFlowing;
     if (!mustQueue && length >= MIN_BORROWED_BYTES && borrow?.(bytes)) return true;
     const chunk = allocate(length);

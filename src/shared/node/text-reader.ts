@@ -255,7 +255,7 @@ function detectEncoding(bytes: Buffer, name: string): [encoding: Encoding, bomBy
   if (head.startsWith("efbbbf")) return ["UTF-8", 3];
   if (head.startsWith("fffe")) return ["UTF-16LE", 2];
   if (head.startsWith("feff")) return ["UTF-16BE", 2];
-  // ASCII in UTF-16 is also valid UTF-8, with a NUL beside each character.
+  // ASCII text in UTF-16 without a BOM would pass as valid UTF-8, so detect it by the NUL byte next to each character.
   if (/^(?:(?!00)..00){2}$|^(?:00(?!00)..){2}$/.test(head))
     throw inputError(`${name}, line 1: looks like UTF-16 without a byte order mark; save it as UTF-8`);
   return ["UTF-8", 0];

@@ -24,7 +24,8 @@ export class Trust {
 
   /** Trusts exactly the certificates in this PEM text. If it has none, nothing is trusted. */
   static of(pem: string): Trust {
-    // OpenSSL stops at the first block that it cannot read, such as one that starts in the middle of a line.
+    // Reformat each block, because OpenSSL stops at the first block that it cannot read, such as one that starts in the
+    // middle of a line.
     const ca = Array.from(pem.matchAll(PEM_BLOCK), ([, label = "", text = ""]) => {
       const lines = text.replace(/\s/g, "").replace(/.{1,64}/g, "$&\n");
       return `-----BEGIN ${label}-----\n${lines}-----END ${label}-----\n`;
@@ -94,7 +95,7 @@ export class Trust {
  */
 function linkedChain(socket: TLSSocket): X509Certificate[] {
   const chain = new Set<DetailedPeerCertificate>();
-  // A self-signed certificate is its own issuer.
+  // A self-signed certificate is its own issuer, so stop at the first certificate that repeats.
   for (
     let certificate = socket.getPeerCertificate(true);
     certificate?.raw && !chain.has(certificate);

@@ -52,7 +52,8 @@ export class VerifiedConnections {
 
   #check(): void {
     const { revoked, closing } = this.#options;
-    // A CRL that is missing or being rewritten must not disconnect the whole cluster.
+    // Ignore a failed reload and keep the previous list, because a CRL that is missing or being rewritten must not
+    // disconnect the whole cluster.
     revoked?.refresh();
     for (const group of this.#groups.values()) {
       const reason = revoked?.revocation(group.serials) ?? this.#pathProblem(group);

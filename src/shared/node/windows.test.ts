@@ -1,4 +1,7 @@
-/** Runs the Windows code paths on any system. On Unix, the pipe's name is a socket file in the working directory. */
+/**
+ * Runs the Windows code paths on any system. On Unix, listening on the pipe's name creates a socket file in the working
+ * directory.
+ */
 import assert from "node:assert/strict";
 import fs from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,13 +14,13 @@ process.chdir(root);
 Object.defineProperty(process, "platform", { value: "win32" });
 after(() => fs.rmSync(root, { recursive: true }));
 
-test("a directory is not passed to fsync", async (t) => {
+test("on Windows, syncDirectory does not call fsync", async (t) => {
   const fsync = t.mock.method(fs, "fsync");
   await nodeDisk.syncDirectory(root);
   assert.equal(fsync.mock.callCount(), 0);
 });
 
-test("a named pipe locks a directory, whichever path refers to it, until it is released", async () => {
+test("on Windows, a named pipe locks a directory, whichever path refers to it, until the lock is released", async () => {
   for (const name of ["a", "b"]) fs.mkdirSync(name);
   fs.symlinkSync("a", "link");
   const lock = await nodeDisk.lock("a");
