@@ -1,4 +1,7 @@
-/** The methods that manage users and roles. `authenticate` is in `methods.ts`. */
+/**
+ * The methods that enable, disable and report on authentication, and that manage users and roles. `authenticate` is in
+ * `methods.ts`.
+ */
 import * as auth from "./gen/etcdserverpb/auth_pb.ts";
 import { type Generated, generated } from "./methods.ts";
 

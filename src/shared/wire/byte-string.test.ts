@@ -39,7 +39,7 @@ suite("byte strings", () => {
     });
   }
 
-  test("both conversions agree", () => {
+  test("the host's conversion and the portable conversion produce the same byte string", () => {
     assert.equal(portableConversion.slice(everyByte, 3, 250), conversion.slice(everyByte, 3, 250));
   });
 
@@ -59,13 +59,13 @@ suite("byte strings", () => {
     assert.equal(byteString(everyByte, 256), "");
   });
 
-  test("rejects out-of-range bounds", () => {
+  test("byteString() rejects out-of-range bounds", () => {
     assert.throws(() => byteString(everyByte, 0, 257), /do not lie within 256 bytes/);
     assert.throws(() => byteString(everyByte, 5, 4), RangeError);
     assert.throws(() => byteString(everyByte, Number.NaN), RangeError);
   });
 
-  test("rejects characters above U+00FF", () => {
+  test("bytesOf() rejects characters above U+00FF", () => {
     assert.throws(() => bytesOf("caf\u00e9 \u20ac"), /character 5 is U\+20ac, not a byte/);
   });
 

@@ -105,7 +105,10 @@ export function bytesOf(string: ByteString): Uint8Array {
 }
 
 const NOT_ASCII = /[\u0080-\uffff]/;
-/** Longer strings go to the native codecs, whose fixed cost then matters little. */
+/**
+ * Strings longer than this are not scanned for non-ASCII characters. They go directly to the native UTF-8 codecs, whose
+ * fixed cost matters little at that length.
+ */
 const MAX_SCANNED = 1024;
 
 /** Returns true for short ASCII strings, which need no conversion because ASCII is its own UTF-8 encoding. */

@@ -31,7 +31,10 @@ export function markImmutable(bytes: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Returns `crc32(bytes, seed)`. */
+/**
+ * Returns the same value as `crc32(bytes, seed)`, using cached prefix checksums if `bytes` is large and its buffer was
+ * marked immutable.
+ */
 export function cachedCrc32(crc32: Crc32, bytes: Uint8Array, seed: number): number {
   const known = bytes.length < MIN_CACHED_BYTES ? undefined : prefixes.get(bytes.buffer);
   if (known === undefined) return crc32(bytes, seed);
@@ -53,7 +56,7 @@ export function cachedCrc32(crc32: Crc32, bytes: Uint8Array, seed: number): numb
   return (prefix(byteOffset + length) ^ shift(prefix(byteOffset) ^ seed, length)) >>> 0;
 }
 
-/** Multiplies by x^(8 · bytes). */
+/** Multiplies the polynomial `value` by x^(8 · bytes), modulo the CRC polynomial. */
 function shift(value: number, bytes: number): number {
   let product = value;
   let power = X_TO_THE_8;

@@ -72,7 +72,10 @@ const compactionRequest: fc.Arbitrary<kv.CompactionRequest> = record({
   revision: anyNumber,
   physical: fc.boolean(),
 });
-/** Sets only the operand that `target` selects, because the others are not encoded. */
+/**
+ * Generates comparisons in which only the operand that `target` selects is set, because the other operands are not
+ * encoded.
+ */
 const compare: fc.Arbitrary<kv.Compare> = record({
   result: enumeration,
   target: fc.nat(4),
@@ -371,7 +374,7 @@ function hex(array: Uint8Array): string {
   return Buffer.from(array).toString("hex");
 }
 
-/** Encodes fields of several wire types whose numbers no message uses. */
+/** Encodes fields of several wire types, with field numbers that no message uses. */
 function unknownFields(): Uint8Array {
   const w = new BinaryWriter();
   w.tag(1000, WireType.Varint).uint64(12345678901234n);

@@ -1,6 +1,6 @@
 /**
  * The etcd v3 methods that clients call. Each has a path, its codecs, and a flag for whether it may be retried on
- * another member after a connection failure. Writes may not be retried, because they may already have taken effect.
+ * another member after a connection failure. Writes are not retried, because they may already have taken effect.
  */
 import {
   create,

@@ -42,7 +42,7 @@ suite("reader", () => {
     );
   });
 
-  test("the largest safe numbers are read exactly", () => {
+  test("the largest and the smallest safe integer are read exactly", () => {
     for (const value of [Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER, -1, 0]) {
       const bytes = new BinaryWriter().int64(BigInt(value)).finish();
       assert.equal(new Reader(bytes, "request").number(bytes.length), value);

@@ -35,7 +35,10 @@ export class Reader {
   readonly length: number;
   readonly #bytes: Uint8Array;
   readonly #origin: Origin;
-  /** Halves of the varint that `#varint64` read last. Signed, so that V8 stores them as small integers. */
+  /**
+   * The low and high 32 bits of the varint that `#varint64` read last. They are signed, so that V8 stores them as small
+   * integers.
+   */
   #low = 0;
   #high = 0;
 

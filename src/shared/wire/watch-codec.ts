@@ -21,7 +21,7 @@ import type { KeyValue, WatchEvent, WatchResponse } from "./kv.ts";
 import type { Reader } from "./reader.ts";
 import type { Writer } from "./writer.ts";
 
-/** mvccpb.Event.EventType; PUT is the default. */
+/** The value of DELETE in `mvccpb.Event.EventType`. PUT is 0, the default, and is therefore not encoded. */
 const DELETE = 1;
 
 function writeEvent(w: Writer, event: WatchEvent): void {
