@@ -34,10 +34,13 @@ const logCounters: readonly LogCounter[] = [
   { name: "removed from the cluster", pattern: /was removed from the cluster/ },
 ];
 
-/** Counters for engine effects. */
+/** Counters for engine effects, and for members that start as untrusted. */
 const effectCounters = ["snapshot sent", "snapshot installed", "log truncated", "untrusted start"] as const;
 
-/** Optimizations that only a busy member uses in production. The fixed seeds of the test suite must reach each one. */
+/**
+ * Counters for optimizations that, in production, only a busy member uses. The test suite's fixed seeds must together
+ * reach each of them.
+ */
 export const fastPathCounters = [
   "segment reused",
   "direct write",

@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runSeed } from "./run-seed.ts";
 
-/** Each seed runs twice. Any difference between the two runs comes from outside the simulation. */
+/**
+ * The number of seeds to check. Each seed runs twice, and any difference between the two runs reveals an influence from
+ * outside the simulation.
+ */
 const SEEDS = 200;
 /** Long enough for elections, faults and restarts. */
 const DURATION_MS = 1_500;

@@ -67,7 +67,7 @@ export interface Call {
   member: MemberId;
   /**
    * The incarnation of the member's process that received the call, or 0 if none did. A restarted process may have
-   * applied fewer entries.
+   * applied fewer entries than the previous incarnation had.
    */
   incarnation: number;
   readonly request: ClientRequest;

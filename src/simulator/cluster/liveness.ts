@@ -3,9 +3,10 @@
  *
  * First, faults are removed within a randomly chosen quorum while all other members stay faulty. Every member of that
  * quorum must respond to requests within a time bound. The workload stops halfway through the bound, because the
- * randomized limits can be so small that a member cannot install a snapshot before the others take the next one.
+ * randomized limits can be so small that, while writes continue, a member cannot install a snapshot before the others
+ * take the next one.
  *
- * Then all faults are removed, and all members must converge to the same state.
+ * Then all faults are removed. All members must converge to the same state, and all watchers must receive their events.
  */
 
 import type { MemberId } from "../../environment.ts";
@@ -57,8 +58,8 @@ export class Liveness {
 
   /**
    * Runs both phases, and reports a violation if a condition is not met in time.
-   * @param afterHeal waits for other activity that must finish once all faults are removed, before the members can
-   * converge
+   * @param afterHeal called once all faults are removed, to wait for other activity that must finish before the members
+   * can converge
    */
   async run(afterHeal: () => Promise<void> | undefined = () => undefined): Promise<void> {
     const world = this.#world;
@@ -114,7 +115,7 @@ export class Liveness {
       (member) =>
         world.isInCluster(member) && member.state !== "refusing" && !this.#nemesis.damageBudget.isDamaged(member),
     );
-    // No membership is committed yet, so all initial members are required.
+    // If no membership is committed yet, all initial members are required.
     if (world.observer.reference.index === 0)
       return candidates.length === world.plan.cluster.members ? candidates : null;
     const memberships = this.#memberships(candidates);

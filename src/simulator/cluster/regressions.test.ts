@@ -40,8 +40,8 @@ const lightWorkload: WorkloadPlan = {
 };
 
 /**
- * Runs a cluster with a short election timeout under `faults`. Asserts that every kind of fault occurred and that no
- * checker failed.
+ * Runs a cluster with a short election timeout under `faults`. Asserts that each kind of fault in `faults` occurred and
+ * that no checker failed.
  */
 async function run(seed: number, durationMs: number, faults: readonly Fault[], members = 3): Promise<SeedResult> {
   const plan = drawPlan(seed, { members, durationMs, faults: [] });
@@ -72,8 +72,8 @@ suite("regressions found by the simulator", () => {
     }
   });
 
-  // Seed 23: m2 received messages from a leader that was not in its log. It had no link to that leader and never caught
-  // up.
+  // Seed 23: m2 received messages from a leader that was not a member according to m2's log. It had no link to that
+  // leader and never caught up.
   test("a member that was down while a new member joined and became leader catches up after a restart", async () => {
     for (const seed of SEEDS) {
       const result = await run(seed, 12_000, [
@@ -119,8 +119,8 @@ suite("regressions found by the simulator", () => {
     }
   });
 
-  // Seed 102: growing from one voter to two needs both to commit the change, but the new voter was not admitted until
-  // it was committed.
+  // Seed 102: a change from one voter to two commits only if both voters acknowledge it, but the new voter was not
+  // admitted until the change was committed.
   test("a second voter joins even if the first member crashes during the change, which cannot commit without the new voter", async () => {
     for (const seed of SEEDS) {
       const result = await run(

@@ -54,7 +54,8 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
     await world.timeline.run(plan.durationMs, () => world.violation !== null);
     if (world.violation === null && recipes === null) await damageMajority(world);
     if (world.violation === null && plan.recipes?.transactions?.threePhase !== undefined) {
-      // The end of a fault must not restart a member during the outage.
+      // End all faults first. Otherwise the end of a fault could restart a member during the outage that
+      // `loseCoordinators` causes.
       nemesis.end();
       nemesis.heal();
       await recipes?.loseCoordinators();

@@ -4,8 +4,8 @@
  */
 
 /**
- * Every this many calls, `settle` yields to the event loop so that Node can report unhandled rejections and deliver
- * worker thread messages.
+ * The number of calls after which `settle` yields to the event loop, so that Node can report unhandled rejections and
+ * deliver worker thread messages.
  */
 const YIELD_EVERY = 1_024;
 

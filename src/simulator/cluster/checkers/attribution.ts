@@ -8,8 +8,9 @@ import { type KeyChange, possibleEffects } from "./kv-execution.ts";
 import type { ReferenceStore } from "./reference-store.ts";
 
 /**
- * Returns a distinct call with an unknown outcome for each change, or null if no suitable call is left. The call must
- * have been invoked before the change was committed, and must have exactly that effect at the change's revision.
+ * Assigns a distinct call with an unknown outcome to each change. The result has one element per change, which is null
+ * if no suitable call is left. The call must have been invoked before the change was committed, and must be able to
+ * have exactly that effect at the change's revision.
  */
 export function attribute(
   changes: readonly CommittedChange[],

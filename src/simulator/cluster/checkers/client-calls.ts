@@ -10,7 +10,7 @@ import type {
 } from "../../../shared/wire/kv.ts";
 import type { Call, ClientRequest, ClientResult, EventTime, Outcome } from "../history.ts";
 
-/** Key-value requests, which excludes compaction and lease requests. */
+/** A key-value request: any client request except a compaction or a lease request. */
 export type KvRequest = Extract<ClientRequest, { type: "range" | "put" | "deleteRange" | "txn" }>;
 export type KvResult = Extract<ClientResult, { type: "range" | "put" | "deleteRange" | "txn" }>;
 

@@ -72,7 +72,7 @@ function checkRejectionJustified(
         other.invoked.order < end &&
         !isRefused(other),
     );
-    // The leader also compacts automatically.
+    // The leader also compacts automatically, so the log may contain a compaction that no client requested.
     const wasCommitted = reference.compactions.some(
       ({ revision, committed }) => revision > oldest && committed.order < end,
     );

@@ -12,7 +12,8 @@ export class FreeRevisions {
   readonly #before = new Map<Call, number>();
 
   constructor(calls: readonly Call[]) {
-    // The header of a keep-alive or a serializable read carries the member's local revision, which may be stale.
+    // Exclude keep-alives and serializable reads, because their headers carry the member's local revision, which may be
+    // stale.
     this.#ordered = calls
       .filter(isSuccessful)
       .filter(({ request }) => request.type !== "leaseKeepAlive" && !isSerializable(request));

@@ -2,7 +2,10 @@
 import { type Compare, CompareResult, CompareTarget, type KeyValue, type TxnRequest } from "../../../shared/wire/kv.ts";
 import type { StoreView } from "./store-view.ts";
 
-/** Returns whether the comparison holds for all keys in its range, or null if the view does not cover the range. */
+/**
+ * Returns whether the comparison holds for all keys in its range, or null if the view does not cover the range. A range
+ * without keys is compared as one missing key.
+ */
 function holds(view: StoreView, compare: Compare): boolean | null {
   if (!view.covers(compare)) return null;
   const liveKvs = view.liveKvs(compare, null);

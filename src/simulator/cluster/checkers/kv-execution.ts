@@ -193,7 +193,8 @@ class Executor implements Execution {
     this.#headerRevision = this.#revision;
     if (!this.#covers(key)) return;
     const range = { key, rangeEnd: "" };
-    // The key must have existed before the transaction started.
+    // With `ignoreValue` or `ignoreLease`, the key must have existed before the call, even if an earlier operation of
+    // the same transaction creates it.
     if ((request.ignoreValue || request.ignoreLease) && this.#view.liveKvs(range, null).length === 0) {
       const text = `a put that keeps the value or lease of ${quoted(key)} must be refused, because the key did not exist`;
       this.#report({ text, blamed: [range] });

@@ -27,8 +27,8 @@ interface PositionedCall {
 
 export class KvProfiles {
   /**
-   * The successful calls in the order that their revisions require. Reads at the same revision follow its write, in
-   * invocation order.
+   * The successful calls in the order that their revisions require. Within a revision, the write comes first and the
+   * reads follow in invocation order.
    */
   readonly ranked: readonly SuccessfulKvCall[];
   readonly #profiles = new Map<KvCall, KvProfile>();

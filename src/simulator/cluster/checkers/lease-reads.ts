@@ -1,7 +1,7 @@
 /**
  * Checks reads of leased keys. Once a lease has been revoked, or a linearizable read has found its key missing, no
- * later linearizable read may return that key unless it was created again. No read of the current state may return the
- * key if its header revision is at or after the revocation.
+ * later linearizable read may return that key unless it was created again. A read of the current state, even a
+ * serializable one, must not return the key if the response's header revision is at or after the revocation.
  */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { History, ReferenceHistory, Violation } from "../history.ts";
@@ -51,8 +51,8 @@ export function checkLeaseReads(
 }
 
 /**
- * Returns the keys that a call's reads of the current revision returned, and the keys in `leased` that they showed to
- * be missing.
+ * Returns the keys that a call's reads of the current revision returned, and the keys in `leased` that those reads
+ * showed to be missing.
  */
 function observationsOf(call: SuccessfulKvCall, leased: ReadonlySet<ByteString>): KeyObservation[] {
   return executedOps(call).flatMap((op): KeyObservation[] => {

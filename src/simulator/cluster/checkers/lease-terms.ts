@@ -48,8 +48,8 @@ export class Attachments {
   }
 
   /**
-   * For a lease revocation, returns the attached keys that it did not delete (`notDeleted`), and the keys that it
-   * wrote, or deleted although they were not attached (`wronglyChanged`).
+   * Compares a lease revocation with the lease's attached keys. `notDeleted` lists the attached keys that were not
+   * deleted. `wronglyChanged` lists any keys that were put, and the deleted keys that were not attached.
    */
   revocationErrors({ events, revokedLease }: CommittedChange): {
     notDeleted: ByteString[];

@@ -41,7 +41,7 @@ describe("linearizability: valid histories", () => {
     assert.equal(check(h), "fine");
   });
 
-  it("accepts concurrent calls that take effect in any order", () => {
+  it("accepts concurrent calls that take effect in invocation order or in another order", () => {
     for (const order of [
       [0, 1, 2],
       [2, 0, 1],

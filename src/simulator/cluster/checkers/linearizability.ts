@@ -16,8 +16,8 @@ import { FIRST_REVISION, ReferenceStore } from "./reference-store.ts";
 
 const NAME = "linearizability";
 /**
- * The search gives up after this many steps, which take a second or two. Ruling out every order of many calls can take
- * arbitrarily long.
+ * The search gives up after this many steps, which take a second or two. The limit is needed because ruling out every
+ * order of many calls can take arbitrarily long.
  */
 const MAX_STEPS = 50_000;
 /** The maximum numbers of calls and orders shown in a counterexample. */

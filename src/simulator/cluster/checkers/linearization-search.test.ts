@@ -68,7 +68,7 @@ describe("findLinearization", () => {
     "w1 1-,w2 2-,r1 3-4,r2 5-6,r1 7-8",
   ];
   for (const text of impossible) {
-    it(`finds no order of ${text}`, () => assert.equal(search(text).type, "impossible"));
+    it(`finds no linearization of the history ${text}`, () => assert.equal(search(text).type, "impossible"));
   }
 
   it("reports the longest valid prefix and why each next call fails", () => {

@@ -21,7 +21,7 @@ export type Parts = bigint;
 
 export interface Operation<Call> {
   readonly call: Call;
-  /** `invoked` and `returned` are positions in a single sequence of events. */
+  /** The position of the invocation in a single sequence of events, which `returned` also refers to. */
   readonly invoked: number;
   /** Null if the operation has no response, which makes it optional. */
   readonly returned: number | null;
@@ -142,8 +142,8 @@ class Search<State, Call> {
   readonly #optional: readonly Node<Call>[];
   readonly #stack: Frame<State, Call>[] = [];
   /**
-   * The index of the first required operation that is not taken, in invocation order. `#firstRanked` is the same in
-   * rank order.
+   * The index of the first required operation that is not taken, in invocation order. `#firstRanked` is the
+   * corresponding index in rank order.
    */
   #firstInvoked = 0;
   #firstRanked = 0;
@@ -344,8 +344,8 @@ class Search<State, Call> {
   }
 
   /**
-   * Returns a memoization key for the state and the set of taken operations. The key is unique only among sets with the
-   * same number of required operations.
+   * Returns a memoization key for the state and the set of taken operations. Two keys are comparable only if the same
+   * number of required operations was taken.
    */
   #signature(state: State): string {
     const ahead: number[] = [];

@@ -41,7 +41,7 @@ describe("lock safety", () => {
     assert.ok(writes > 100, `the random histories contain only ${writes} lock-guarded writes`);
   });
 
-  it("allows successive holders, and a resource that rejects the previous holder", () => {
+  it("allows successive holders, and a resource that rejects the previous holder once the next one has written", () => {
     const h = withLeases();
     const first = fenceOf(h.run(1, acquire(1)));
     h.run(2, acquire(2));

@@ -17,7 +17,10 @@ export const revisions: HistoryChecker = {
   },
 };
 
-/** Excludes keep-alives and serializable reads, whose headers carry the member's local revision, which may be stale. */
+/**
+ * Returns false for keep-alives and serializable reads. Their headers carry the member's local revision, which may be
+ * stale.
+ */
 function isOrdered({ request }: Call): boolean {
   return request.type !== "leaseKeepAlive" && !isSerializable(request);
 }
@@ -42,8 +45,8 @@ function checkUnique(calls: readonly SuccessfulCall[]): Violation | null {
 }
 
 /**
- * Checks that a call invoked after another call returned has at least that call's revision, and a higher one if it made
- * a change.
+ * Checks that a call invoked after another call returned has at least the earlier call's revision. If the later call
+ * made a change, its revision must be higher.
  */
 function checkRealTime(calls: readonly SuccessfulCall[]): Violation | null {
   const byReturn = [...calls].sort((a, b) => a.returned.order - b.returned.order);

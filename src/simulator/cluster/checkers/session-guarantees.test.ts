@@ -153,7 +153,7 @@ describe("session guarantees", () => {
     });
   }
 
-  it("are violated if the revision of a serializable read is altered", () => {
+  it("are violated if the header of a serializable read is changed to a much older revision", () => {
     let found = 0;
     for (let seed = 1; seed <= 20; seed++) {
       const { history, reference } = randomHistory({ seed, calls: 300, keys: 3 });

@@ -48,10 +48,11 @@ function inOrder({ calls }: History): SuccessfulKvCall[] {
 class ClientSession {
   readonly #store: ReferenceStore;
   /**
-   * The last serializable read from each incarnation of each member. A restarted member may have applied fewer entries.
+   * The last serializable read from each incarnation of each member. Incarnations are tracked separately because a
+   * restarted member may have applied fewer entries.
    */
   readonly #lastReads = new Map<string, SuccessfulKvCall>();
-  /** The call of any kind that observed the highest revision. */
+  /** The client's earlier read or write, serializable or not, that returned the highest revision. */
   #newest: SuccessfulKvCall | null = null;
   /** The client's latest write. `#puts` holds its latest put of each key. */
   #lastWrite: SuccessfulKvCall | null = null;
@@ -137,7 +138,8 @@ class ClientSession {
   /** Checks that a key that the client put is missing from a read only if it was deleted. */
   #checkLostPut(call: SuccessfulKvCall, range: KeyRange, found: readonly KeyValue[]): Violation | null {
     const { revision, result } = call.outcome;
-    // A write may have deleted the key itself. Its response is checked together with its effect by another checker.
+    // Skip writes, because the call may itself have deleted the key. Another checker validates a write's response
+    // together with its effect.
     if (hasChanged(result) || revision > this.#store.revision) return null;
     for (const [key, put] of this.#puts) {
       if (!isInRange(key, range) || found.some((kv) => kv.key === key)) continue;

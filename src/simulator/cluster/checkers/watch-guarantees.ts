@@ -49,7 +49,7 @@ class WatchReplay {
   readonly #watch: WatchRecord;
   readonly #store: ReferenceStore;
   readonly #range: KeyRange;
-  /** The next expected event is at `#index` among the watched events of this revision. */
+  /** The revision of the next expected event. `#index` is that event's position among the revision's watched events. */
   #revision = 0;
   #index = 0;
   /** The client has been assured that all events up to this revision were delivered. */

@@ -32,7 +32,7 @@ export interface ClientProcessOptions {
 
 /** One incarnation of a client process, from its start until it is killed. */
 export interface ClientIncarnation {
-  /** For example, `p1.3` is the third incarnation of client `p1`. */
+  /** The client's name and the incarnation number. For example, `p1.3` is the third incarnation of client `p1`. */
   readonly name: string;
   readonly machine: VirtualMachine;
   readonly process: VirtualProcess;

@@ -1,6 +1,7 @@
 /**
  * Makes a client's writes return an error although they were applied, as can happen on etcd. Quorate's own members
- * never do that with NOSPACE, so the fault is injected between the client's store and its channels.
+ * never return NOSPACE for a write that they applied, so the fault is injected between the client's store and its
+ * channels.
  */
 
 import { CallFailure, type Channel, type ChannelCall, type Dialler } from "../../../client/connection/channel.ts";
@@ -19,13 +20,13 @@ export class WriteErrors {
   /** The fraction of applied writes that return an error. */
   share = 0;
   /**
-   * True while the quota is exceeded. Every write that needs space (a put, a lease grant, or a transaction with a put)
-   * then fails with NOSPACE. Those already in flight are still applied, and later ones are not.
+   * Set to true to simulate an exceeded quota. Every write that needs space (a put, a lease grant, or a transaction
+   * with a put) then fails with NOSPACE. Writes that are already in flight are still applied, and later ones are not.
    */
   full = false;
   /**
-   * Decides whether to drop the request or the response of a transaction that contains a put. The client then gets a
-   * timeout.
+   * Decides whether to drop the request or the response of a transaction that contains a put. If it returns true, the
+   * client gets a timeout error.
    */
   drops: ((request: TxnRequest, part: "request" | "response") => boolean) | null = null;
   readonly #random: SeededRandom;
@@ -61,7 +62,7 @@ export class WriteErrors {
       path === methods.txn.path && contains(request as TxnRequest, type);
     const needsSpace = path === methods.put.path || path === methods.leaseGrant.path || has("put");
     if (needsSpace && this.full) {
-      // A rejection takes a round trip too.
+      // Send an empty transaction, so that the injected rejection takes a round trip as a real one would.
       await channel.call(methods.txn, { compare: [], success: [], failure: [] }, call);
       throw responseFailure(etcdErrors.noSpace);
     }

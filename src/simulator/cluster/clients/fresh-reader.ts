@@ -1,7 +1,7 @@
 /**
  * A client that tries to provoke stale reads. It repeatedly reads one key from the leader, and keeps using a deposed
- * leader for a while. It also renews a lease there and abandons it after a few renewals, to catch a deposed leader that
- * extends a lease.
+ * leader for a while. It also renews a lease through the same member and abandons the lease after a few renewals, to
+ * catch a deposed leader that extends a lease.
  */
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";

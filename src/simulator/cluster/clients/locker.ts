@@ -83,7 +83,8 @@ export class Locker {
     const { recorder, client } = this.#caller;
     const accepted = this.#resource.write(fence);
     recorder.guardedWrites.push({ lock: LOCK, client, fence, timestamp: recorder.timestamp(), accepted });
-    // Some holders sleep without renewing the lease. The fencing token must stop their later writes.
+    // Some holders sleep without renewing the lease. Once a newer holder has written, the resource must reject their
+    // stale fencing tokens.
     const again = (): void => this.#later(this.#random.between(100, 1_200), () => this.#hold(lease, fence, writes - 1));
     if (this.#random.chance(0.6)) this.#caller.call({ type: "leaseKeepAlive", id: lease }, again);
     else again();

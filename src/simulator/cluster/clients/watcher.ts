@@ -115,7 +115,9 @@ export class WatchClient {
     });
   }
 
-  /** Returns the start revision of the next watch. 0 means the current revision. */
+  /**
+   * Returns the start revision of the next watch. 0 means that the watch starts after the member's current revision.
+   */
   #startRevision(): number {
     const next = this.#nextRevision;
     return next > 0 && this.#random.chance(0.3) ? Math.max(1, next - this.#random.below(MAX_REWIND_REVISIONS)) : next;
@@ -130,7 +132,7 @@ export class WatchClient {
     if (response.created && !response.canceled) {
       record.messages.push({ type: "created", timestamp, revision });
       this.#watchId = BigInt(response.watchId);
-      // A watch that starts at the current revision receives no earlier events.
+      // A watch without a start revision receives only the events after the revision at which it was created.
       if (record.startRevision === 0) this.#nextRevision = Math.max(this.#nextRevision, revision + 1);
     }
     if (response.canceled) {

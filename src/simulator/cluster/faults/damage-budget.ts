@@ -3,8 +3,8 @@
  * tolerates. Beyond that no protocol gives any guarantee, so a failed run would be meaningless.
  *
  * A member counts as damaged until a later incarnation is trusted again and has applied everything that was committed
- * at the time of the fault. It must be a later one, because a running process does not notice a misdirected write. A
- * removed member does not count.
+ * at the time of the fault. A restart is required because a running process does not notice a misdirected write. A
+ * removed member does not count as damaged.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -39,7 +39,10 @@ export class DamageBudget {
     return this.#damaged.has(member);
   }
 
-  /** Returns true if this member's disk can also be damaged without losing committed data. */
+  /**
+   * Returns true if this member's disk can be damaged, in addition to those already damaged, without losing committed
+   * data. Returns false for a member that is already damaged.
+   */
   canDamage(member: WorldMember): boolean {
     this.#dropRecovered();
     if (this.#damaged.has(member)) return false;

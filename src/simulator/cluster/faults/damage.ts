@@ -33,7 +33,7 @@ export function damageFile(
   const count = Math.max(1, Math.floor(bits));
   const from = tail?.lastBatchAt ?? 0;
   const start = from + random.below(chosen.bytes - from);
-  // Drawn in advance, because the cached and the durable content must change in the same way.
+  // Choose the flips in advance, because the file's cached content and its durable content must change in the same way.
   const flips = Array.from({ length: count }, () => ({
     at: Math.min(chosen.bytes - 1, start + random.below(64)),
     mask: 1 << random.below(8),

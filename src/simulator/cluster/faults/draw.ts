@@ -90,7 +90,7 @@ const profiles: { readonly [kind in FaultKind]: Profile } = {
   replace: { probability: 0.15, weight: 1, forMs: [50, 1_000], members: 3 },
 };
 
-/** The maximum fault-free time at the start of a run, which lets the cluster form. */
+/** The upper bound on an extra random delay before the first fault, which gives the cluster time to form. */
 const QUIET_MS = 1_500;
 /** Bounds on the mean interval between the starts of consecutive faults. */
 const MIN_PAUSE_MS = 150;
@@ -103,7 +103,7 @@ export interface FaultDrawOptions {
   readonly members: number;
   readonly durationMs: number;
   readonly electionMs: number;
-  /** Enables exactly these kinds, if the cluster is large enough. Null: the kinds are chosen at random. */
+  /** Enables exactly these kinds, except those that need a larger cluster. If null, the kinds are chosen at random. */
   readonly only: readonly FaultKind[] | null;
 }
 

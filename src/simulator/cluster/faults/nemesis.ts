@@ -10,7 +10,8 @@ import { Operator } from "./operator.ts";
 /** The maximum delay that the `mangle` fault adds to a message, in election timeouts. */
 const MANGLE_DELAY_ELECTIONS = 1.5;
 /**
- * The probability that a member is shut down cleanly before its disk is damaged. It gets `SHUTDOWN_GRACE_MS` to stop.
+ * The probability that a member is shut down cleanly before its disk is damaged. The member gets `SHUTDOWN_GRACE_MS` to
+ * stop.
  */
 const CLEAN_SHUTDOWN_PROBABILITY = 0.6;
 const SHUTDOWN_GRACE_MS = 400;
@@ -240,8 +241,8 @@ export class Nemesis {
   }
 
   /**
-   * Isolates a member. In a cluster of five or more, it stays connected to one peer, which may still follow it after
-   * the others have elected a new leader.
+   * Isolates a member. In a cluster of five or more, the member stays connected to `peer`, which may keep following it
+   * after the others have elected a new leader.
    */
   #isolateMigrating(member: WorldMember, peer: WorldMember): () => void {
     if (this.#world.plan.cluster.members < 5) return this.#isolate(member);

@@ -86,8 +86,8 @@ export class Operator {
   }
 
   /**
-   * Starts the member regardless of the response. Its addition may be in the log, and a two-member cluster cannot
-   * commit without it.
+   * Starts the new member regardless of the response to the request that adds it. The addition may already be in the
+   * log, and a two-member cluster cannot commit until the new member is running.
    */
   #startMember(member: WorldMember, then: () => void): void {
     member.start();

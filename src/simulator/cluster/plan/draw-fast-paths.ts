@@ -1,6 +1,6 @@
 /**
- * Draws the settings of optimizations whose production thresholds a short run would never reach. They have their own PRNG
- * stream, so they do not change the rest of a seed's plan.
+ * Draws the settings of optimizations whose production thresholds a short run would never reach. The settings have
+ * their own PRNG stream, so they do not change the other random choices in a seed's plan.
  */
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { pick } from "./pick.ts";
@@ -40,7 +40,8 @@ function withDirectIo(cluster: ClusterPlan, random: SeededRandom): ClusterPlan {
     shortWriteChance: pick(random, [0, 0.1, 0.5]),
     ownsThread: random.chance(0.8),
   };
-  // Give a single member that owns its thread a fast disk, because appends block the thread only if the disk is fast.
+  // In a single-member cluster whose member owns its thread, use a fast disk, because appends block the thread only if
+  // the disk is fast.
   const syncMs = directIo.ownsThread && cluster.members === 1 ? 0.5 : cluster.syncMs;
   return { ...cluster, directIo, syncMs };
 }

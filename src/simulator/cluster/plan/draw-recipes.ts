@@ -13,7 +13,8 @@ import {
 } from "./recipe-plan.ts";
 
 /**
- * The maximum relative clock drift. With more, a session could expire on the cluster before it expires on its client.
+ * The maximum relative clock drift. With a larger drift, a session could expire on the cluster before it expires on its
+ * client.
  */
 const CLOCK_DRIFT = 0.0099;
 const DURATIONS_MS = [3_000, 4_000, 4_000, 6_000, 8_000, 12_000];
@@ -46,7 +47,7 @@ const profiles: { readonly [kind in DrawnKind]: Profile } = {
 
 /**
  * Returns the duration of the fault phase in ms. It is longer than in key-value runs, because session TTLs are whole
- * seconds.
+ * seconds and sessions need time to expire.
  */
 export function recipeDurationMs(seed: number, override: number | undefined): number {
   return override ?? pick(new SeededRandom(seed ^ 0x64757261), DURATIONS_MS);

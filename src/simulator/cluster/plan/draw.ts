@@ -27,17 +27,19 @@ export interface PlanOptions {
   readonly members?: number;
   /** The duration of the fault phase, in ms. */
   readonly durationMs?: number;
-  /** Enables only these kinds of faults. An empty list gives a run without faults. */
+  /**
+   * Enables only these kinds of member faults. An empty list disables member faults. Client faults are not affected.
+   */
   readonly faults?: readonly FaultKind[];
   /** Keeps only the generated faults at these indexes. Used to shrink a failure. */
   readonly keep?: readonly number[];
   /** Runs client processes that use the recipes, instead of key-value clients. */
   readonly recipes?: boolean;
-  /** Runs client processes that use queues, tasks and schedules. Excludes the other workloads. */
+  /** Runs client processes that use queues, tasks and schedules. Set at most one workload option. */
   readonly work?: boolean;
-  /** Runs client processes that use distributed transactions. Excludes the other workloads. */
+  /** Runs client processes that use distributed transactions. Set at most one workload option. */
   readonly transactions?: boolean;
-  /** Runs client processes that use three-phase commit. Excludes the other workloads. */
+  /** Runs client processes that use three-phase commit. Set at most one workload option. */
   readonly threePhase?: boolean;
 }
 
@@ -52,7 +54,8 @@ const MIB = 1024 * KIB;
 
 export function drawPlan(seed: number, overrides: PlanOptions = {}): Plan {
   const options = overrides.threePhase === true ? { ...THREE_PHASE_DEFAULTS, ...overrides } : overrides;
-  // Each part of the plan has its own PRNG stream, so a change to one part does not affect the others.
+  // Each part of the plan has its own PRNG stream, so an added draw in one part does not shift the random numbers of
+  // the others.
   const clusterRandom = new SeededRandom(seed ^ 0x636c7573);
   const workloadRandom = new SeededRandom(seed ^ 0x776f726b);
   const faultRandom = new SeededRandom(seed ^ 0x6661756c);
@@ -110,8 +113,8 @@ function drawPhase2Quorum(
 function drawCluster(random: SeededRandom, options: PlanOptions): Omit<ClusterPlan, "phase2Quorum" | keyof FastPaths> {
   const withProbability = (probability: number): boolean => random.chance(probability);
   const members = options.members ?? pick(random, [1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
-  // The cluster's other timeouts scale with the election timeout, so a shorter one covers the same behaviour in less
-  // time.
+  // Other times, such as the heartbeat interval and fault durations, scale with the election timeout, so a shorter
+  // election timeout covers the same behaviour in less time.
   const electionMs = pick(random, [150, 300, 300, 300, 1_000]);
   const heartbeatMs = electionMs / pick(random, [5, 10]);
   const snapshots = withProbability(0.7);

@@ -14,8 +14,8 @@ import type { WorkloadPlan } from "./workload-plan.ts";
 /** Direct IO settings. `shortWriteChance` is the probability that a write transfers only some of its bytes. */
 export interface DirectIoPlan extends Pick<DirectIo, "bufferBytes" | "alignmentBytes" | "shortWriteChance"> {
   /**
-   * Whether the member has its own thread, as an embedded member does. While it has no peers, small appends may then
-   * block that thread.
+   * Whether the member has its own thread, as an embedded member does. If so, small appends may block that thread while
+   * the member has no peers.
    */
   readonly ownsThread: boolean;
 }

@@ -4,7 +4,10 @@ export const transactionNames = ["transfers", "sagas"] as const;
 export type TransactionName = (typeof transactionNames)[number];
 
 export interface TransactionPlan {
-  /** The number of simulated databases. They participate in addition to the two stores, each on its own machine. */
+  /**
+   * The number of simulated databases, each on its own machine. They take part in transactions alongside the two
+   * stores.
+   */
   readonly vaults: number;
   /** The maximum extra latency of a call to the second (prefixed) store. */
   readonly annexMs: number;

@@ -33,7 +33,10 @@ export interface WorkloadPlan {
   readonly readers: number;
   /** Clients that hold leases with keys, renew them for a while, then let them expire or revoke them. */
   readonly leaseholders: number;
-  /** The exclusive upper bound on the random number of extra steps per lease. A leaseholder always performs two. */
+  /**
+   * Each lease gets two steps plus a random number of extra steps. This is the exclusive upper bound on the extra
+   * steps.
+   */
   readonly leaseSteps: number;
   /** Clients that compete for a lock and write to a guarded resource. */
   readonly lockers: number;

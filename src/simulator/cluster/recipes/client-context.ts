@@ -22,7 +22,7 @@ export interface SharedContext {
   readonly databases: readonly SimDatabase[];
   /** Called whenever a client is about to send a database an update of a three-phase record. */
   readonly recordListeners: ReadonlySet<() => void>;
-  /** True once the fault phase has ended. Clients then stop using random timeouts and injecting failures. */
+  /** True once the fault phase has ended. Clients then stop injecting failures, and `callOptions` sets no timeout. */
   readonly faultsEnded: boolean;
   /** Returns the next value of the named counter, starting at 0. Used to name single-use resources. */
   nextNumber(counter: string): number;

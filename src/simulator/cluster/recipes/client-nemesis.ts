@@ -45,7 +45,7 @@ export class ClientNemesis {
   #begin(fault: ClientFault): void {
     const target = (isDatabaseFault(fault.kind) ? this.#workload.databases : this.#workload.clients)[fault.target];
     const process = target?.machine.process ?? null;
-    // Write errors and partitions begin whether or not the client is running.
+    // Write errors and `splitAtRecord` partitions begin whether or not the client is running.
     const needsProcess = !["appliedWithError", "quotaExceeded", "splitAtRecord"].includes(fault.kind);
     if (target === undefined || (needsProcess && (process === null || process.paused))) return;
     this.#world.trace.note("nemesis", describeClientFault(fault));

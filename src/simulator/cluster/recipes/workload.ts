@@ -47,7 +47,10 @@ const NESTED_WAIT_QUEUE_KEY = /^(semaphore\/[^/]+\/\/line|double-barrier\/[^/]+\
 const PENDING_WORK_KEY = /^(queue|task)\/[^/]+\/\/[mkdcsahpz]\//;
 /** The keys of task records. The value shows whether the task has ended. */
 const TASK_RECORD_KEY = /^task\/[^/]+\/\/t\//;
-/** Clients are configured with this many hosts, including members that may be added later, as if they used DNS. */
+/**
+ * The number of hosts that clients are normally configured with. It includes members that may be added later, as if the
+ * clients used DNS.
+ */
 const MAX_MEMBERS = 12;
 const COMPACT_INTERVAL_MS = 700;
 
@@ -76,7 +79,8 @@ export class RecipeWorkload implements SharedContext {
     this.recorder = new RecipeRecorder(timestamp);
     this.work = new WorkRecorder(timestamp, plan.work?.attempts ?? 0);
     this.transactions = new TransactionRecorder(timestamp);
-    // In three-phase runs the cluster is down for long periods, during which clients dial every known host.
+    // In three-phase runs the cluster is down for long periods, during which clients dial every known host. In those
+    // runs, clients therefore know only the initial members, unless a fault may add one.
     const { cluster, faults } = world.plan;
     const mayGrow = faults.some(({ kind }) => kind === "addLearner" || kind === "addVoter" || kind === "replace");
     const known = plan.transactions?.threePhase === undefined || mayGrow ? MAX_MEMBERS : cluster.members;

@@ -15,7 +15,10 @@ export interface Outage {
   end(): void;
 }
 
-/** Crashes the cluster, all coordinators and a minority of the databases. Only the clients restart, to run recovery. */
+/**
+ * Crashes the cluster, all clients (which are the coordinators) and a minority of the databases. Only the clients
+ * restart, to run recovery.
+ */
 export function beginOutage(world: World, workload: RecipeWorkload): Outage {
   const random = new SeededRandom(world.plan.seed ^ 0x6d61_6a6f);
   const up = [...workload.databases];

@@ -18,7 +18,7 @@ import type { Balance } from "./sim-database-state.ts";
 
 /** The accounts of one participant, as seen from within a transaction. */
 export interface Accounts {
-  /** Reads either one account or all accounts. */
+  /** Reads the given accounts. The list must name either one account or all of them. */
   get(accounts: readonly string[]): Promise<ReadonlyMap<string, Balance>>;
   put(account: string, balance: Balance): Promise<void>;
 }

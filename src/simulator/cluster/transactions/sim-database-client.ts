@@ -26,7 +26,9 @@ export interface SimDatabaseHandle {
 export interface DatabaseCallFaults {
   /** Whether the next request or response is lost. */
   shouldDrop(): boolean;
-  /** Called for each request that is sent, so that it can be delivered again later. */
+  /**
+   * Called before each request other than a one-phase commit is sent, so that the request can be delivered again later.
+   */
   sent(request: Uint8Array): void;
   /**
    * Called before an update of a three-phase record is sent. May delay it, so that the updates of one protocol round

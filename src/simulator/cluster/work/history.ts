@@ -1,7 +1,7 @@
 /**
  * The history of the workload for queues, tasks and schedules: what clients sent and received, how they settled it, and
- * the outcomes reported to them. Clients also write marker keys within the library's transactions. Checkers compare
- * both with the reference history.
+ * the outcomes reported to them. Clients also write marker keys within the library's transactions. Checkers compare the
+ * recorded events and the marker keys with the reference history.
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { EventTime, ReferenceHistory, Violation } from "../history.ts";
@@ -51,7 +51,7 @@ export interface DeliveryRecord {
   readonly at: EventTime;
   /** When the consumer called ack, reject or retry, or null if it has not. */
   settling: EventTime | null;
-  /** When that call returned, or null if it has not. */
+  /** When the call to ack, reject or retry returned, or null if it has not. */
   settled: EventTime | null;
   action: "ack" | "reject" | "retry" | null;
   outcome: WriteOutcome;

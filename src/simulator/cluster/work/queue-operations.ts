@@ -134,7 +134,7 @@ async function processMessage(ctx: ClientContext, queue: string, delivery: Deliv
     }
   } catch (error) {
     if (!hasCode(error, ...LOST)) throw error;
-    // Half of the consumers ignore the error and try to settle the message anyway.
+    // In half of the cases, the consumer ignores the error and tries to settle the message anyway.
     if (random.chance(0.5)) return;
   }
   const fails = !shared.faultsEnded && random.chance(failing);

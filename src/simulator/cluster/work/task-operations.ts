@@ -16,7 +16,7 @@ const MAX_STEPS = 4;
 const MAX_BACKLOG = 6;
 const RETRY_DELAY_MS = 60;
 const MAX_DELAY_MS = 300;
-/** A worker is drained and replaced after at most this time. */
+/** The longest time that a worker runs before it starts to drain. It is replaced afterwards. */
 const MAX_WORKER_LIFETIME_MS = 4_000;
 const MAX_DRAIN_TIMEOUT_MS = 1_000;
 

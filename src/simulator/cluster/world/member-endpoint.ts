@@ -36,8 +36,8 @@ export class MemberEndpoint {
     const { counters } = replica;
     const coverage = this.#coverage;
     coverage.track("lease renewal endorsed", () => counters.endorsedRenewalBatches);
-    // In a quarter of member starts, pace responses even for a single watcher. A real member paces only when it has
-    // hundreds of watchers.
+    // In a quarter of member starts, pace watch responses even for a single watcher. A real member paces them only when
+    // it has hundreds of watchers.
     const drawnPace = environment.random.uint32() % 4 === 0 ? 10 : undefined;
     const watchPacer = new ObservedPacer(environment.clock, this.#paceMsPerWatcher ?? drawnPace, coverage);
     const table = createMethods(replica, environment, { ...options, watchPacer });

@@ -1,6 +1,7 @@
 /**
- * Checks that a client passes a barrier or latch only if it was open at some point during the wait. A client passes a
- * double barrier only if the required number of parties were present at the same time, at some point after it arrived.
+ * Checks that a client passes a barrier or latch only if that barrier or latch was open at some point during the wait.
+ * A client passes a double barrier only if the required number of parties were present at the same time, at some point
+ * after the client arrived.
  */
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { PARTIES } from "../../recipes/counter-operations.ts";

@@ -2,8 +2,9 @@
  * Checks that updates to counters and atomic values are applied exactly once. The final value must contain each
  * acknowledged update once, each update with an unknown outcome at most once, no rejected update, and nothing else.
  *
- * The returned values must also form a total order in which each value contains all earlier ones, and every update that
- * was acknowledged before its call was invoked (linearizability of a grow-only register).
+ * The returned values must also form a total order in which each value contains all earlier ones. The value that a call
+ * returns must include every update that was acknowledged before that call was invoked (linearizability of a grow-only
+ * register).
  */
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { BASE } from "../../recipes/counter-operations.ts";
@@ -83,8 +84,8 @@ function lastValue(key: string, { changes }: ReferenceHistory): string {
 }
 
 /**
- * Returns how often each change occurs in a value. A counter has one digit per change, and an atomic value is a list of
- * change numbers.
+ * Returns how often each change occurs in a value. In a counter, digit n in base `BASE` counts change n. An atomic
+ * value is a list of change numbers.
  */
 function countChanges(key: string, value: string): Map<number, number> {
   const times = new Map<number, number>();

@@ -1,4 +1,6 @@
-/** Checks that no candidate has a higher rank than the winner when leadership of a ranked election is acquired. */
+/**
+ * Checks that when a candidate becomes the leader of a ranked election, no other current candidate has a higher rank.
+ */
 import type { RecipeChecker } from "../../recipes/history.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import { violation } from "../describe.ts";

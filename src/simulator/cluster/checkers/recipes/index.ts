@@ -1,6 +1,6 @@
 /**
- * The checkers for client processes that use recipes. Like the other checkers, they are pure functions, one property
- * per file.
+ * The checkers for client processes that use recipes. Like the other checkers, they are pure functions, and each file
+ * checks one property.
  */
 import type { RecipeChecker } from "../../recipes/history.ts";
 import { abortBeforeHandover } from "./abort-before-handover.ts";

@@ -1,4 +1,4 @@
-/** Checks that IDs are unique, and that the IDs issued to each client process increase. */
+/** Checks that each ID generator issues unique IDs, and that the IDs it issues to each client process increase. */
 import type { RecipeChecker } from "../../recipes/history.ts";
 import { violation } from "../describe.ts";
 import { groupBy } from "./describe.ts";

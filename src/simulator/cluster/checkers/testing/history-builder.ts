@@ -1,4 +1,4 @@
-/** Builds histories for tests, which control when each call is invoked, takes effect and returns. */
+/** Builds histories for tests. The test controls when each call is invoked, takes effect and returns. */
 import type { LeaseId, WatchEvent } from "../../../../shared/wire/kv.ts";
 import type {
   Call,
@@ -57,7 +57,7 @@ export class HistoryBuilder {
     return call;
   }
 
-  /** Applies the call to the store, without returning it to the client. */
+  /** Applies the call to the store and saves its outcome. Does not complete the call. */
   perform(call: Call): void {
     const result = this.#apply(call.request);
     const outcome: Outcome =

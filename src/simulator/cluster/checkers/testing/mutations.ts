@@ -159,8 +159,8 @@ export const responseMutations: Readonly<Record<string, Mutation>> = {
 };
 
 /**
- * Small mutations that may leave the history linearizable, for example if a call with an unknown outcome takes effect
- * at a different point.
+ * Small mutations that may leave the history linearizable. For example, the changed response may be explained by a call
+ * with an unknown outcome taking effect at a different point.
  */
 export const subtleMutations: readonly Mutation[] = [
   (history, random) => shiftKv(history, random, "version", 1),

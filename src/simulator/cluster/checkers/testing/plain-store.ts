@@ -71,7 +71,7 @@ export class PlainStore {
     const more = request.limit > 0 && kvs.length > request.limit;
     if (more) kvs = kvs.slice(0, request.limit);
     if (request.keysOnly) kvs = kvs.map((kv) => ({ ...kv, value: "" }));
-    // The wire format has no `keysOnly` field, so a decoded result always has it set to false.
+    // The wire format of a range response has no `keysOnly` field, so a decoded result always has it set to false.
     return { kvs, more, count: all.length, keysOnly: false };
   }
 

@@ -66,7 +66,7 @@ export class RandomRequests {
       const keys = new Set<string>();
       for (let count = random.below(4); count > 0; count--) {
         const op = this.#op(id, revision, depth);
-        // A transaction may write or delete each key only once.
+        // Generate at most one put or delete per key, because a branch with overlapping writes can be rejected.
         const writes = op.type === "txn" ? [] : op.type === "range" ? [] : [op.request.key];
         if (op.type === "deleteRange" && op.request.rangeEnd !== "") continue;
         if (writes.some((key) => keys.has(key))) continue;

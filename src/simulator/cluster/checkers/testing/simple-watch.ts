@@ -16,8 +16,8 @@ export class SimpleWatch {
   }
 
   /**
-   * Delivers all events up to `upTo` in one or two messages. If there are none, it may send a progress message. Cancels
-   * the watch if its next revision is compacted.
+   * Delivers all events up to `upTo` in one or two messages. If there are none, it may send a progress message. If the
+   * watch's next revision is compacted, it cancels the watch instead.
    */
   deliver(
     changes: readonly CommittedChange[],

@@ -1,6 +1,6 @@
 /**
- * The checkers for distributed transactions and sagas. Like the other checkers, they are pure functions, one property
- * per file.
+ * The checkers for distributed transactions and sagas. Like the other checkers, they are pure functions, and each file
+ * checks one property.
  */
 import type { TransactionChecker } from "../../transactions/history.ts";
 import { atomicity } from "./atomicity.ts";

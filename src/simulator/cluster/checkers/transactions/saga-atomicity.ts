@@ -1,8 +1,8 @@
 /**
  * Checks that each saga either completes or is fully compensated. In a completed saga, every step ran once and none was
  * compensated. In a compensated saga, every step that ran was compensated. The final state must match the state
- * reported to the client. A saga whose start was acknowledged must have a record, and one that was cancelled in time
- * must be compensated.
+ * reported to the client. A saga whose start was acknowledged must have a record, and a saga for which `cancel()`
+ * returned true must be compensated.
  */
 import type { TransactionChecker } from "../../transactions/history.ts";
 import { STAGES } from "../../transactions/saga-history.ts";

@@ -1,8 +1,8 @@
 /**
- * Checks that the dependency graph of committed transactions has no cycle, and that none read uncommitted data. A
- * transaction depends on another if it read or overwrote the other's write, or overwrote a version that the other read.
- * Like the stores, the simulated databases keep prepared branches locked, so the property holds across all
- * participants.
+ * Checks that the dependency graph of committed transactions has no cycle, and that no committed transaction read
+ * uncommitted data. A transaction depends on another if it read or overwrote the other's write, or overwrote a version
+ * that the other read. Like the stores, the simulated databases keep prepared branches locked, so the property holds
+ * across all participants.
  */
 import type { TransactionChecker, Transfer } from "../../transactions/history.ts";
 import { violation } from "../describe.ts";
@@ -73,7 +73,7 @@ function dependenciesOf(
   for (const { name, reads } of committed.values()) {
     for (const { participant, account, by } of reads) {
       const where = `${account} of ${participant}`;
-      // Reading its own write creates no dependency.
+      // A transaction that reads its own write creates no dependency.
       if (by === name) continue;
       if (by !== null) addEdge(by, name, `it read ${where}`);
       addEdge(name, next.get(where)?.get(by ?? ""), `it overwrote the version of ${where} that was read`);

@@ -47,7 +47,7 @@ function isStillQueued(lifetimes: ReadonlyMap<string, KeyLifetime>, { token }: S
   return lifetime !== undefined && (lifetime.deleted === null || lifetime.deleted.timestamp.order > at.order);
 }
 
-/** Returns the lifetime of each message's first key in its group, by message ID. */
+/** Returns, by message ID, the lifetime of the first key that stored each message in its message group. */
 function firstLifetimes(reference: ReferenceHistory): ReadonlyMap<string, KeyLifetime> {
   const lifetimes = new Map<string, KeyLifetime>();
   for (const lifetime of lifetimesUnder(reference, "queue/")) {

@@ -57,8 +57,8 @@ export class Claims {
       return `the claim was lost at ${claim.deleted.revision}`;
     }
     if (revision <= fence) return `it was written before its fence ${fence}`;
-    // An ungrouped message gets a new claim for each attempt. A group's claim spans several attempts, so look for a
-    // later one.
+    // An ungrouped message gets a new claim for each attempt. A group's claim spans several attempts, so also check
+    // that no newer attempt started before the write.
     const later =
       key === null ? undefined : this.#attemptRevisions.get(token)?.find((at) => at > fence && at < revision);
     return later === undefined ? null : `a new attempt started at ${later}`;

@@ -1,6 +1,7 @@
 /**
  * Checks that a message or message group is held by one consumer at a time, measured in simulator time. As with locks,
- * the holder of a message must be notified before its claim is deleted.
+ * the holder of an ungrouped message must be notified before its claim is deleted. Both checks skip holders whose clock
+ * was stopped.
  */
 import type { WorkChecker } from "../../work/history.ts";
 import { findLateAbort } from "../recipes/abort-before-handover.ts";

@@ -17,7 +17,8 @@ export const schedules: WorkChecker = {
       .filter(({ type, id }) => type === TICK && id.startsWith(`${EVERY}@`))
       .map(({ id }) => Number(id.slice(EVERY.length + 1)))
       .sort((a, b) => a - b);
-    // A put with an unknown outcome may have restarted the schedule at any time.
+    // Skip the check if the outcome of a put is not known, because that put may have restarted the schedule at any
+    // time.
     if (puts.length === 0 || puts.some(({ outcome }) => outcome === "unknown" || outcome === "in flight")) return null;
     const first = Math.max(...puts.map((put) => put.first ?? 0));
     const [{ everyMs }] = puts as [(typeof puts)[number]];

@@ -37,7 +37,7 @@ export function taskHistories(reference: ReferenceHistory): ReadonlyMap<string, 
     };
     const taskHistory = histories.get(`${type} ${id}`) ?? { type, id, records: [] };
     histories.set(`${type} ${id}`, taskHistory);
-    // The task was postponed: its message moved, but its state is unchanged.
+    // Skip the record of a postponed task: its message moved, but its state is unchanged.
     if (state === "open" && token !== "" && taskHistory.records.at(-1)?.token === token) continue;
     taskHistory.records.push({ ...put, state, token, run: result?.run ?? null });
   }
