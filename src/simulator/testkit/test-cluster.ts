@@ -225,7 +225,8 @@ export class TestCluster implements AsyncDisposable {
 
   /**
    * Expires a session by disconnecting its client until the lease expires, then reconnecting it. When this resolves,
-   * `signal` is aborted and other clients can acquire the session's locks. Virtual time advances for the whole cluster.
+   * the session's `signal` is aborted and other clients can acquire the session's locks. Virtual time advances for the
+   * whole cluster.
    *
    * @param held a session, or a lock, permit or leadership whose session should expire
    */

@@ -57,7 +57,10 @@ export class TestMember {
     this.#member.die(false);
   }
 
-  /** Simulates a power failure: unsynced data is lost and connections go silent. The member is down until `restart`. */
+  /**
+   * Simulates a power failure: unsynced data may be lost or torn, and connections go silent or are reset. The member is
+   * down until `restart`.
+   */
   powerOff(): void {
     this.#member.supervised = false;
     this.#member.die(true);

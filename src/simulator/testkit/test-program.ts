@@ -20,7 +20,8 @@ export class TestProgram {
 
   /**
    * Pauses the client, like SIGSTOP or a long garbage collection: it receives no messages and renews no leases. If a
-   * lease expires meanwhile, `signal` and `held` report the loss as soon as the client resumes.
+   * session's lease expires meanwhile, the `signal` and `held` properties of its locks report the loss as soon as the
+   * client resumes.
    */
   pause(): void {
     this.#program.incarnation?.process.pause();
