@@ -9,7 +9,7 @@ export type DirectWriteEvent = "direct write" | "blocking direct write" | "short
 export interface DirectIo {
   /** The size of the direct writer's buffer in bytes. It must be a multiple of the block size. */
   readonly bufferBytes: number;
-  /** The device's block size. With more than 4 KiB, most writes fail with EINVAL. */
+  /** The device's block size in bytes. If it exceeds 4 KiB, most direct writes are misaligned and fail with EINVAL. */
   readonly alignmentBytes: number;
   /** The probability that a write stops early although there is space. */
   readonly shortWriteChance: number;

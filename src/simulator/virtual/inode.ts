@@ -23,7 +23,7 @@ export class Inode {
   #size = 0;
   #durable: Uint8Array = new Uint8Array(0);
   #durableSize = 0;
-  /** 1 for each dirty sector; all of them are in [`#dirtyFrom`, `#dirtyTo`). */
+  /** One flag per sector, which is 1 if the sector is dirty. All dirty sectors are in [`#dirtyFrom`, `#dirtyTo`). */
   #dirty: Uint8Array = new Uint8Array(0);
   #dirtyFrom = Number.POSITIVE_INFINITY;
   #dirtyTo = 0;

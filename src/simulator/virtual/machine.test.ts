@@ -87,7 +87,7 @@ test("disk and network activity does not affect the random streams of processes"
   assert.equal(new Set(quiet).size, 4);
 });
 
-test("a machine runs one process at a time, ignores kill() and crash() while it is down, and keeps its wall clock across restarts", async () => {
+test("a machine runs one process at a time, allows kill() and crash() while it is down, and keeps its wall clock across restarts", async () => {
   const sim = new MachineFixture();
   const machine = sim.machine("a");
   machine.kill();

@@ -103,8 +103,8 @@ export class VirtualMachine {
   }
 
   /**
-   * Kills the process as `kill -9` does: its writes are kept and its connections are reset. Does nothing if there is no
-   * process.
+   * Kills the process as `kill -9` does: its completed writes are kept and its connections are reset. Does nothing if
+   * there is no process.
    */
   kill(): void {
     this.process?.kill();

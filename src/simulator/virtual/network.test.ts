@@ -138,7 +138,7 @@ function recordCloses(connection: Connection): string[] {
   return seen;
 }
 
-test("each end reports close once, after the data and with any reason, even to a handler that is set later", async () => {
+test("each end reports the close once, after the data, even to a handler that is set later; only the closing end gets the reason", async () => {
   const { sim, near, far } = await connectPair(new MachineFixture());
   const seen: string[] = [];
   far.onData((chunk) => seen.push(text(chunk)));

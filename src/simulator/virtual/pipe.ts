@@ -40,7 +40,10 @@ export interface PipeEnd {
   readonly host: { readonly up: boolean };
   readonly process: VirtualProcess;
   readonly closed: boolean;
-  /** Called on the receiving end when the first packet arrives. `handleData` and `handleEnd` are called there too. */
+  /**
+   * Called on the receiving end when the first packet arrives. `handleData` and `handleEnd` are also called on the
+   * receiving end.
+   */
   handleOpen(): void;
   handleData(chunk: Uint8Array): void;
   handleEnd(): void;
