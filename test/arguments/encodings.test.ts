@@ -1,4 +1,4 @@
-/** A value that an encoding cannot represent must either arrive intact or be rejected. */
+/** Tests that a value that an encoding cannot represent either arrives intact or is rejected. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -29,7 +29,7 @@ const NOT_JSON: readonly unknown[] = [
 const decode = (text: string): unknown => json().decode(new TextEncoder().encode(text));
 const roundTrip = (value: unknown): unknown => decode(json().encode(value) as string);
 
-test("lone surrogates are rejected wherever text is stored as UTF-8", async () => {
+test("lone surrogates are rejected in keys, values, names and IDs that are stored as UTF-8", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const calls: readonly (() => unknown)[] = [
@@ -144,7 +144,7 @@ test("non-UTF-8 keys and values are intact when read as bytes; read as text, a k
   assert.equal((await world.runUntil(kv.get("\ufffd")))?.key, "\ufffd");
 });
 
-test("tasks and dead letters with non-ASCII names are listed, even after a compaction", async () => {
+test("with a non-ASCII type, queue or topic name, tasks are listed, and dead letters are listed even after a compaction", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const name = "注文";

@@ -100,7 +100,10 @@ const CALLS_WITH_TIMEOUT: readonly Call[] = [
   (o) => caller.pick(o),
 ];
 
-/** Each call, paired with those of its options that do not take free text. Nested options use dotted paths. */
+/**
+ * Each call, paired with the names of the options to test. Options that take free text are left out. Nested options use
+ * dotted paths.
+ */
 const CALLS: readonly (readonly [Call, string])[] = [
   ...CALLS_WITH_TIMEOUT.map((call) => [call, "timeoutMs signal"] as const),
   [(o) => q.kv.get("k", o), "timeoutMs revision consistency"],
@@ -279,7 +282,7 @@ for (const [call, text] of MISTAKES) {
   test(String(call), () => assertInvalid(() => world.runUntil(Promise.resolve(call())), text));
 }
 
-test("any other unknown option causes one warning, even if it is used repeatedly or passed through several calls", async (t) => {
+test("an unknown option that is not a likely mistake causes one warning, even if it is used repeatedly or passed through several calls", async (t) => {
   const warnings = captureWarnings(t);
   for (let round = 0; round < 3; round++) await world.runUntil(q.lock("free").run(noop, untyped({ traceId: round })));
   assert.deepEqual(warnings, ['lock.run: unknown option "traceId" is ignored; the options are signal, timeoutMs']);
@@ -303,7 +306,7 @@ test("no warning is emitted for undefined, null or Infinity option values, or wh
   assert.deepEqual(warnings, []);
 });
 
-test("if a held lock is passed as the options of another lock's acquire(), releasing it rejects that call with RELEASED", async () => {
+test("if a held lock is passed as the options of another lock's acquire(), releasing the held lock rejects that acquire() with RELEASED", async () => {
   const outer = await world.runUntil(q.lock("outer").acquire());
   const waiting = assert.rejects(q.lock("held").acquire(outer), { code: "RELEASED" });
   await world.runUntil(Promise.all([outer.release(), waiting]));

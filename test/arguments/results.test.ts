@@ -1,4 +1,7 @@
-/** Completed work never fails because of a value that its handler or step returns, reports or throws. */
+/**
+ * Tests that a lossy or oversized value that a handler or step returns or reports does not make completed work fail,
+ * and that a saga is compensated even if its step throws an unprintable or oversized value.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,6 +1,6 @@
 /**
  * Tests service discovery while the leader is killed. Runs on clusters of each engine, on a real etcd
- * (`QUORATE_TEST_TARGET=etcd`), and on an embedded member (`embedded`).
+ * (`QUORATE_TEST_TARGET=etcd`), and on an embedded member (`QUORATE_TEST_TARGET=embedded`).
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";

@@ -1,7 +1,7 @@
 /**
- * Tests the key-value API and the coordination recipes while the leader is killed. Runs on clusters of each engine, on
- * a real etcd (`QUORATE_TEST_TARGET=etcd`), and on an embedded member (`embedded`). An embedded member cannot be killed
- * separately, so its clients are paused instead.
+ * Tests the key-value API and the coordination recipes. Some of the tests kill the leader. Runs on clusters of each
+ * engine, on a real etcd (`QUORATE_TEST_TARGET=etcd`), and on an embedded member (`QUORATE_TEST_TARGET=embedded`). An
+ * embedded member cannot be killed separately, so its clients are paused instead.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -81,7 +81,8 @@ describe("recipes on a cluster", { skip }, () => {
         try {
           await kv.put(key, "", { timeoutMs: 20_000 });
         } catch (error) {
-          // The write may still be applied after the election.
+          // A write with an unknown outcome may still be applied after the election, so it is neither retried nor
+          // counted as written.
           if (!(error instanceof QuorateError && error.code === "OUTCOME_UNKNOWN")) throw error;
           continue;
         }

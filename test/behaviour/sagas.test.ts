@@ -1,6 +1,6 @@
 /**
- * Tests sagas while the leader is killed. The same suite runs on clusters of each engine, on a real etcd
- * (`QUORATE_TEST_TARGET=etcd`), and on a member in a thread of this process (`embedded`): see `fixture.ts`.
+ * Tests sagas, including while the leader is killed. The same suite runs on clusters of each engine, on a real etcd
+ * (`QUORATE_TEST_TARGET=etcd`), and on an embedded member (`QUORATE_TEST_TARGET=embedded`). See `fixture.ts`.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";

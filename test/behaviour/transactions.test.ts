@@ -1,6 +1,7 @@
 /**
- * Tests transactions with several participants while the leader is killed. Runs on clusters of each engine, on a real
- * etcd (`QUORATE_TEST_TARGET=etcd`), and on an embedded member (`embedded`). See `fixture.ts`.
+ * Tests transactions with several participants, including while the leader is killed. Runs on clusters of each engine,
+ * on a real etcd (`QUORATE_TEST_TARGET=etcd`), and on an embedded member (`QUORATE_TEST_TARGET=embedded`). See
+ * `fixture.ts`.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";

@@ -13,7 +13,10 @@ const manifest = pathToFileURL(join(directory, "package.json")).href;
 const suite = new URL("./", import.meta.url).href;
 const sources = new URL("../../src/", import.meta.url).href;
 
-/** Test doubles are not in the package, but must throw its `QuorateError`. */
+/**
+ * Identifies the test doubles in src/. They are not in the package, so they load from src/, but their own imports are
+ * redirected so that they throw the package's `QuorateError`.
+ */
 const isTestDouble = (url: string): boolean => url.startsWith(sources) && url.includes("/testing/", sources.length - 1);
 
 registerHooks({

@@ -56,7 +56,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
     return `${count} concurrent writes: median, p99, max ${milliseconds.join(", ")} ms`;
   }
 
-  test("a killed follower recovers all keys while writes continue", async (t) => {
+  test("no write fails while a follower is killed and restarted, and the follower has all keys afterwards", async (t) => {
     const leader = await cluster.leader();
     const [follower] = cluster.others(leader) as [MemberProcess];
     const report = await underWrites(leader.endpoint, async () => {
@@ -72,7 +72,7 @@ describe(`${KEYS} keys`, { timeout: 600_000 }, () => {
     await assertEqualHashes(cluster, revision);
   });
 
-  test("a wiped member that is removed and added again catches up from a snapshot while writes continue", async (t) => {
+  test("no write fails while a wiped member is removed and added again, and the member gets all keys from a snapshot", async (t) => {
     const leader = await cluster.leader();
     const [wiped] = cluster.others(leader) as [MemberProcess];
     let fresh: MemberProcess | undefined;

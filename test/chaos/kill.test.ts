@@ -69,7 +69,7 @@ describe(`${ROUNDS} rounds of kill -9 and SIGSTOP`, { timeout: 600_000 }, () => 
 
   after(async () => {
     for (const watcher of watchers) watcher.stop();
-    // If the setup failed, these are still running and would never stop.
+    // If the setup failed, the clients and the leadership log are still running and would never stop by themselves.
     await Promise.all([writers?.stop(), registers?.stop(), leadership?.stop()]);
     await cluster?.stop();
   });

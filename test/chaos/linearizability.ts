@@ -48,9 +48,9 @@ export function checkRegister(history: readonly Operation[]): Verdict {
 }
 
 /**
- * Resolves the operations of unknown outcome. A write whose value was never observed is dropped. A write whose value
- * was observed took effect before the observer's response. If that write is a compare-and-set, it in turn observed its
- * expected value.
+ * Resolves the operations of unknown outcome. Among these, reads are dropped, and so is a write whose value was never
+ * observed. A write whose value was observed took effect before the observer's response. If that write is a
+ * compare-and-set, it in turn observed its expected value.
  */
 function resolveUnknownOutcomes(history: readonly Operation[]): Operation[] {
   const resolved = history.filter(({ end }) => end !== Number.POSITIVE_INFINITY);

@@ -23,7 +23,9 @@ const REFUSED_WITHIN_MS = 30_000;
 const ELECTED_WITHIN_MS = 10_000;
 
 const isEtcd = targetFromEnvironment() !== "quorate";
-/** Debian's etcd 3.4 has pre-vote, but not by default. */
+/**
+ * Debian's etcd 3.4 disables pre-vote by default, and without pre-vote a partitioned follower can disrupt the leader.
+ */
 const skipWithoutPreVote = targetFromEnvironment() === "etcd" && "etcd 3.4 has no pre-vote by default";
 
 describe("partitions", { timeout: 600_000 }, () => {
@@ -57,8 +59,8 @@ describe("partitions", { timeout: 600_000 }, () => {
 
   /**
    * Runs `scenario` and asserts that the leader keeps its leadership and term. On a busy machine, a stall can cause an
-   * unrelated election, so the scenario is run up to three times while the leadership changes. A real disruption would
-   * occur in every attempt.
+   * unrelated election, so the scenario is run again if the leadership changed, up to three times in total. A real
+   * disruption would occur in every attempt.
    */
   async function assertLeaderUnchanged(scenario: (leader: MemberProcess) => Promise<void>): Promise<void> {
     for (let attempt = 1; ; attempt++) {
@@ -227,7 +229,7 @@ describe("partitions", { timeout: 600_000 }, () => {
       }),
   );
 
-  test("isolated members all reject writes and linearizable reads, and accept writes again after healing", async () => {
+  test("when every member is isolated from the others, all reject writes and linearizable reads, and accept writes again after healing", async () => {
     const before = await write(cluster.member(0), "all apart");
     await waitForCatchUp(cluster);
     for (const member of cluster.members) links.cut([member], cluster.others(member));

@@ -1,6 +1,7 @@
 /**
  * Clients that read, write and compare-and-set a few registers through all members at once, and record the history of
- * each register for the linearizability checker. New registers every round keep histories short.
+ * each register for the linearizability checker. The test switches to new registers in every round, which keeps the
+ * histories short.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { Compare_CompareResult, Compare_CompareTarget, KV } from "../../src/shared/wire/gen/etcdserverpb/kv_pb.ts";

@@ -31,7 +31,8 @@ for (let round = 0; !stop.signal.aborted; round++) {
     // Only the lock protects this read-modify-write. The receipt key makes the write safe to retry after an unknown
     // outcome.
     const total = Number((await q.kv.get("total"))?.value ?? 0) + 1;
-    // Widens the race, and leaves CPU time for the process that is starting.
+    // The delay makes a lost update likely if the lock fails, and leaves CPU time for a replacement worker that is
+    // starting.
     await delay(Math.random() * 20);
     const receipt = `receipts/${session.id}/${round}`;
     for (;;) {

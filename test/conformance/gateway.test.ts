@@ -7,7 +7,10 @@ import { ETCD, missing } from "../support/programs.ts";
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 const [a, b, one, two] = ["a", "b", "1", "2"].map(base64);
 
-/** The order matters, because the responses contain revisions. */
+/**
+ * Requests to which both servers must give the same response. Their order matters, because the responses contain
+ * revisions.
+ */
 const requests: readonly (readonly [path: string, body: unknown])[] = [
   ["kv/put", { key: a, value: one }],
   ["kv/put", { key: a, value: two, prev_kv: true }],
@@ -77,7 +80,8 @@ const repeated: typeof requests = [
 ];
 
 /**
- * etcd's lock service forwards its client library's error without the original status code. Quorate preserves the code.
+ * Requests that the lock service rejects. Their status codes are not compared: etcd forwards its client library's error
+ * without the original status code, whereas Quorate preserves the code.
  */
 const refused: typeof requests = [
   ["lock/unlock", {}],
@@ -111,7 +115,7 @@ describe("the JSON gateway", { skip: missing(ETCD) }, () => {
   const post = (cluster: ClusterUnderTest, path: string, body: string): Promise<Response> =>
     fetch(`http://${cluster.member(0).endpoint}/v3/${path}`, { method: "POST", body });
 
-  test("returns the same responses as etcd", async () => {
+  test("returns the same responses as etcd, apart from known differences in status codes, error messages and revisions", async () => {
     const compare = async ([path, body]: (typeof requests)[number], ...hidden: readonly string[]): Promise<void> => {
       const sent = typeof body === "string" ? body : JSON.stringify(body);
       const results = await Promise.all(

@@ -38,7 +38,7 @@ describe("HTTP, gzip and RangeStream", { skip: missingTarget("etcd-current") }, 
   });
   after(() => Promise.all(clusters.map((cluster) => cluster.stop())));
 
-  test("RangeStream matches etcd for every sort order, sort target and filter", async () => {
+  test("RangeStream matches etcd for every sort order and sort target, also with a limit, a revision or a filter, except where etcd's count is wrong", async () => {
     const sorts = ([0, 1, 2] as const).flatMap((sortOrder) =>
       ([0, 1, 2, 3, 4] as const).map((sortTarget) => ({ sortOrder, sortTarget })),
     );
@@ -71,8 +71,8 @@ describe("HTTP, gzip and RangeStream", { skip: missingTarget("etcd-current") }, 
       client.close();
       return results;
     });
-    // Intended difference: with a limit, etcd continues counting from the last key in sort order, so its count is
-    // wrong.
+    // Intended difference: if a limit truncates a result that is not sorted by key, etcd continues counting from the
+    // last key in sort order, so its count is wrong.
     const expected = etcd?.map((one) =>
       one.more === true && one.request.sortTarget !== 0 ? { ...one, count: 4n } : one,
     );

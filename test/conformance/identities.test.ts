@@ -193,7 +193,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
       assert.match(stdout, /hello/, stderr);
     });
 
-    test("a client with a password and a certificate logs in once authentication is enabled", async () => {
+    test("a client that has a password and a certificate, and connected before authentication was enabled, logs in with the password afterwards", async () => {
       await assert.doesNotReject(early.kv.put("early", "2", PATIENT));
     });
   });

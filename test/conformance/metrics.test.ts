@@ -49,7 +49,8 @@ describe("monitoring endpoints", { skip: missingTarget("etcd-current") }, () => 
   let etcd: Observed;
   let quorate: Observed;
   const observe = async (target: TargetName): Promise<Observed> => {
-    // The election timeout also sets how long a request may take on a stalled machine.
+    // The request timeout is derived from the election timeout, so a long one keeps requests from failing on a stalled
+    // machine.
     const cluster = await ClusterUnderTest.start({
       size: 1,
       target,
@@ -98,7 +99,7 @@ describe("monitoring endpoints", { skip: missingTarget("etcd-current") }, () => 
     }
   });
 
-  test("size and duration metrics are greater than zero", () => {
+  test("Quorate's metrics for disk writes, gRPC traffic, range duration and compaction pauses are greater than zero", () => {
     for (const name of [
       "etcd_disk_backend_commit_duration_seconds",
       "etcd_disk_wal_write_bytes_total",

@@ -18,7 +18,10 @@ import { ClusterUnderTest } from "../support/cluster.ts";
 import { CURRENT_ETCD } from "../support/current-etcd.ts";
 import { missing } from "../support/programs.ts";
 
-/** `reader`, `writer` and `editor` have READ, WRITE and READWRITE on the prefix `a/`. */
+/**
+ * The users that log in. `reader`, `writer` and `editor` have READ, WRITE and READWRITE on the prefix `a/`,
+ * respectively.
+ */
 const LOGIN = ["roleless", "reader", "writer", "editor", "root"];
 const ANYONE = ["anonymous", ...LOGIN];
 const READ = ["reader", "editor", "root"];
@@ -73,7 +76,7 @@ const rows: readonly Row[] = [
   [election.proclaim, "election/proclaim", { leader }, BOTH],
   [election.resign, "election/resign", { leader }, BOTH],
   [lease.leaseRevoke, "lease/revoke", { ID: "1" }, WRITE],
-  // This attaches a key outside `a/` to lease 2.
+  // The next row attaches a key outside `a/` to lease 2, so only root may use or list that lease in the rows after it.
   [kv.put, "kv/put", { key: btoa("b"), lease: "2" }, ROOT],
   [kv.put, "kv/put", { key, lease: "2" }, ROOT],
   [kv.txn, "kv/txn", { success: [{ requestPut: { key, lease: "2" } }] }, ROOT],

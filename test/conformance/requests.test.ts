@@ -283,8 +283,8 @@ const steps: readonly Step[] = [
 ];
 
 /**
- * The alarms are raised for a member ID that does not exist. The leader may also clear NOSPACE on its own; the test
- * below times these steps to avoid that.
+ * Steps that raise and clear alarms, for a member ID that does not exist. Quorate's leader also clears NOSPACE on its
+ * own while there is free space, so the test below times these steps to fall between two of its checks.
  */
 const alarmSteps: readonly Step[] = [
   alarm("no active alarms", {}),
@@ -322,7 +322,7 @@ describe("fixed requests, compared with etcd", { skip: missing(ETCD), timeout: 6
 
   const compare = async (t: TestContext, { description, path, input, output, request }: Step): Promise<void> => {
     const { etcd, quorate } = await servers.send(path, input, output, request as MessageInitShape<DescMessage>);
-    // etcd includes a header in this response only from version 3.5.
+    // etcd includes a header in the Alarm response only from version 3.5, so the header is not compared.
     if (input === AlarmRequestSchema) delete quorate["header"];
     await t.test(`${path.split("/")[2]}: ${description}`, () => assert.deepEqual(quorate, etcd));
   };
@@ -333,8 +333,8 @@ describe("fixed requests, compared with etcd", { skip: missing(ETCD), timeout: 6
   });
 
   test("requests get the same responses while an alarm is active", async (t) => {
-    // While there is free space, the leader clears NOSPACE about once a second. Start right after it has done so, to
-    // leave the most time for the steps.
+    // While there is free space, Quorate's leader clears NOSPACE about once a second. Start right after it has done so,
+    // to leave the most time for the steps.
     const { client } = servers.quorate;
     const raise = { action: 1 as const, memberID: 5n, alarm: 1 as const };
     await client.call(ALARM, AlarmRequestSchema, AlarmResponseSchema, raise);

@@ -40,7 +40,7 @@ describe("watches, compared with etcd", { skip: missing(ETCD), timeout: 600_000 
   });
   after(() => servers?.stop());
 
-  /** Each of these write helpers returns the store's revision after the write. */
+  /** `put`, `remove` and `putAll` write to both servers, and return etcd's revision after the write. */
   const put = async (key: string, value: string): Promise<bigint> =>
     revisionOf(
       await servers.send("/etcdserverpb.KV/Put", PutRequestSchema, PutResponseSchema, {

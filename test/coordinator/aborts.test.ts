@@ -111,7 +111,7 @@ for (const [description, first, later, appliedAfterMs, expected] of [
   ["applied late, while writes are refused", lost, denied, 40_000, "OUTCOME_UNKNOWN"],
   ["lost, then writes are refused", lost, denied, null, "OUTCOME_UNKNOWN"],
 ] as const) {
-  test(`if the write of the commit decision is ${description}, the caller sees: ${expected}`, async () => {
+  test(`if the write of the commit decision has an unknown outcome (${description}), the caller sees: ${expected}`, async () => {
     const world = new TransactionWorld();
     const one = world.startProcess();
     const repair = failDecision(one, first, later, appliedAfterMs);

@@ -18,7 +18,7 @@ async function outcomeCode(promise: Promise<unknown>): Promise<string> {
   }
 }
 
-test("a store write with a lost or late response leaves the transaction atomic and its outcome known", async () => {
+test("a store write that is lost, applied without a response, or applied late leaves the transaction atomic and its outcome known", async () => {
   for (const fault of ["lost", "applied", { lateMs: 3 }, { lateMs: 20_000 }] as const) {
     for (let write = 0; write < 9; write++) {
       const world = new TransactionWorld();

@@ -31,7 +31,7 @@ async function leaveInDoubt(
   return { world, name, operator: world.startProcess() };
 }
 
-test("list() reports a transaction that waits for a participant with its time, votes and owner, and show() finds it after it finishes", async () => {
+test("list() reports the time, votes and owner liveness of a transaction that waits for a participant, and show() finds the transaction after it finishes", async () => {
   const { world, name, operator } = await leaveInDoubt(true);
   const [view, ...more] = await world.runUntil(operator.q.transactions.list());
   assert.ok(view !== undefined);
@@ -84,7 +84,7 @@ test("an operator's decision on an undecided transaction is applied by a process
 });
 
 for (const outcome of ["committed", "aborted"] as const) {
-  test(`a coordinator that is paused at any moment follows the operator's decision when it resumes: ${outcome}`, async () => {
+  test(`a coordinator that is paused after every participant has prepared follows the operator's decision when it resumes, unless it had already decided: ${outcome}`, async () => {
     const results = new Set<string>();
     for (let afterMs = 0; afterMs < 30; afterMs += 0.5) {
       const world = new TransactionWorld();
@@ -180,7 +180,7 @@ test("a live coordinator stops retrying a manually resolved transaction, and can
   assert.ok(world.assertAtomic(2));
 });
 
-test("after an operator resolves a transaction without one participant, the other participant finishes and the transaction is no longer listed", async () => {
+test("after an operator excludes one participant with the `without` option of resolve(), the other participant finishes and the transaction is no longer listed", async () => {
   const world = new TransactionWorld();
   const [one, two] = [world.startProcess(), world.startProcess()];
   const commit = one.orders.commit.bind(one.orders);
@@ -250,7 +250,7 @@ test("a transaction is no longer listed after its process has died and recovery 
   assert.deepEqual(await world.runUntil(two.q.transactions.list()), []);
 });
 
-test("an operator can resolve a transaction with a 300 KB audit log, and no store response reaches 100 KB", async () => {
+test("an operator can resolve a transaction while the audit log holds 300 KB, and no store response reaches 100 KB", async () => {
   const { world, name, operator } = await leaveInDoubt(false);
   const { store } = operator;
   const lines = JSON.stringify([{ name: "quorate-other", outcome: "committed", note: "x".repeat(1_000) }]);

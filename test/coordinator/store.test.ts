@@ -105,7 +105,7 @@ test("a transactional read waits for a prepared write, while a plain read return
   const { world, createClient } = twoStores();
   const [one, two] = [createClient(), createClient()];
   await world.runUntil(one.q.kv.put("a", "old"));
-  // Delays the decision: the coordinator's store becomes slow once the transaction has prepared.
+  // Once this transaction has prepared, the test slows down its coordinator's store, which delays the commit decision.
   const writing = one.q.transaction(async (tx) => {
     await tx.on(one.q.kv).put("a", "new");
     await tx.on(one.far).put("a", "new");

@@ -74,7 +74,7 @@ export class TransactionWorld extends MemoryWorld {
   }
 }
 
-/** Runs a transaction that writes `number` to both databases and the store. */
+/** Runs a transaction that writes a key for order `number` to both databases and to the store. */
 export function placeOrder(
   { q, orders, stock }: ClientProcess,
   number: number,

@@ -42,7 +42,7 @@ describe("the dashboard in a browser", { skip: missing(CHROMIUM) }, () => {
   }
 
   for (const target of ["quorate", "etcd"] as const) {
-    test(`a killed ${target} leader is replaced, and a lost quorum is shown`, {
+    test(`the cluster page shows the new leader after the ${target} leader is killed, and shows the loss of quorum after a second kill`, {
       skip: missingTarget(target),
     }, async (t) => {
       const cluster = await ClusterUnderTest.start({ size: 3, target });
@@ -154,7 +154,7 @@ describe("the dashboard in a browser", { skip: missing(CHROMIUM) }, () => {
     assert.equal(await d.q.kv.get("keyboard/flag"), null);
   });
 
-  test("a read-only page has no buttons, keeps its data while disconnected, and recovers", async (t) => {
+  test("a read-only page has no action buttons, keeps its data while disconnected, and updates after it reconnects", async (t) => {
     await d.q.kv.put("offline", "first value");
     await using own = await startDashboard({ endpoints: d.endpoints, readOnly: true });
     const page = await open(t, "keys?key=offline", own);

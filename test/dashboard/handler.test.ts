@@ -12,7 +12,10 @@ const fixture = await startDashboard({ readOnly: true, allowedHosts: ["ops.test"
 const { q, url } = fixture;
 after(() => fixture.close());
 
-/** Uses node:http, because fetch does not let the caller set Host. */
+/**
+ * Posts to the session route with the given headers, and returns the response status. Uses node:http, because fetch
+ * does not let the caller set Host.
+ */
 async function statusOf(given: Record<string, string>, body = "{}"): Promise<number | undefined> {
   const headers = { "content-type": "application/json", connection: "keep-alive", ...given };
   const sent = request(`${url}api/session`, { method: "POST", headers, agent: false }).end(body);
@@ -28,7 +31,7 @@ test("Host must be localhost, an IP address or an allowed name", async () => {
   }
 });
 
-test("Origin must be the dashboard's own", async () => {
+test("Origin must be the dashboard's own or that of an allowed host", async () => {
   for (const origin of [new URL(url).origin, "https://ops.test"]) assert.equal(await statusOf({ origin }), 200, origin);
   for (const origin of ["null", "", "http://other.test", "http://127.0.0.1:1", "https://ops.test:1"]) {
     assert.equal(await statusOf({ origin }), 403, origin);

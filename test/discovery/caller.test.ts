@@ -52,7 +52,7 @@ describe("service calls", () => {
     assert.deepEqual(await run(reset, true), { result: 3, instances: 3 });
   });
 
-  test("are tried `attempts` times, even with a single instance", async () => {
+  test("are tried `attempts` times if they are never delivered, even with a single instance", async () => {
     const { world, caller } = await setUpShop(["a"], { attempts: 4 });
     let attemptCount = 0;
     const call = caller.call(async () => {

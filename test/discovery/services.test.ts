@@ -200,7 +200,7 @@ describe("registration", () => {
 });
 
 describe("operator overrides", () => {
-  test("a drain ends with the registration, but maintenance persists", async () => {
+  test("an operator's drain ends when the instance deregisters, but maintenance persists until the operator resumes the instance", async () => {
     const world = new DiscoveryWorld();
     const [one, operator] = [world.startProcess(), world.startProcess()];
     const all = () => world.runUntil(operator.services.instances("shop", { states: "all" }));

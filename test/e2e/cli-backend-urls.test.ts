@@ -1,4 +1,7 @@
-/** Tests command lines with a backend URL that are rejected before connecting. */
+/**
+ * Tests that the CLI rejects invalid backend URLs, and commands or flags that a backend does not support, before it
+ * connects.
+ */
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
@@ -34,7 +37,8 @@ const CASES: readonly (readonly [url: string, line: string, message: RegExp])[] 
   [host, `lock a --endpoint=${redis}`, /unknown option/],
 ];
 
-// Even if a check fails, no test may use the developer's own cluster.
+// Points at a missing kubeconfig, so that no test can reach the developer's own Kubernetes cluster, even if the CLI
+// fails to reject a command line.
 process.env["KUBECONFIG"] = `${import.meta.filename}.missing`;
 
 for (const [url, line, message] of CASES) {

@@ -69,7 +69,8 @@ test("a three-member cluster restarts a killed member, and keeps its data across
   const leader = [...first.stdout.matchAll(/(m\d) leads/g)].at(-1)?.[1] ?? "";
   const [pid] = memberPids(leader);
   assert.ok(pid !== undefined);
-  // Freeze it until the election is over, or it could restart in time to win.
+  // Pause the leader until another member is elected. If it were killed at once, it could restart in time to win the
+  // election again.
   process.kill(pid, "SIGSTOP");
   await first.waitForOutput(new RegExp(`m[^${leader.slice(1)}] is the new leader \\(term \\d+\\)\n`));
   process.kill(pid, "SIGKILL");

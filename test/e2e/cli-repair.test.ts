@@ -26,7 +26,7 @@ function flip(directory: string, text: string) {
   writeFileSync(path, bytes);
 }
 
-test("repairing three damaged members produces one member with every write, and leaves the inputs unchanged", async (t) => {
+test("repairing three damaged members produces one data directory with every write, and leaves the inputs unchanged", async (t) => {
   const cluster = await ClusterUnderTest.start({ target: "quorate" });
   t.after(() => cluster.stop());
   const directories = cluster.members.map(({ settings }) => settings.dataDir);

@@ -62,7 +62,7 @@ describe("a cluster with TLS and users", { skip, timeout: 240_000 }, () => {
     assert.match(wrong.stderr, /^Error: user "ann": /);
   });
 
-  test("can be configured by environment variables alone, for lock, endpoint status and counter", async () => {
+  test("the lock, endpoint status and counter commands can connect with settings from environment variables alone", async () => {
     const env = {
       ...LONG_TIMEOUTS,
       QUORATE_ENDPOINTS: `https://${etcd.address}`,

@@ -42,7 +42,7 @@ function serve(args: readonly string[], env: Readonly<Record<string, string>> = 
   return member;
 }
 
-test("starts, serves, stops on SIGTERM with code 0, and has its data when started again", async () => {
+test("serve starts, exits with code 0 on SIGTERM or SIGINT, and keeps its data across a restart", async () => {
   const { args, client } = await planMember("again");
   for (const round of [1, 2]) {
     const member = serve(args);

@@ -202,7 +202,7 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
     await first.ended();
     const second = await startWorker();
     await waitForAttempt("long", { after: attempts });
-    // The store shows the claim before the worker has started the handler.
+    // Wait for the handler too, because the store reports the task as running before the worker starts the handler.
     await second.waitForOutput(/started long\n/);
     second.signal("SIGTERM");
     await second.waitForOutput(/slow: waiting for 1 running task\(s\) to finish\n/);
@@ -292,7 +292,7 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
   });
 });
 
-test("task list does not pass client options to the library, which would warn about them", async () => {
+test("task list with -w json prints no library warning about unknown options", async () => {
   const { code, stderr } = await cli("task", "list", "unused", "-w", "json");
   assert.deepEqual([code, stderr], [0, ""]);
 });

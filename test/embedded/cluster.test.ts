@@ -92,7 +92,8 @@ describe("a cluster of embedded members", { timeout: 600_000 }, () => {
     const lease = (await other.program.send({ is: "lease", ttlSeconds: TTL_SECONDS })) as bigint;
 
     let isBlocked = true;
-    // The process stays blocked until the others have completed four rounds of writes.
+    // The process stays blocked for at least `BLOCKED_MS`, and until the loop below creates this file after four rounds
+    // of writes.
     const untilFile = join(folder, "unblock");
     const blocked = leader.program.send({ is: "block", ms: BLOCKED_MS, untilFile, key: "begun" }).finally(() => {
       isBlocked = false;
@@ -123,7 +124,8 @@ describe("a cluster of embedded members", { timeout: 600_000 }, () => {
     assert.equal(await within("the process exits on its own", 30_000, leader.program.ended), 0);
     const others = nodes.filter((node) => node !== leader);
     const statuses = await Promise.all(others.map(({ client }) => client.status()));
-    // The third member may not have received a message from the new leader yet.
+    // Only one of the two remaining members has to know the new leader, because the other may not have received a
+    // message from it yet.
     assert.ok(
       statuses.some(({ raftTerm, leader: next }) => raftTerm > term && next !== 0n),
       "leadership was transferred before the process exited",

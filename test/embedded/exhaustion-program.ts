@@ -122,7 +122,8 @@ async function fullDisk(): Promise<unknown> {
   await warned;
   const close = await outcome(q.close());
   await writing;
-  // Each start needs some disk space, but may find it in the last log file, so repeat until a start fails.
+  // Each start writes to the disk, but the write may fit into space already allocated to the last log file. Repeat
+  // until a start fails.
   let restart = "resolved";
   while (restart === "resolved") {
     fillDisk();

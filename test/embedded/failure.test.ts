@@ -34,8 +34,8 @@ function simulateDiskFailure(directory: string): number {
     }
     if (!path.startsWith(`${directory}/`) || path.includes("lock-")) continue;
     closeSync(Number(name));
-    // `open` returns the lowest free descriptor, which is the one just closed. This prevents its reuse, and makes
-    // writes to it fail.
+    // `open` returns the lowest free descriptor, which is the one just closed. Holding that descriptor open read-only
+    // keeps other files from reusing it, and makes the member's writes to it fail.
     assert.equal(openSync("/dev/null", "r"), Number(name));
     replaced++;
   }

@@ -148,7 +148,7 @@ describe("a shared data directory", { timeout: 600_000 }, () => {
     assert.ok(isHost(host));
   });
 
-  test("start() and the CLI do not create the directory when they reject their options or a --data-dir that does not exist", async () => {
+  test("start() and the CLI reject invalid options, the CLI rejects a nonexistent --data-dir, and neither creates the directory", async () => {
     const dataDir = join(folder, "absent");
     for (const name of ["listenPeerUrls", "listenClientUrls"]) {
       await assert.rejects(share(dataDir, { [name]: ["http://127.0.0.1:0"] }), {
@@ -173,7 +173,7 @@ describe("a shared data directory", { timeout: 600_000 }, () => {
     assert.match(await cli("put", "a", "x".repeat(4096), "--data-dir=cli"), /too large/);
   });
 
-  test("with authentication on, the owner needs no login, and --user limits permissions", async () => {
+  test("with authentication enabled, a command with --data-dir needs no login, and has only the permissions of --user if that is given", async () => {
     await using _host = await share(join(folder, "auth"));
     for (const line of ["user add root:secret", "user grant-role root root", "auth enable", "user add guest:secret"]) {
       assert.match(await cli("--data-dir=auth", ...line.split(" ")), /^0 /);

@@ -40,7 +40,7 @@ test("if one address of a host name does not respond, clients connect to the oth
   await using q = await connect(`cluster.test:${port}`, { tls, connectTimeoutMs: 60_000, timeoutMs: 60_000 });
   assert.equal(await q.kv.get("key"), null);
 
-  // The CLI connects directly, without a `Store`.
+  // Check `grpcDialler` as well, because the CLI uses it to connect without a `Store`.
   const [right, wrong] = parseEndpoints(`cluster.test:${port},other.test:${port}`).map((endpoint) =>
     grpcDialler(endpoint, { tls }),
   );

@@ -10,7 +10,7 @@ const flags = ["--quota-backend-bytes=2000000"];
 const patient = { timeoutMs: 60_000, sessionTtlMs: 300_000 };
 const BALLAST = "x".repeat(2_000);
 
-/** Repeats a write until it fails. */
+/** Repeats a write until it fails. Returns the number of successful writes and the error. */
 async function untilFull(write: (count: number) => Promise<unknown>) {
   for (let count = 0; ; count++) {
     try {
@@ -43,7 +43,8 @@ for (const target of ETCD_TARGETS) {
     }
     for (const { error } of [...adds, ...sends]) assert.equal(error.code, "NO_SPACE");
 
-    // No call retries forever, with or without a session.
+    // Each of these calls must fail instead of retrying forever, also on a client that connects after the store is full
+    // and has no session.
     await using late = await connect(cluster.endpoints, patient);
     for (const client of [q, late]) {
       for (const call of [

@@ -54,7 +54,7 @@ function causeOf(error: unknown): string {
   return `${code}/${(cause as QuorateError).code}`;
 }
 
-// Debian's etcdctl restores snapshots of its own version only.
+// This suite runs only on Debian's etcd, because Debian's etcdctl restores only snapshots of its own version.
 describe("a restored etcd", { skip: missingTarget("etcd") || missing(ETCDCTL), timeout: 300_000 }, () => {
   for (const token of ["the same", "another"]) {
     test(`with ${token} cluster ID ends the client's locks and watches, while its cache, workers, consumers and registration recover`, async (t) => {

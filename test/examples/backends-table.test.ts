@@ -31,7 +31,10 @@ const MESSAGE_COLUMNS = {
 const ALL_PRIMITIVES = Object.values(COLUMNS).flatMap(({ primitives }) => primitives);
 const FOOTNOTE = / \(\d\)/g;
 
-/** Returns a column of the table whose first heading is `corner`, by capability name. */
+/**
+ * Reads the table in docs/backends.md whose first heading is `corner`. Returns the cells of its `title` column, keyed
+ * by capability name.
+ */
 function documented(corner: string, title: string): Map<string | undefined, string | undefined> {
   const table =
     read("docs/backends.md")

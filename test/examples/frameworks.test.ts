@@ -51,7 +51,9 @@ async function request(method: string, url: string): Promise<[number, unknown]> 
   return [response.status, await response.json()];
 }
 
-test("Fastify reports the leader as JSON and fails over on SIGTERM", { skip: missingPackage("fastify") }, async (t) => {
+test("the Fastify example reports the leader as JSON and fails over on SIGTERM", {
+  skip: missingPackage("fastify"),
+}, async (t) => {
   const election = q.election("feed");
   const electedAfter = (previous: bigint): Promise<bigint> =>
     eventually(

@@ -1,8 +1,9 @@
 /**
  * Executes the snippets of the manual (see page.ts), each in an empty directory.
  *
- * A README snippet runs unchanged in its own process. The others get two globals: `q`, a new client of an empty store, and
- * `endpoints`, that store's URL. They run in this process, unless they handle signals or exit.
+ * A README snippet runs unchanged in a child process. Snippets on other pages get two globals: `q`, a new client of an
+ * empty store, and `endpoints`, that store's URL. Those snippets run in the test process, unless they register process
+ * event handlers, call `process.exit()` or import `node:test`.
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";

@@ -59,7 +59,9 @@ test("SIGTERM lets a running task finish", { timeout }, async (t) => {
   assert.equal((await task.status()).state, "done");
 });
 
-test("a drain that times out exits cleanly and requeues the task without using an attempt", { timeout }, async (t) => {
+test("a worker whose drain times out exits cleanly and requeues the task without using an attempt", {
+  timeout,
+}, async (t) => {
   const worker = node(t, ["shutdown.ts"], { DRAIN_TIMEOUT_MS: "50" });
   worker.child.stdout?.once("data", () => worker.child.kill("SIGTERM"));
   const task = await sleep.submit(3_600_000);

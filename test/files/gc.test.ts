@@ -74,7 +74,7 @@ test(
   }),
 );
 
-test("gc on an empty or different cluster deletes nothing", async () => {
+test("gc on an empty or different cluster does not delete a file that the original cluster wrote to the same storage", async () => {
   const right = new FilesWorld(1);
   const wrong = new FilesWorld(2, right.objects);
   await right.runUntil(right.join().files.put("a", "right"));

@@ -7,7 +7,7 @@ import { simulated, sleep } from "./world.ts";
 
 for (const failing of ["contents", "digests"]) {
   test(
-    `a large put() commits nothing if writing its ${failing} fails after its other write has succeeded`,
+    `a large put(), which writes contents and digests separately, commits nothing if only the write of its ${failing} fails`,
     simulated(async ({ q, store, storage: [inner] }, world) => {
       const write: FileStorage["write"] = async (name, chunks, options) => {
         await inner.write(name, chunks, options);

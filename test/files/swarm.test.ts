@@ -14,7 +14,10 @@ const EXPECTED = ["EVICTED", "FENCED", "NOT_FOUND", "OUTCOME_UNKNOWN", "SESSION_
 
 interface Put {
   readonly lockKey: string | undefined;
-  /** The revision, an error code, or undefined after a crash. */
+  /**
+   * The put's revision if it succeeded, or its error code if it failed. Undefined if the client crashed before the put
+   * finished.
+   */
   outcome?: number | string;
 }
 
@@ -117,7 +120,7 @@ function checkHistory(history: readonly Change[], puts: readonly Put[]): void {
 }
 
 for (let seed = first; seed < first + count; seed++) {
-  test(`under random faults, files stay complete and a put commits only while its lock is held, seed ${seed}`, async () => {
+  test(`under random faults, files stay complete and a put made with a lock commits only while that lock is held, seed ${seed}`, async () => {
     const swarm = new Swarm(seed);
     const { q, files } = swarm.observer;
     const stop = new AbortController();

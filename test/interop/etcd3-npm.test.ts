@@ -143,7 +143,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
     await watcher.cancel();
   });
 
-  test("watchers share a stream, filter, and can be cancelled one by one", async () => {
+  test("a watcher can filter by event type, and cancelling one watcher does not affect another", async () => {
     const onlyDeletes = await client.watch().prefix("filtered/").only("delete").create();
     const everything = await client.watch().prefix("filtered/").create();
     const deletes: string[] = [];

@@ -107,7 +107,7 @@ describe("etcdctl", { skip: missing(ETCDCTL), timeout: 600_000 }, () => {
     assert.equal(await ctl.run(["get", "gone/", "--prefix"]), "");
   });
 
-  test("txn runs one branch, all or nothing", async () => {
+  test("txn runs only the branch that its comparison selects, and all of that branch's writes share one revision", async () => {
     await ctl.run(["put", "account", "100"]);
     // The input has three sections: comparisons, success operations and failure operations. Each ends with an empty
     // line.

@@ -194,7 +194,8 @@ test("a single-member cluster can add a second member", { skip: missing(ETCDCTL)
     const plan = await cluster.planMember();
     const ctl = new Etcdctl(cluster.endpoints);
     const added = await changeMembership(ctl, ["member", "add", plan.name, `--peer-urls=${plan.peerUrl}`]);
-    // The cluster has no quorum until the new member starts, so `member add` must print its settings without one.
+    // The cluster has no quorum until the new member starts, so `member add` must be able to print the new member's
+    // settings without a quorum.
     assert.match(added.stdout, new RegExp(`ETCD_INITIAL_CLUSTER=".*${plan.name}=${plan.peerUrl}`), added.stderr);
     const second = plan.start();
     await cluster.ready();

@@ -14,7 +14,7 @@ export function cpuMsOf(pid: number | undefined): number | null {
   if (pid === undefined) return null;
   try {
     const line = readFileSync(`/proc/${pid}/stat`, "utf8");
-    // The process name may contain any character, including parentheses.
+    // Search for the last ")", because the process name may contain any character, including parentheses.
     const fields = line.slice(line.lastIndexOf(")") + 2).split(" ");
     const ticks = Number(fields[USER_TIME_FIELD]) + Number(fields[USER_TIME_FIELD + 1]);
     return Number.isFinite(ticks) ? ticks * TICK_MS : null;

@@ -16,12 +16,15 @@ export type EngineProfileName =
 
 const profiles: Readonly<Record<EngineProfileName, (plan: SwarmPlan) => SwarmPlan>> = {
   /**
-   * Disks lose acknowledged writes. Six of seven ordinary plans omit this fault, because small clusters cannot tolerate
-   * it.
+   * Disks lose acknowledged writes. About six of seven ordinary plans omit this fault: it is drawn for only a quarter
+   * of the clusters with three or more members, and smaller clusters cannot tolerate it.
    */
   "lost writes": (plan) => ({ ...plan, members: 3 + (plan.members % 3), damage: true, phase2: null }),
 
-  /** The only faults are slow or hung disks, so a leader stays in place until its own disk stalls. */
+  /**
+   * Disks are slow or hang, and there are no crashes, pauses, partitions or leadership transfers, so a leader usually
+   * stays in place until its own disk stalls.
+   */
   "stalled disks": (plan) => ({
     ...plan,
     members: 2 + (plan.members % 3),
@@ -55,7 +58,8 @@ const profiles: Readonly<Record<EngineProfileName, (plan: SwarmPlan) => SwarmPla
 };
 
 /**
- * Returns a plan that runs the given targeted scenarios back to back. Most ordinary plans contain few or none of each.
+ * Returns a plan that runs only the given targeted scenarios, and runs them often. Most ordinary plans run each of them
+ * rarely or never.
  */
 function withScenarios(plan: SwarmPlan, scenarios: readonly TargetedScenarioName[]): SwarmPlan {
   return {

@@ -391,7 +391,10 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
       ),
   },
 
-  /** Client processes are paused for longer than their session TTL while they hold a lock or leadership. */
+  /**
+   * Client processes are paused, usually for longer than their session TTL, while they contend for a lock or leadership
+   * and hold it for long periods.
+   */
   pauses: {
     faults: [],
     members: [1, 2],
@@ -571,7 +574,9 @@ function withHolders(
 
 export const profileNames: readonly ProfileName[] = Object.keys(profiles) as ProfileName[];
 
-/** Uses small segments and frequent snapshots, so that segment rollover and log release happen often. */
+/**
+ * Uses small segments and, for most seeds, frequent snapshots, so that segment rollover and log release happen often.
+ */
 function withSmallFiles(plan: Plan, random: SeededRandom): Plan {
   const { cluster, workload } = plan;
   return {

@@ -1,6 +1,6 @@
 /**
- * `npm test` runs one quickly detected mutant of each module and each protocol, to check that the detection itself
- * still works. `npm run test:mutation` runs all mutants.
+ * Runs a sample of quickly detected mutants from different modules and protocols, so that `npm test` checks that the
+ * detection itself still works. `npm run test:mutation` runs all mutants.
  */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";

@@ -34,7 +34,10 @@ export interface SeedProcessOptions {
   /** The mutant to apply, or null to run the unmodified code. */
   readonly mutant: Mutant | null;
   readonly level: Level;
-  /** The CPU time limit for one seed, in milliseconds. Elapsed time is used where CPU time is unavailable. */
+  /**
+   * The CPU time limit for one seed, in milliseconds. A seed also times out after this much elapsed time if its process
+   * is idle, or if CPU time cannot be measured.
+   */
   readonly timeoutMs: number;
 }
 
@@ -52,7 +55,10 @@ export class SeedProcess {
   readonly #options: SeedProcessOptions;
   #child: ChildProcess | null = null;
   #stderr = "";
-  /** The CPU time of earlier child processes, and of the current one as of its last response. */
+  /**
+   * `#formerCpuMs` is the CPU time of earlier child processes, and `#cpuMs` is that of the current one as of its last
+   * response.
+   */
   #formerCpuMs = 0;
   #cpuMs = 0;
 

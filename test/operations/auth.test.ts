@@ -100,7 +100,7 @@ test("a client's watch resumes after authentication is enabled, and fails after 
   }
 });
 
-test("a pipe receives every audit record, although it accepts only part of each write", {
+test("an audit log that is a named pipe receives every record in order, despite partial writes", {
   timeout: 600_000,
 }, async (t) => {
   const path = join(temporaryDirectory(t), "pipe");

@@ -79,7 +79,7 @@ test("files are replaced only with --renew, and the CA is never replaced", async
 });
 
 for (const type of ["rsa:2048", "ed25519"]) {
-  test(`an existing ${type} CA can sign certificates, even if it was saved on Windows`, async (t) => {
+  test(`an existing ${type} CA can sign certificates, even if its key file is UTF-16 with Windows line endings`, async (t) => {
     const { certs, verifies, path } = directory(t);
     const files = ["-keyout", path("ca.key"), "-out", path("ca.crt")];
     await output("openssl", [

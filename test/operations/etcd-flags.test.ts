@@ -176,7 +176,9 @@ const ONLY_ETCD_REFUSES = [
 
 for (const word of [...BOTH_REFUSE, ...ONLY_ETCD_REFUSES]) {
   const both = BOTH_REFUSE.includes(word);
-  test(`${both ? "both refuse" : "only etcd refuses"} the argument ${word}`, { skip }, async () => {
+  test(`etcd compared with Quorate: ${both ? "both refuse" : "only etcd refuses"} the argument ${word}`, {
+    skip,
+  }, async () => {
     const args = [...(await baseFlags()), word];
     assert.equal((await start("etcd", args)).ready, false);
     const { problems } = await configure(parseCommandLine(["--as-etcd", `--data-dir=${newDirectory()}`, ...args]), {});

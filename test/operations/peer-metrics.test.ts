@@ -7,7 +7,7 @@ import { eventually } from "../support/eventually.ts";
 const RELEASE = "e0cf9c7";
 const WAIT = { withinMs: 30_000, everyMs: 300 };
 
-/** Waits until at least `count` series whose names start with `name` are nonzero, across all `servers`. */
+/** Waits until `servers` together report at least `count` nonzero series whose names start with `name`. */
 function positive(servers: readonly Server[], name: string, count = 1): Promise<void> {
   const check = async (): Promise<void> => {
     const lines = (await Promise.all(servers.map((server) => server.metrics()))).join("").split("\n");
@@ -17,7 +17,7 @@ function positive(servers: readonly Server[], name: string, count = 1): Promise<
   return eventually(name, check, WAIT);
 }
 
-test("peer metrics track a peer that runs a released version, including its failure and catch-up", {
+test("peer metrics track a peer that runs a released version, its failure, and its catch-up after an upgrade", {
   skip: missingHistory(RELEASE),
 }, async () => {
   await using a = await Server.create();

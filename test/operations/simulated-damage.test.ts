@@ -90,7 +90,7 @@ const DAMAGES = {
 
 for (const engine of ["raft", "paxos", "zab"]) {
   for (const [name, damage] of Object.entries(DAMAGES)) {
-    test(`${engine}: ${name} on every member is repaired without loss, also after restarts`, async () => {
+    test(`${engine}: damage on every member (${name}) is repaired without loss, even after restarts on the damaged data`, async () => {
       const { sim, a, members } = await createStoppedCluster({ engine });
       for (const [n, member] of members.entries()) damage(member, 15 + 30 * n);
       await restartAll(sim, members);
@@ -316,7 +316,7 @@ async function assertRefused(sim, member) {
 
 for (const [version, convert] of Object.entries({ "this version": () => undefined, "version 0.1.0": asReleased })) {
   for (const voters of [1, 2]) {
-    test(`${version}: a cluster that shrank to ${voters} member(s) refuses damaged data, although its flags list three members`, async () => {
+    test(`${version}: after a cluster shrank to ${voters} member(s), a member with a damaged log refuses to start, although its flags list three members`, async () => {
       const { sim, a, b, c } = await cluster({});
       for (const { replica } of [c, b].slice(0, 3 - voters)) {
         await sim.timeline.run(8_000);
@@ -329,7 +329,7 @@ for (const [version, convert] of Object.entries({ "this version": () => undefine
     });
   }
 
-  test(`${version}: a cluster created with --force-new-cluster refuses a damaged snapshot, although its flags list three members`, async () => {
+  test(`${version}: after --force-new-cluster, a member with a damaged snapshot refuses to start, although its flags list three members`, async () => {
     const { sim, a } = await createStoppedCluster();
     await a.restart(FORCE);
     await stop(sim, [a]);

@@ -138,7 +138,7 @@ test("maxLearners limits the number of learners", async () => {
   await assert.rejects(a.add("f", true), /too many learner members/);
 });
 
-test("a snapshot download sends the next chunk only after the client has read the previous one", async () => {
+test("a snapshot download sends no further chunk while the client's flow-control window is full", async () => {
   const { sim, a } = await cluster({});
   await a.put("large", "x".repeat(1 << 20));
   const { blobs, drain } = await download(a);

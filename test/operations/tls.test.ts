@@ -56,7 +56,7 @@ interface Member {
   commits(): Promise<void>;
 }
 
-/** Starts two members, so a write commits only if their links work. */
+/** Starts a two-member cluster. A quorum needs both members, so a write commits only if their links work. */
 async function pair(t: TestContext, urls: string[], first: Options, second = first): Promise<[Member, Member]> {
   const run = async (options: MemberOptions): Promise<Member> => {
     const lines: string[] = [];
@@ -85,7 +85,7 @@ suite("peer TLS", { timeout: 600_000 }, () => {
     ["http", "https"],
     ["http", "http"],
   ]) {
-    test(`members connect using auto TLS with ${schemes.join(" and ")}`, async (t) => {
+    test(`with auto TLS enabled, two members connect when their peer URLs use ${schemes.join(" and ")}`, async (t) => {
       const [member] = await pair(t, await tcp(...schemes), { peerAutoTls: true });
       await member.commits();
     });

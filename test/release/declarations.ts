@@ -40,7 +40,7 @@ export function compatibilityChecks(entries: Readonly<Record<string, string>>, o
   for (const [index, { specifier, exports }] of all.entries()) {
     for (const exported of exports) {
       lines.push(`import type { ${exported.name} as ${exported.name}_${index} } from "${specifier}";`);
-      // Each backend has its own `connect`.
+      // The key includes the file, because names are not unique: each backend has its own `connect`.
       const declaration = `${exported.file} ${exported.name}`;
       if (!seen.has(declaration)) lines.push(...checksOf(exported, specifier, oneWay, `${exported.name}$${index}`));
       seen.add(declaration);

@@ -36,7 +36,7 @@ export class Load implements AsyncDisposable {
     return load;
   }
 
-  /** Waits until every kind of operation has succeeded several more times. */
+  /** Waits until every loop of operations has completed `STEPS_PER_PHASE` more steps. */
   async progress(): Promise<void> {
     const goals = this.#loops.map((loop) => ({ loop, goal: loop.steps + STEPS_PER_PHASE }));
     await this.#until("the load continues", async () => assert.ok(goals.every(({ loop, goal }) => loop.steps >= goal)));

@@ -16,7 +16,7 @@ import type { Api } from "./scenarios/scenario.ts";
 import { Server } from "./server.ts";
 import { recordSurface } from "./surface.ts";
 
-/** The tests wait this long for the crashed client's claims to expire. */
+/** The session TTL is short, because the tests that open a fixture wait for the crashed client's claims to expire. */
 const CLIENT = { sessionTtlMs: 4_000 };
 
 const [commit = "", given] = process.argv.slice(2);

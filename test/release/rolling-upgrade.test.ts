@@ -86,7 +86,7 @@ class MixedCluster {
   #elect(leader: Server): Promise<Status> {
     return retry("leadership is transferred", async () => {
       const targetID = (await status(leader)).header.member_id;
-      // Only the current leader accepts this.
+      // Only the current leader accepts the request, so send it to every member.
       await Promise.any(this.servers.map((server) => server.post("maintenance/transfer-leadership", { targetID })));
       const after = await status(leader);
       assert.equal(after.leader, targetID);

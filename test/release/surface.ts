@@ -1,5 +1,6 @@
 /**
- * Lists the names that users depend on, one per line. Every line of a release must still exist for the current code.
+ * Lists the names that users depend on, one per line. Every line that was recorded for a release must also appear in
+ * the list for the current code.
  */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -34,7 +35,10 @@ export async function exportsOf(checkout: string): Promise<string[]> {
   return lines;
 }
 
-/** Reads the command tree in process: `--help` omits hidden flags, and costs a process per subcommand. */
+/**
+ * Reads the command tree in this process. Running `--help` instead would omit hidden flags, and would need one process
+ * per subcommand.
+ */
 export async function commandsOf(checkout: string): Promise<string[]> {
   const cli = (await import(join(checkout, "src/cli/program.ts"))) as typeof Program;
   const io = (await import(join(checkout, "src/cli/terminal.ts"))) as typeof Terminal;

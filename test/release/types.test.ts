@@ -38,7 +38,7 @@ async function emitDeclarations(checkout: string, outDir: string): Promise<Recor
 }
 
 for (const release of releases()) {
-  test(`the types, class members and examples of ${release} type-check`, {
+  test(`the types, class members and examples of ${release} type-check against the current declarations`, {
     skip: missingHistory(release),
   }, async () => {
     const project = checkOut(release);

@@ -44,7 +44,7 @@ interface Outcome {
   readonly cancelled: boolean | null;
 }
 
-/** Runs one saga, and injects `fault` into the process that starts it at injection point number `at`. */
+/** Runs one saga. At injection point number `at`, injects `fault` into the process that starts the saga. */
 async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<Outcome> {
   const world = new MemoryWorld(at + 1);
   const services = new Services();
@@ -151,7 +151,7 @@ async function runWithFault(at: number, fault: Fault, fails: boolean): Promise<O
 for (const fault of ["dies", "pauses", "lost", "applied", { lateMs: 3_000 }] as const) {
   for (const fails of [false, true]) {
     const faultName = typeof fault === "string" ? fault : "late";
-    test(`a saga takes effect fully or not at all after a fault at any point, and more than 10 of the sagas are ${fails ? "undone" : "done"}: ${faultName}`, async () => {
+    test(`a saga takes effect fully or not at all after a fault at any point, and more than 10 of the runs end with the saga ${fails ? "undone" : "done"} (fault: ${faultName})`, async () => {
       const states = new Map<string, number>();
       // The first run (`at` = 0) injects no fault and counts the injection points.
       for (let at = 0, maxPoints = 0; at <= maxPoints; at++) {

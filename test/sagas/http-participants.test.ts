@@ -419,7 +419,7 @@ test("a response is accepted only if the service signed it for this request", as
   }
 });
 
-test("enforces the size and branch limits, and rejects invalid arguments", async () => {
+test("an HTTP participant enforces the size and branch limits, and rejects invalid arguments", async () => {
   const bank = await Bank.open({ maxBytes: 2_000, maxBranches: 2 });
   const participant = bank.participant();
   const branch = await participant.begin("t-1", CALL);

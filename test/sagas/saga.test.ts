@@ -336,7 +336,7 @@ test("a step that keeps failing after the pivot leaves the saga stuck until an o
   assert.deepEqual(await world.runUntil(order.result()), { a: 1, b: "by hand", c: "after by hand" });
 });
 
-test("enforces the timeout of an attempt and the timeout of the whole saga", async () => {
+test("a saga enforces both the timeout of each step attempt and its overall timeout", async () => {
   const world = new MemoryWorld();
   const { q, sleep } = createClient(world);
   const seen: string[] = [];
@@ -367,7 +367,7 @@ test("sagas beyond the concurrency limit wait, and closing a definition hands it
   const plan = (client: TestClient, name: string): SagaPlan<number, unknown> =>
     saga<number>()
       .step("a", { run: () => client.sleep(100) })
-      // With a single attempt, this step fails if the closing process counts it as started.
+      // This step has only one attempt, so it would fail if the closing process counted it as started.
       .step("b", { run: () => ranBy.push(name), retry: { attempts: 1 } });
   const orders = one.q.sagas.define("order", plan(one, "one"), { capacity: 2 });
   const all = await world.runUntil(Promise.all([1, 2, 3].map((n) => orders.start(n))));
@@ -449,7 +449,7 @@ test("a saga whose record is close to the size limit can be compensated", async 
   }
 });
 
-test("rejects invalid plans, options and oversized input", async () => {
+test("invalid saga plans, invalid options and oversized input are rejected", async () => {
   const world = new MemoryWorld();
   const { q } = createClient(world);
   const run = (): number => 1;

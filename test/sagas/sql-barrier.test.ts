@@ -167,7 +167,7 @@ for (const { name, program, start } of KINDS) {
   });
 }
 
-test("rejects an unknown dialect and an invalid table name", () => {
+test("sqlBarrier() rejects an unknown dialect and an invalid table name", () => {
   const transaction = <T>(work: (session: Session) => Promise<T>): Promise<T> => work({} as Session);
   const query = (): Promise<SqlOutcome> => Promise.resolve({ rows: [], affected: 0 });
   const invalid = { code: "INVALID_ARGUMENT" };

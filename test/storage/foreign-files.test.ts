@@ -16,7 +16,7 @@ function plant(path: string): string {
 }
 
 for (const name of ["snapshots/2024/photo.jpg", "tail"]) {
-  test(`a directory with the user's ${name} is refused`, async () => {
+  test(`a new data directory that already contains a user's file named ${name} is refused`, async () => {
     const dataDir = mkdtempSync(join(root, "d"));
     const path = plant(join(dataDir, name));
     await assert.rejects(start({ dataDir }), { code: "DATA_DIR" });

@@ -64,7 +64,7 @@ describe("a process that uses a store", { skip: missing(ETCD), timeout: 300_000 
     assert.deepEqual(printed.trim().split("\n"), ["connected", "1", "closed", "done"]);
   });
 
-  test("exits when its work is done, even if it never closes its client or releases its lock, and its session has been renewed", async () => {
+  test("exits when its work is done, even with an open client, a held lock and a session that has been renewed", async () => {
     const { printed, code } = await run(`
       const { connect } = await import(${JSON.stringify(library)});
       const q = await connect(${JSON.stringify(cluster.endpoints)}, { sessionTtlMs: 3_000 });

@@ -246,7 +246,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
       });
 
     test("after kill -9 of the member in use, each write is acknowledged or has an unknown outcome, and the watch misses nothing", async (t) => {
-      // Quorate's members take longer to start.
+      // Quorate gets fewer rounds, because its members take longer to start.
       const rounds = target === "quorate" ? 1 : 3;
       const { header } = await store.put(putOf("kill", ""));
       const watcher = new Watcher(store.watch(watchOf("kill/", header.revision + 1)));

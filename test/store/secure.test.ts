@@ -85,7 +85,7 @@ describe("a store connected to an etcd that requires client certificates", {
     await watching;
   });
 
-  test("reports a missing client certificate, an untrusted CA, a plaintext endpoint and invalid TLS options", async () => {
+  test("reports a missing client certificate, an untrusted CA, a plaintext connection to the TLS port, and invalid TLS options", async () => {
     assert.ok(tls.ca !== undefined);
     const brief = { connectTimeoutMs: 3_000 };
     await assert.rejects(store({ ...brief, tls: { ca: tls.ca } }), { code: "UNAVAILABLE", message: /certificate/ });

@@ -36,7 +36,8 @@ export async function eventually<T>(
 }
 
 /**
- * Waits up to `ms` times `TIMEOUT_FACTOR` milliseconds for `promise`, then throws an error that contains `description`.
+ * Returns the result of `promise`. If it does not settle within `ms` times `TIMEOUT_FACTOR` milliseconds, throws an
+ * error that contains `description`.
  */
 export async function within<T>(description: string, ms: number, promise: Promise<T>): Promise<T> {
   const limitMs = TIMEOUT_FACTOR * ms;

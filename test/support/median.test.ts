@@ -11,7 +11,7 @@ test("the confidence interval of a median is bounded by the ranks of the two-sid
   );
 });
 
-test("a precise median needs five values, and tolerates an outlier among eight", () => {
+test("isPrecise() requires at least five values, and tolerates one outlier among eight values but not among seven", () => {
   assert.equal(isPrecise([2, 2, 2, 2]), false);
   assert.equal(isPrecise([1.9, 2, 2, 2, 2.1]), true);
   assert.equal(isPrecise([1.9, 2, 2, 2, 2.1, 2, 4]), false);

@@ -35,7 +35,7 @@ const OPTIONS = {
   "grpc.min_reconnect_backoff_ms": 50,
   "grpc.max_reconnect_backoff_ms": 250,
   "grpc.use_local_subchannel_pool": 1,
-  // Otherwise grpc-js may retry a call transparently.
+  // Disables retries, because grpc-js may otherwise resend a call transparently.
   "grpc.enable_retries": 0,
   "grpc.max_receive_message_length": 256 * 1024 * 1024,
 };

@@ -6,8 +6,8 @@ import { fileURLToPath } from "node:url";
 const sources = fileURLToPath(new URL("../../src/", import.meta.url));
 
 /**
- * Returns a seed that is a hash of the non-test files in src/. Every change to the sources gives a new seed, and a
- * failure reproduces as long as the sources stay the same.
+ * Returns a seed that is a hash of the non-test TypeScript files in src/. Every change to these files gives a new seed,
+ * and a failure reproduces as long as they stay the same.
  */
 export function seedOfSources(): number {
   const hash = createHash("sha256");

@@ -8,7 +8,10 @@ import { fileURLToPath } from "node:url";
 import { CURRENT_ETCD, CURRENT_ETCD_PATH } from "./current-etcd.ts";
 import { ETCD, missing } from "./programs.ts";
 
-/** `etcd` is the one on PATH (3.4 on Debian), `etcd-current` is 3.7. */
+/**
+ * The targets that run a real etcd: `etcd` is the binary on PATH (version 3.4 on Debian), and `etcd-current` is version
+ * 3.7.
+ */
 export const ETCD_TARGETS = ["etcd", "etcd-current"] as const;
 
 export type TargetName = "quorate" | (typeof ETCD_TARGETS)[number];

@@ -1,4 +1,7 @@
-/** Runs the task "remote" that another process left in a data directory, and prints its span's trace and parent. */
+/**
+ * Runs the task "remote" that another process left in a data directory, and prints the trace ID and the parent span ID
+ * of the handler's span.
+ */
 import { trace } from "@opentelemetry/api";
 import { NodeTracerProvider, type Span } from "@opentelemetry/sdk-trace-node";
 import { start } from "../../src/index.ts";

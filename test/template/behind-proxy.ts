@@ -162,7 +162,7 @@ export async function checkProxyFollowsInstances(proxy: ProxyUnderTest): Promise
   }
 }
 
-/** Waits until the proxy has sent 200 consecutive requests to other instances. */
+/** Waits until 200 consecutive responses have come from instances other than `id`. */
 async function untilUnused(load: Load, id: string): Promise<void> {
   let last = { own: load.responses.get(id), total: totalResponses(load) };
   const check = (): void => {

@@ -166,7 +166,7 @@ test("a template may declare variables that have the same names as the escaping 
   assert.equal((await render(source, realServices())).text, "3");
 });
 
-test("an output never overwrites a template", () => {
+test("a destination that is also a template is rejected, even if it is given as a symlink", () => {
   const source = saved("source.eta", "");
   symlinkSync(source, join(folder, "link"));
   assert.throws(() => parsePairs([source, join(folder, "link")]), /would overwrite itself/);

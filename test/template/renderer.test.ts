@@ -173,7 +173,7 @@ describe("rendered files", { timeout: 300_000 }, () => {
     });
   });
 
-  test("a failed command is retried, never runs concurrently with itself, and sees the latest content", async () => {
+  test("a failed --exec command is retried, never runs concurrently with itself, and sees the latest content", async () => {
     const { renderer, signal, put, notes, at } = createFixture(
       { a: '<%= key("a") %>' },
       {
@@ -220,7 +220,7 @@ describe("rendered files", { timeout: 300_000 }, () => {
       { exec: 'sleep 1000 & echo $! >"$FOLDER/pid"; wait', timeoutMs: 200 },
     );
     await put("a", "1");
-    // The timeout fires only after the shell has started its child.
+    // Postpone the 200 ms timeout, so that the test can trigger it after the shell has started its child.
     const realSetTimeout = setTimeout;
     const timers = t.mock.method(globalThis, "setTimeout", (run: () => void, ms: number) =>
       realSetTimeout(run, ms === 200 ? 600_000 : ms),

@@ -125,7 +125,7 @@ for (const kind of KINDS) {
         await local.commit(await prepared(local), CALL);
       });
 
-      test(`a prepared branch survives kill -9 of the server: ${decision}`, async () => {
+      test(`a prepared branch survives kill -9 of the server, and ${decision}() resolves it after the restart`, async () => {
         const transaction = await prepared(local);
         await database.kill();
         await assert.rejects(local.status(transaction, { timeoutMs: 2_000 }), QuorateError);

@@ -40,7 +40,7 @@ class Flow extends MemoryWorld {
     await this.advance(thenMs);
   }
 
-  /** Sends a steady flow, and returns how many of its last 20 messages were handed off. */
+  /** Sends 80 messages at a steady rate, and returns how many of the last 20 were handed off. */
   async warmUp(): Promise<number> {
     for (let n = 0; n < 80; n++) await this.send(`${n}`);
     assert.equal(this.received.length, 80);
@@ -52,7 +52,7 @@ class Flow extends MemoryWorld {
 }
 
 for (const workers of [1, 3]) {
-  test(`with ${workers} workers and steady sends, each message is stored and claimed in one revision, and leaves no message or claim keys behind`, async () => {
+  test(`with ${workers} workers, once sends are steady, each message is stored and claimed in one revision, and leaves no message or claim keys behind`, async () => {
     const flow = new Flow();
     for (let n = 0; n < workers; n++) flow.worker();
     assert.equal(await flow.warmUp(), 20);

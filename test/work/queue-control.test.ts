@@ -1,5 +1,6 @@
 /**
- * Tests pausing, listing, state shared between handles, batch order and the default timeout, on the simulated clock.
+ * Tests pausing and listing queues, the state shared between handles, the order of batched messages and the default
+ * timeout, on the simulated clock.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";

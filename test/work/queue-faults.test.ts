@@ -170,7 +170,7 @@ test("send, publish and submit honour their timeout or abort signal during an ou
   assert.equal((await world.runUntil(queue.length())).ready, 2);
 });
 
-test("an aborted send of a large message leaves no chunks, even while the sender stays connected", async () => {
+test("an aborted send of a large message leaves no orphaned chunks, even while the sender stays connected", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const [queue, topic] = [q.queue("mail"), q.topic("news")];

@@ -334,7 +334,7 @@ test("a send that is waiting for capacity survives an outage that expires its se
   await world.runUntil(consumer.close());
 });
 
-test("no message group is starved when there are more groups than one scan returns", async () => {
+test("message groups late in the key order are also served when there are more groups than one scan returns", async () => {
   const { world, q } = setUp();
   const queue = q.queue("mail", { lanes: 1 });
   const keys = Array.from({ length: 80 }, (_, at) => `customer ${String(at).padStart(2, "0")}`);

@@ -134,7 +134,7 @@ test("several consumers share the work, and each message is delivered once", asy
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
-test("a paused consumer's message is redelivered with a higher fencing token, and its late ack is rejected", async () => {
+test("a message whose consumer's process is paused is redelivered with a higher fencing token, and the late ack is rejected", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   await world.runUntil(one.q.queue("mail").send("hello"));

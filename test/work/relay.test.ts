@@ -165,7 +165,7 @@ for (const kind of ["queue", "topic"] as const) {
     );
   });
 
-  test(`${kind}: a permanent error stops the relay and leaves the messages in the source`, async () => {
+  test(`${kind}: a permanent error from the target stops the relay and leaves the messages in the source`, async () => {
     const world = new MemoryWorld();
     const { fill, from } = open(world);
     await fill(numbers(5));

@@ -62,7 +62,7 @@ test('a schedule with missed: "all" fires only 1,000 of a year\'s missed runs', 
   const client = world.client();
   const q = new Quorate(client.store);
   await world.runUntil(q.schedules.put("s", { everyMs: 1_000, task: "tick", missed: "all" }));
-  // Equivalent to no scheduler running for a year, or to this client's clock being a year ahead.
+  // Moving this client's clock a year ahead has the same effect as a year in which no scheduler ran.
   client.rate.wallShiftMs = YEAR_MS;
   const stop = new AbortController();
   const run = q.schedules.run({ signal: stop.signal });
@@ -73,7 +73,7 @@ test('a schedule with missed: "all" fires only 1,000 of a year\'s missed runs', 
   assert.ok(waiting >= 1_000 && waiting <= 1_240, `${waiting}`);
 });
 
-test("a scheduler whose clock is a year ahead fires no run twice, and the schedule recovers after it is killed", async () => {
+test("a scheduler whose clock is a year ahead fires no run twice, and the schedule recovers after that scheduler is killed", async () => {
   const world = new MemoryWorld();
   const [good, bad] = [world.client(), world.client()];
   const [q, ahead] = [new Quorate(good.store), new Quorate(bad.store)];

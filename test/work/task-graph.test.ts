@@ -70,7 +70,7 @@ test('a dependency\'s failure propagates immediately and transitively, except to
   await world.runUntil(worker.drain());
 });
 
-test("a blocked task is cancelled immediately, and a dependency chain completes although workers are killed", async () => {
+test("cancelling a blocked task ends it immediately, and a dependency chain completes although workers are killed", async () => {
   const world = new MemoryWorld();
   const clients = [addClient(world), addClient(world), addClient(world)];
   const submitter = addClient(world);

@@ -93,19 +93,22 @@ scenario(
 );
 
 for (const input of [undefined, "small", "é".repeat(1_000_000)]) {
-  scenario(`concurrent retries run a failed task once, with its input of length ${input?.length}`, async ({ q }) => {
-    let runs = 0;
-    const type = q.tasks.define("t", (given) => (++runs === 1 ? fail() : given === input), {
-      perKey: { concurrency: 1 },
-    });
-    await using _worker = type.start();
-    const task = await type.submit(input, { key: "k" });
-    await assert.rejects(task.result(), FAILED);
-    assert.ok((await task.status(DETAILS)).input === input);
-    assert.equal((await Promise.all([task.retry(), task.retry()])).filter(Boolean).length, 1);
-    assert.deepEqual([await task.result(), await task.retry(), await task.remove(), runs], [true, false, false, 2]);
-    for (const kind of ["y/", "b/", "n/"]) assert.equal(await q.kv.count({ prefix: `task/t//${kind}` }), 0, kind);
-  });
+  scenario(
+    `concurrent retry() calls rerun a failed task only once, with its original input (length ${input?.length})`,
+    async ({ q }) => {
+      let runs = 0;
+      const type = q.tasks.define("t", (given) => (++runs === 1 ? fail() : given === input), {
+        perKey: { concurrency: 1 },
+      });
+      await using _worker = type.start();
+      const task = await type.submit(input, { key: "k" });
+      await assert.rejects(task.result(), FAILED);
+      assert.ok((await task.status(DETAILS)).input === input);
+      assert.equal((await Promise.all([task.retry(), task.retry()])).filter(Boolean).length, 1);
+      assert.deepEqual([await task.result(), await task.retry(), await task.remove(), runs], [true, false, false, 2]);
+      for (const kind of ["y/", "b/", "n/"]) assert.equal(await q.kv.count({ prefix: `task/t//${kind}` }), 0, kind);
+    },
+  );
 }
 
 scenario(
@@ -153,20 +156,23 @@ scenario(
   },
 );
 
-scenario("a schema types and validates the input at submission and in the worker", async ({ q }) => {
-  const schema = z.object({ text: z.string().transform(async (text) => text.length) });
-  const type = q.tasks.define("t", ({ text }) => text * 2, { schema });
-  // @ts-expect-error the input must be a string
-  await assert.rejects(type.submit({ text: 1 }), { code: "INVALID_ARGUMENT", message: /schema: text: / });
-  // @ts-expect-error the input must be an object
-  await assert.rejects(type.submitAll([{ input: { text: "" } }, { input: 1 }]), /tasks\[1\]/);
-  assert.equal((await type.counts()).waiting, 0);
-  await using _worker = type.start();
-  assert.equal(await (await type.submit({ text: "abc" })).result(), 6);
-  const unchecked = await q.tasks.type("t").submit({});
-  await assert.rejects(unchecked.result(), /schema: text: /);
-  assert.equal((await unchecked.status(DETAILS)).errors.length, 1);
-});
+scenario(
+  "a schema determines the input's type, and validates the input both at submission and in the worker",
+  async ({ q }) => {
+    const schema = z.object({ text: z.string().transform(async (text) => text.length) });
+    const type = q.tasks.define("t", ({ text }) => text * 2, { schema });
+    // @ts-expect-error the input must be a string
+    await assert.rejects(type.submit({ text: 1 }), { code: "INVALID_ARGUMENT", message: /schema: text: / });
+    // @ts-expect-error the input must be an object
+    await assert.rejects(type.submitAll([{ input: { text: "" } }, { input: 1 }]), /tasks\[1\]/);
+    assert.equal((await type.counts()).waiting, 0);
+    await using _worker = type.start();
+    assert.equal(await (await type.submit({ text: "abc" })).result(), 6);
+    const unchecked = await q.tasks.type("t").submit({});
+    await assert.rejects(unchecked.result(), /schema: text: /);
+    assert.equal((await unchecked.status(DETAILS)).errors.length, 1);
+  },
+);
 
 scenario("list() reports a task as done, not waiting, if the task finishes during the iteration", async ({ q }) => {
   const type = q.tasks.define("t", () => null);

@@ -252,7 +252,7 @@ test("queue, heartbeat, start and run timeouts each fail the task", async () => 
   await world.runUntil(Promise.all([worker.drain(), third.drain(), other.drain()]));
 });
 
-test("drain() finishes running tasks and starts no others; on timeout it releases them without using an attempt", async () => {
+test("drain() lets running tasks finish and starts no new ones; if it times out, it releases the running tasks without using an attempt", async () => {
   const world = new MemoryWorld();
   const [one, two] = [addClient(world), addClient(world)];
   const type = one.q.tasks.define("job", async (ms: number) => {
@@ -347,7 +347,7 @@ test("tasks are distributed to workers with free capacity", async () => {
   await world.runUntil(Promise.all(workers.map((worker) => worker.drain())));
 });
 
-test("workers register their concurrency, and workers with higher concurrency run proportionally more tasks", async () => {
+test("workers register their concurrency, and workers with higher concurrency run more tasks", async () => {
   const world = new MemoryWorld();
   const capacities = [1, 4, 16];
   const clients = capacities.map(() => addClient(world));

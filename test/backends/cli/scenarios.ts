@@ -1,4 +1,4 @@
-/** The CLI tests that every backend must pass. */
+/** The CLI tests that several backends share, and helpers that run the CLI. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { type CommandOutcome, RunningCommand } from "../../e2e/command.ts";

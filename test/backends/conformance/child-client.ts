@@ -34,7 +34,7 @@ export class ChildClient<Report> implements AsyncDisposable {
     throw new Error(`the child process exited (${this.#child.signalCode ?? this.#child.exitCode}): ${this.#stderr}`);
   }
 
-  /** Yields the remaining reports. Throws unless the program exits with status 0 or is killed by the test. */
+  /** Yields the remaining reports. Throws unless the program exits with status 0 or the test has sent it a signal. */
   async *reports(): AsyncGenerator<Report> {
     for await (const line of { [Symbol.asyncIterator]: () => this.#lines }) yield JSON.parse(line) as Report;
     await this.#closed;

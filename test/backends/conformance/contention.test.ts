@@ -23,24 +23,24 @@ function contendWith(acquire: string, progressWithinMs = 30_000): Promise<unknow
   });
 }
 
-test("accepts lock holds that do not overlap, fencing tokens above 2^53, and overlapping holds of different locks", () => {
+test("the history check accepts lock holds that do not overlap, fencing tokens above 2^53, and overlapping holds of different locks", () => {
   assert.deepEqual(kindsOf(hold(2n ** 60n + 1n, 3, 4), hold(2n ** 60n, 1, 2), hold(1n, 0, 9, "b")), []);
 });
 
-test("reports overlaps and tokens that repeat or decrease", () => {
+test("the history check reports overlapping holds, and fencing tokens that repeat or decrease", () => {
   assert.deepEqual(kindsOf(hold(1n, 1, 9), hold(2n, 3, 4)), ["overlap"]);
   assert.deepEqual(kindsOf(hold(1n, 1, 2), hold(1n, 3, 4)), ["token did not increase"]);
   assert.deepEqual(kindsOf(hold(10n, 1, 2), hold(9n, 3, 4)), ["token did not increase"]);
 });
 
-test("fails for a lock that admits every caller", async () => {
+test("the contention harness fails for a lock that admits every caller", async () => {
   await assert.rejects(contendWith("() => ({ held: true, fence: 1n, release: async () => {} })"), /violations before/);
 });
 
-test("fails for a lock that admits no caller", async () => {
+test("the contention harness fails for a lock that admits no caller", async () => {
   await assert.rejects(contendWith("() => new Promise(() => {})", 50), /8 processes are still waiting/);
 });
 
-test("fails when a contender throws", async () => {
+test("the contention harness fails when a contender throws", async () => {
   await assert.rejects(contendWith("() => JSON.parse('')"), /SyntaxError/);
 });

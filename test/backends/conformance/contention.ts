@@ -13,7 +13,7 @@ const ROUNDS = 3;
 export interface ContentionOptions extends Address {
   /** The module that exports `connect`. */
   readonly module: URL;
-  /** The locks that each process contends for concurrently. Default: one. */
+  /** The names of the locks that each process contends for concurrently. By default there is a single lock. */
   readonly names?: readonly string[];
   /**
    * The faults to inject, in order. Every process must acquire every lock before the first fault and after each one.

@@ -39,7 +39,7 @@ function processFailures(suite: SuiteContext): void {
     return new ChildClient("holder", suite.fixture.module, address, [name, action]);
   };
 
-  /** Acquires everything that the child holds, within the takeover time that the child's client reports. */
+  /** Acquires everything that the child holds, within the child's reported `takeoverMs` plus `STALL_ALLOWANCE_MS`. */
   const takeOver = (name: string, report: HolderReport): Promise<HeldLock[]> => {
     assert.ok(report.state === "holding", JSON.stringify(report));
     const successors = report.holds.map(async ({ kind, fence }) => {
@@ -52,16 +52,22 @@ function processFailures(suite: SuiteContext): void {
     return Promise.all(successors);
   };
 
-  suite.test("lock", "a killed holder is replaced within takeoverMs", async (name, t) => {
-    await using child = startHolder(name, "stay");
-    assert.equal((await child.next()).state, "waiting");
-    const report = await child.next();
-    child.signal("SIGKILL");
-    const killedAt = performance.now();
-    const holds = await takeOver(name, report);
-    t.diagnostic(`take-over after ${Math.round(performance.now() - killedAt)} ms, TTL ${suite.fixture.shortTtlMs} ms`);
-    for (const hold of holds) await hold.release(LIMIT);
-  });
+  suite.test(
+    "lock",
+    "a killed holder is replaced within takeoverMs plus an allowance for process stalls",
+    async (name, t) => {
+      await using child = startHolder(name, "stay");
+      assert.equal((await child.next()).state, "waiting");
+      const report = await child.next();
+      child.signal("SIGKILL");
+      const killedAt = performance.now();
+      const holds = await takeOver(name, report);
+      t.diagnostic(
+        `take-over after ${Math.round(performance.now() - killedAt)} ms, TTL ${suite.fixture.shortTtlMs} ms`,
+      );
+      for (const hold of holds) await hold.release(LIMIT);
+    },
+  );
 
   suite.test(
     "lock",

@@ -16,7 +16,7 @@ export interface Address {
 
 /** One running server that keeps its data on disk. */
 export interface ServerFixture {
-  /** Its client port on 127.0.0.1. */
+  /** The server's client port on 127.0.0.1. */
   readonly port: number;
   /** Returns the address for connecting through `port` of 127.0.0.1, which is the server's own port or a proxy's. */
   address(port: number): Address;
@@ -36,7 +36,10 @@ export interface BackendFixture {
   readonly skip?: string | false;
   /** The module that exports `connect`. */
   readonly module: URL;
-  /** The `sessionTtlMs` of clients that are meant to lose their locks. All others use 120 s, which the server must grant. */
+  /**
+   * The `sessionTtlMs` of clients that are meant to lose their locks. The suite's other clients default to 120 s, which
+   * the server must grant.
+   */
   readonly shortTtlMs: number;
   start(): Promise<ServerFixture>;
 }

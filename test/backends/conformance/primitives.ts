@@ -206,7 +206,7 @@ function counters(suite: SuiteContext): void {
 
   suite.test(
     "rateLimiter",
-    "acquire() waits for the next window and succeeds when the current window's limit is used up",
+    "when the current window's limit is used up, acquire() waits and then succeeds",
     async (name) => {
       const limiter = suite.a.rateLimiter(name, { limit: 1, windowMs: 1_000 });
       assert.equal(await limiter.tryAcquire(LIMIT), true);

@@ -6,7 +6,7 @@ import { acquire, assertIncreasing, EXCLUSIVE, LIMIT, roundTrips } from "./steps
 export function restart(suite: SuiteContext): void {
   suite.test(
     "lock",
-    "clients recover, and locks and fencing tokens survive if the backend declares that guarantee",
+    "clients recover from a server restart, and locks and fencing tokens survive it if the backend declares that guarantee",
     async (name, t) => {
       await using holder = await suite.connect();
       await using waiter = await suite.connect();

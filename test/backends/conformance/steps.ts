@@ -6,8 +6,8 @@ import type { ElectedLeader, HeldLock } from "../../../src/client/coordination/i
 import type { Client } from "./fixture.ts";
 
 /**
- * The timeout for calls that must succeed. It is shorter than the TTL, so an orphaned key fails the test before it
- * expires.
+ * The timeout for calls that must succeed. It is shorter than the suite's default session TTL, so a call that is
+ * blocked by an orphaned key fails before that key expires.
  */
 export const LIMIT: { readonly timeoutMs: number } = { timeoutMs: 60_000 };
 

@@ -1,5 +1,6 @@
 /**
- * Covers the cases that the conformance suite omits: `consul lock`, the stored layout, ACLs, TLS and several agents.
+ * Tests Consul-specific cases that the conformance suite omits, such as `consul lock`, the stored layout, ACLs, TLS and
+ * several agents.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -139,7 +140,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
   });
 
   for (const kind of ["lock", "semaphore"] as const) {
-    test(`a ${kind} stays unavailable after its session is destroyed, unless lockDelayMs is 0`, async () => {
+    test(`a ${kind} is not immediately available after its holder's session is destroyed, unless lockDelayMs is 0`, async () => {
       for (const options of [{}, { lockDelayMs: 0 }]) {
         const name = randomUUID();
         using proxy = await FaultProxy.start(server.port);
@@ -159,7 +160,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     });
   }
 
-  test("values up to the limit are stored, and larger ones rejected", async () => {
+  test("an election value of 256 KiB is stored, and a larger one is rejected with REQUEST_TOO_LARGE", async () => {
     await using q = await open();
     const value = "x".repeat(256 * 1024);
     const leadership = await q.election("large").campaign(value);

@@ -14,7 +14,10 @@ export const CONSUL_BINARY: string = join(CONSUL.directory, "bin", "consul");
 export interface ConsulSettings {
   /** Enables ACLs that deny by default, with this management token. */
   readonly token?: string;
-  /** Added to the agent's configuration. With `cert_file`, the agent also listens on `httpsPort`. */
+  /**
+   * Additional settings for the agent's configuration. If they include `cert_file`, the agent also listens on
+   * `httpsPort`.
+   */
   readonly config?: Readonly<Record<string, unknown>>;
 }
 

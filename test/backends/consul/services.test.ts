@@ -254,7 +254,7 @@ describe("services on Consul", { skip: missing(CONSUL), timeout: 300_000 }, () =
     });
   });
 
-  test("registrations and watches continue after a restart", async () => {
+  test("registrations and watches continue after the Consul server restarts", async () => {
     const instance = await services.register({ ...AT, service: "restart" }, CALL);
     const views = services.watch("restart", { tags: ["new"] });
     assert.deepEqual((await views.next()).value?.instances, []);

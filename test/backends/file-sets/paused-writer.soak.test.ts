@@ -38,7 +38,8 @@ for (const target of ["quorate", "etcd"] as const) {
         const lines = createInterface(writer.stdout)[Symbol.asyncIterator]();
         assert.equal((await lines.next()).value, "paused");
 
-        // The file stays unchanged, so that nothing but the lock can fail the writer's transaction.
+        // The test does not write the file until the writer has failed, so that only the lost lock can make the
+        // writer's transaction fail.
         const lock = await q.lock(pausePoint).acquire();
         assert.equal((await files.gc({ graceMs: 0 })).deleted, 0);
         writer.kill("SIGCONT");

@@ -1,6 +1,6 @@
 /**
- * A child process that acquires the lock, stops itself with SIGSTOP in the middle of a change, and prints the outcome
- * after SIGCONT.
+ * A child process that acquires a lock, stops itself with SIGSTOP while it changes a file under that lock, and prints
+ * the outcome after SIGCONT.
  */
 import { writeSync } from "node:fs";
 import { directory } from "../../../src/client/files/node/directory.ts";

@@ -22,7 +22,7 @@ export interface Subject {
   readonly recipe: StorageRecipe;
   readonly storage: FileStorage;
   readonly mirror: FileStorage;
-  /** The file set that uses only `storage`. */
+  /** A handle on the file set that uses only `storage`, not `mirror`. */
   readonly files: Files;
 }
 

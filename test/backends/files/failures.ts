@@ -86,7 +86,7 @@ async function assertOnlyOldRemains({ files, storage }: Subject, old: FileInfo):
     await files.gc({ graceMs: 0 });
     assert.deepEqual(await objectsInFolderOf(storage, old), [old.object]);
   };
-  // A cancelled request may still be in flight.
+  // Retry the collection, because a cancelled request to the storage may still be in flight.
   await eventually("the failed upload is garbage-collected", collected, { withinMs: 15_000 });
   assert.equal(await textOf(files, "a"), "old");
 }

@@ -63,7 +63,7 @@ export class GlusterVolume {
         `option remote-port ${port}`,
         "option remote-subvolume brick",
       ]) +
-        // On by default in real volumes. It defers write errors until fsync or close.
+        // Real volumes enable write-behind by default. It defers write errors until fsync or close.
         translator("write-behind", "performance/write-behind", ["subvolumes client"]),
     );
     await volume.startBrick();

@@ -10,7 +10,7 @@ const session = await q.session({ ttlMs: CLIENT.sessionTtlMs });
 
 async function stall(): Promise<never> {
   console.log(String(session.id));
-  // Standard input closes if the test process dies first.
+  // Exit when standard input closes, which happens if the test process dies without killing this child.
   await once(process.stdin.resume(), "end");
   process.exit(1);
 }

@@ -9,7 +9,7 @@ import { chunked, LONG_TIMEOUTS, MIB, namesIn } from "../files/remote-support.ts
 import { HADOOP, HdfsCluster, SUPERUSER } from "./server.ts";
 
 test("calls complete when the active NameNode is killed", { skip: missing(HADOOP) }, async () => {
-  // With small blocks, the running upload needs the new NameNode to allocate more.
+  // Use small blocks, so that the upload in progress has to allocate further blocks from the new active NameNode.
   await using cluster = await HdfsCluster.start({ highlyAvailable: true, properties: { "dfs.blocksize": MIB } });
   const [active, standby = assert.fail()] = cluster.nameNodes;
   const options = { ...LONG_TIMEOUTS, user: SUPERUSER };

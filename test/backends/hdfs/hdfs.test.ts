@@ -13,7 +13,7 @@ import { HADOOP, HdfsCluster, SUPERUSER } from "./server.ts";
 const OPTIONS = { ...LONG_TIMEOUTS, user: SUPERUSER };
 const ITEM_LIMIT = 256;
 const PAGE_SIZE = 4;
-/** Larger than the socket buffers, so that a rejection arrives during the upload. */
+/** File contents that are larger than the socket buffers, so that a rejection arrives during the upload. */
 const LARGE = Buffer.alloc(32 * MIB);
 
 describe("HDFS", { skip: missing(HADOOP) }, () => {

@@ -27,7 +27,7 @@ type Properties = Record<string, string | number | boolean>;
 
 interface ClusterOptions {
   readonly highlyAvailable?: boolean;
-  /** Serves HTTPS as well as HTTP. */
+  /** If set, the cluster serves HTTPS with this certificate, in addition to HTTP. */
   readonly certificate?: Certificate;
   readonly properties?: Properties;
 }
@@ -103,7 +103,8 @@ export class HdfsCluster implements AsyncDisposable {
       "dfs.datanode.ipc.address": await reserveAddress(),
       "dfs.namenode.safemode.extension": 0,
       "dfs.namenode.redundancy.considerLoad": false,
-      // Closing a file waits for the DataNode's block report, by default in steps of 400 ms or more.
+      // When the HDFS client closes a file, it polls until the DataNode has reported the block. Shorten the polling
+      // delay, which is 400 ms or more by default.
       "dfs.client.block.write.locateFollowingBlock.initial.delay.ms": 5,
       "dfs.client.block.write.locateFollowingBlock.retries": 14,
       "dfs.http.policy": certificate ? "HTTP_AND_HTTPS" : "HTTP_ONLY",

@@ -52,7 +52,7 @@ export function consuming(context: () => Context): void {
     assert.equal((await next(consumer)).value, "c");
   });
 
-  test("a running member picks up added partitions", async () => {
+  test("a running consumer is assigned a partition that is added to its topic", async () => {
     await context().createTopic("grow", {});
     await using consumer = context().client.topic("grow").group("grow").consumer();
     await assert.rejects(consumer.receive({ timeoutMs: 1 }), { code: "TIMEOUT" });

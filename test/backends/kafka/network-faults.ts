@@ -41,7 +41,7 @@ export function networkFaults(context: () => Context): void {
     assert.deepEqual(valuesOf(await take(group, 2)), ["in flight", "later"]);
   });
 
-  test("a group member that is cut off from the broker gives up its message before another member receives it", async () => {
+  test("a consumer that is cut off from the broker has its message's signal aborted before another consumer receives the message", async () => {
     using proxy = await startProxy();
     const topic = context().client.topic("cut-off", { partitions: 1 });
     await topic.publish("x");

@@ -23,7 +23,10 @@ export interface Listener {
   readonly name: string;
   readonly protocol: "PLAINTEXT" | "SSL" | "SASL_PLAINTEXT" | "SASL_SSL";
   readonly port: number;
-  /** The port of a proxy in front of this listener. */
+  /**
+   * The port that the broker advertises instead of `port`, so that clients connect through a proxy in front of this
+   * listener.
+   */
   readonly advertisedPort?: number;
 }
 

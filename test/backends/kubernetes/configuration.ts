@@ -30,7 +30,8 @@ async function namespaceOf(url: string | URL, options: KubernetesOptions = {}): 
 
 export function configurationTests(server: ApiServer, authority: CertificateAuthority): void {
   let home: string;
-  // No test may find the configuration of the machine that it runs on.
+  // Replace HOME and the Kubernetes environment variables, so that no test uses the configuration of the machine that
+  // it runs on.
   beforeEach(() => {
     home = mkdtempSync(join(server.folder, "home-"));
     process.env["HOME"] = home;
@@ -58,9 +59,9 @@ export function configurationTests(server: ApiServer, authority: CertificateAuth
     await fails(namespaceOf("kubernetes://?context=typo"), "CONFIG", /context "typo".*"test".*"other"/);
   });
 
-  it("reads ~/.kube/config, and has no default server", async () => {
+  it("reads ~/.kube/config, and fails with CONFIG instead of using a default server if there is no configuration", async () => {
     Object.assign(process.env, { KUBECONFIG: "", KUBERNETES_SERVICE_HOST: "" });
-    // Only the lookup runs, so a regression cannot contact any server.
+    // Call `loadConfig` instead of `connect`, so that even a regression cannot make this check contact a server.
     assert.throws(() => loadConfig(library, {}), {
       code: "CONFIG",
       message: /no kubeconfig.*KUBERNETES_SERVICE_HOST is not set/,
@@ -105,7 +106,7 @@ export function configurationTests(server: ApiServer, authority: CertificateAuth
     await fails(q.election("unused").leader(CALL), "PERMISSION_DENIED", /User "second"/);
   });
 
-  it("runs an exec plugin again only when its token is rejected", async () => {
+  it("reuses an exec plugin's token, and runs the plugin again when the token is rejected", async () => {
     const user = plugin(`
       if [ -e runs ]; then token=${ADMIN_TOKEN}; else token=revoked; fi
       echo "$KUBERNETES_EXEC_INFO" >>runs
@@ -117,7 +118,7 @@ export function configurationTests(server: ApiServer, authority: CertificateAuth
     assert.equal(readFileSync(join(home, "runs"), "utf8"), input.repeat(2));
   });
 
-  it("applies a kubeconfig's impersonation and rejects its proxy-url, even if the Kubernetes client library drops both fields, as 1.0 does", async () => {
+  it("applies a kubeconfig's impersonation and rejects its proxy-url, even if the Kubernetes client library drops both fields, as its version 1.0 does", async () => {
     class KubeConfig extends library.KubeConfig {
       override loadFromString(text: string): void {
         super.loadFromString(text.replace(/"(as|proxy-url)":/g, '"dropped":'));

@@ -106,7 +106,7 @@ export function leaseTests(server: ApiServer): void {
     await untilTrue("the timestamp advances", async () => (await renewedAt()) > first);
   });
 
-  it("respects a holder whose clock is behind, and replaces a dead one whose clock is ahead", async () => {
+  it("does not take a Lease from a holder whose clock is behind, and takes over from a dead holder whose clock is ahead", async () => {
     await holdNatively("behind", 600, -86_400_000);
     assert.equal(await tryWithNewClient("behind"), false);
     await holdNatively("ahead", 1, 86_400_000);
@@ -163,7 +163,7 @@ export function leaseTests(server: ApiServer): void {
     }
   });
 
-  it("stores values up to the limit, and rejects larger ones", async () => {
+  it("stores lock labels and election values of 102400 bytes, and rejects larger election values", async () => {
     await using q = await connectTo(server);
     const largest = "é".repeat(51_200);
     await q.lock("large", { label: largest }).acquire(CALL);

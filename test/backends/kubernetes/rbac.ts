@@ -68,7 +68,7 @@ export function rbacTests(server: ApiServer): void {
     assert.match(String(warn.mock.calls[0]?.arguments[0]), /grant the verb "delete"/);
   });
 
-  it("works with a Role that is limited to one name", async () => {
+  it("works with a Role that is limited to one Lease name, and is denied access to other Leases", async () => {
     await using q = await connectWith("one-name", [
       { verbs: ["create"] },
       { verbs: without("create"), resourceNames: ["mine"] },

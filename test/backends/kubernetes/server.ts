@@ -65,7 +65,10 @@ export class ApiServer {
     return ApiServer.#start(etcdFlags, [`--etcd-servers=${clientUrl}`, ...flags]);
   }
 
-  /** Like `start`, but stores the data in a cluster that is already running. */
+  /**
+   * Like `start`, but stores the data in the running etcd-compatible cluster at `endpoints` instead of starting its own
+   * etcd.
+   */
   static startOn(endpoints: readonly string[], flags: readonly string[]): Promise<ApiServer> {
     return ApiServer.#start(null, [`--etcd-servers=${endpoints.join(",")}`, ...flags]);
   }
@@ -94,7 +97,7 @@ export class ApiServer {
     return join(this.folder, "apiserver.crt");
   }
 
-  /** Sets the variables through which a client finds its cluster. */
+  /** Sets the environment variables through which a client finds its cluster, so that they point at this server. */
   setEnvironment(): void {
     process.env["KUBECONFIG"] = this.kubeconfig();
     process.env["KUBERNETES_SERVICE_HOST"] = "127.0.0.1";
@@ -142,7 +145,7 @@ export class ApiServer {
     return response;
   }
 
-  /** Kills the API server and etcd, and starts them again on the same data. */
+  /** Kills the API server, and its own etcd if it has one, and starts them again on the same data. */
   async restart(whileStopped?: () => Promise<void>): Promise<void> {
     await Promise.all([this.#process.kill(), this.#etcd.kill()]);
     await whileStopped?.();
@@ -171,7 +174,8 @@ export class ApiServer {
         ...this.#flags,
       ]);
     const ready = async (): Promise<void> => {
-      // The server exits if one of its start-up hooks times out, as they can on an overloaded machine.
+      // Start the server again if it has exited. It exits when one of its start-up hooks times out, which can happen on
+      // an overloaded machine.
       if (!this.#process.isRunning) start();
       await this.call("GET", "/readyz");
       await this.call("GET", "/api/v1/namespaces/default");

@@ -53,7 +53,8 @@ export function openChannel<T>(
     };
   }
   const topic = client.topic(name, { codec, partitions });
-  // Kafka groups are cluster-wide: with one name, concurrent tests would rebalance each other.
+  // Derive the group name from the topic name. Kafka consumer groups are cluster-wide, so concurrent tests that shared
+  // a group name would trigger rebalances in each other.
   const group = topic.group(`${name.slice(-200)}-workers`, limits);
   return {
     capabilities: topic.capabilities,

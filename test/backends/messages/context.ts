@@ -39,7 +39,8 @@ export class MessageSuite {
   }
 
   /**
-   * Starts a proxy to the server's main port. A client that the server redirects uses it only for its first connection.
+   * Starts a proxy to the server's main port. If the server redirects a client, only the client's first connection goes
+   * through the proxy.
    */
   proxy(): Promise<FaultProxy> {
     return FaultProxy.start(this.server.port);

@@ -8,7 +8,10 @@ export type Kind = "queue" | "topic";
 export type MessageClient = QueueProvider & TopicProvider & AsyncDisposable & { close(): Promise<void> };
 
 export interface BrokerFixture extends Omit<ServerFixture, "embeddedClient"> {
-  /** For a server that redirects clients: a listener on `port` that advertises the unused `proxyPort`. */
+  /**
+   * Set for a server that redirects clients. It describes a listener on `port` that advertises `proxyPort`, which is
+   * left free for a test's proxy.
+   */
   readonly proxiedListener?: { readonly port: number; readonly proxyPort: number };
 }
 

@@ -26,17 +26,20 @@ export function topics(suite: MessageSuite): void {
     },
   );
 
-  suite.test("a key stays in one partition, and lag counts per partition", async (name) => {
-    const topic = suite.client.topic(name);
-    const group = topic.group(name);
-    for (const value of numbered(5)) await topic.publish(value, { ...LIMIT, key: "customer-7" });
-    const lag = await group.lag(LIMIT);
-    assert.deepEqual([lag.messages, lag.partitions.length], [5, 8]);
-    for (const { key, partition } of await take(group, 5))
-      assert.deepEqual([key, lag.partitions[partition]], ["customer-7", 5]);
-    await using other = await suite.connect();
-    await assert.rejects(other.topic(name, { partitions: 3 }).publish("x", LIMIT), { code: "MISMATCH" });
-  });
+  suite.test(
+    "messages with the same key go to one partition, and lag() reports a count for each partition",
+    async (name) => {
+      const topic = suite.client.topic(name);
+      const group = topic.group(name);
+      for (const value of numbered(5)) await topic.publish(value, { ...LIMIT, key: "customer-7" });
+      const lag = await group.lag(LIMIT);
+      assert.deepEqual([lag.messages, lag.partitions.length], [5, 8]);
+      for (const { key, partition } of await take(group, 5))
+        assert.deepEqual([key, lag.partitions[partition]], ["customer-7", 5]);
+      await using other = await suite.connect();
+      await assert.rejects(other.topic(name, { partitions: 3 }).publish("x", LIMIT), { code: "MISMATCH" });
+    },
+  );
 
   suite.test("the `from` option applies only when the group is created", async (name) => {
     const topic = suite.client.topic(name, { partitions: 1 });
@@ -87,27 +90,30 @@ export function topics(suite: MessageSuite): void {
     },
   );
 
-  suite.test("members share the partitions, and take over those of one that leaves", async (name) => {
-    // Quorate's own topics assign partitions by hash, so with few partitions a group member could get none.
-    const partitions = 24;
-    const topic = suite.client.topic(name, { partitions });
-    await using other = await suite.connect();
-    await using a = topic.group(name).consumer();
-    await using b = other.topic(name, { partitions }).group(name).consumer();
-    for (const member of [a, b]) await assert.rejects(member.receive({ timeoutMs: 50 }), { code: "TIMEOUT" });
-    const all = Array.from({ length: partitions }, (_, index) => index);
-    const shares = (): object => ({
-      active: [a, b].map((member) => member.partitions.length > 0),
-      owned: [...a.partitions, ...b.partitions].sort((x, y) => x - y),
-    });
-    await becomes("the shares", shares, { active: [true, true], owned: all });
-    await b.close();
-    await becomes("the shares", shares, { active: [true, false], owned: all });
-    for (const key of numbered(8)) {
-      await topic.publish(key, { ...LIMIT, key });
-      const message = await next(a);
-      assert.equal(message.value, key);
-      await message.ack();
-    }
-  });
+  suite.test(
+    "group members share the partitions, and take over the partitions of a member that leaves",
+    async (name) => {
+      // Quorate's own topics assign partitions by hash, so with few partitions a group member could get none.
+      const partitions = 24;
+      const topic = suite.client.topic(name, { partitions });
+      await using other = await suite.connect();
+      await using a = topic.group(name).consumer();
+      await using b = other.topic(name, { partitions }).group(name).consumer();
+      for (const member of [a, b]) await assert.rejects(member.receive({ timeoutMs: 50 }), { code: "TIMEOUT" });
+      const all = Array.from({ length: partitions }, (_, index) => index);
+      const shares = (): object => ({
+        active: [a, b].map((member) => member.partitions.length > 0),
+        owned: [...a.partitions, ...b.partitions].sort((x, y) => x - y),
+      });
+      await becomes("the shares", shares, { active: [true, true], owned: all });
+      await b.close();
+      await becomes("the shares", shares, { active: [true, false], owned: all });
+      for (const key of numbered(8)) {
+        await topic.publish(key, { ...LIMIT, key });
+        const message = await next(a);
+        assert.equal(message.value, key);
+        await message.ack();
+      }
+    },
+  );
 }

@@ -59,7 +59,7 @@ export function queueTests(setup: () => Setup): void {
     await assert.rejects(client.queue("temporary").send("x"), { code: "MISMATCH", message: /auto_delete/ });
   });
 
-  test("dead letters survive more listings than RabbitMQ's default delivery limit, by concurrent clients", async (t) => {
+  test("dead letters survive when two concurrent clients list them more often than RabbitMQ's default delivery limit", async (t) => {
     const queue = (await open(t, url())).queue("listed");
     const other = (await open(t, url())).queue("listed");
     const consumer = queue.consumer();
@@ -154,7 +154,8 @@ export function queueTests(setup: () => Setup): void {
     await queue.send("x");
     const consumer = queue.consumer();
     const first = await next(consumer);
-    // Acknowledging an unknown delivery tag is a channel error, as a consumer timeout is.
+    // Make the broker close the channel by acknowledging an unknown delivery tag. A consumer timeout closes the channel
+    // too.
     const channels = 'C <- rabbit_amqqueue:consumers_all(<<"/">>), {channel_pid, Pid} <- C';
     await setup().server.evaluate(`[rabbit_channel:do(Pid, {'basic.ack', 999, false}) || ${channels}]`);
     assert.equal((await next(consumer)).attempt, 2);

@@ -1,4 +1,4 @@
-/** Runs these RabbitMQ tests against one shared node, because a node is slow to start. */
+/** The RabbitMQ tests in this file share one node, because a node is slow to start. */
 import { after, before, describe, test } from "node:test";
 import { missing } from "../../support/programs.ts";
 import { queueTelemetryTest } from "../../telemetry/messages.ts";
@@ -24,10 +24,11 @@ describe("quorate/rabbitmq", { skip: missing(RABBITMQ) }, () => {
   describe("AMQP connections", () => connectionTests(() => setup));
   describe("AMQP queues", () => queueTests(() => setup));
   describe("pika", () => pikaTests(() => setup));
-  test("relay from an embedded member", async (t) => relayQueueTest(await open(t, setup.server.url)));
+  test("relays a queue from an embedded member", async (t) => relayQueueTest(await open(t, setup.server.url)));
   test("OpenTelemetry", async (t) =>
     queueTelemetryTest(t, (await open(t, setup.server.url)).queue("traced"), "rabbitmq"));
-  test("quorate queue", async (t) => queueCommandTest(await open(t, setup.server.url), setup.server.url));
+  test("the `quorate queue` command works with RabbitMQ", async (t) =>
+    queueCommandTest(await open(t, setup.server.url), setup.server.url));
 
   queueConformance({
     name: "RabbitMQ",

@@ -88,7 +88,10 @@ export class RabbitServer implements AsyncDisposable {
     if (!this.#process.isRunning) throw new Error(`RabbitMQ exited:\n${this.#process.log}`);
   }
 
-  /** Evaluates an Erlang expression on the node. rabbitmqctl would start a VM for each call. */
+  /**
+   * Evaluates an Erlang expression on the node. Uses `erl_call`, because `rabbitmqctl` would start an Erlang VM for
+   * each call.
+   */
   async evaluate(expression: string): Promise<string> {
     const script = 'echo "$1." | "$0" -address "127.0.0.1:$RABBITMQ_DIST_PORT" -R -e';
     const { stdout } = await promisify(execFile)("env", [...this.#variables, "sh", "-c", script, ERL_CALL, expression]);
@@ -102,7 +105,8 @@ export class RabbitServer implements AsyncDisposable {
   }
 
   async restart(): Promise<void> {
-    // RabbitMQ saves its registry of queue replicas lazily, and would forget a queue declared just before the kill.
+    // Flush to disk before the kill. RabbitMQ saves its registry of queue replicas lazily, and would otherwise forget a
+    // queue that was declared just before.
     await this.evaluate("[dets:sync(Table) || Table <- dets:all()]");
     await this.kill();
     await this.start();

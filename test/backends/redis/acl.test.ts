@@ -11,7 +11,7 @@ import { RedisCluster, startSentinelGroup, untilOutput } from "./topologies.ts";
 const PAGE = readFileSync(new URL("../../../docs/backends/redis.md", import.meta.url), "utf8");
 const CREATE_USER = /^ACL SETUSER app .*/m.exec(PAGE)?.[0].split(" ") ?? [];
 const SCRIPTS = new URL("../../../src/client/backends/redis/scripts/", import.meta.url);
-/** With this TTL, a waiter that is neither notified nor polling exceeds the `LIMIT` timeout. */
+/** The session TTL is long enough that a waiter that is neither notified nor polling fails with the `LIMIT` timeout. */
 const OPTIONS = { ...PATIENT, username: "app", password: "secret", sessionTtlMs: 600_000 };
 const LIMIT = { timeoutMs: 60_000 };
 

@@ -102,7 +102,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     await held.release(SLOW);
     const victim = await second;
     assert.match((await redis.getset("stolen", "native")) ?? "", new RegExp(`:${victim.fence}:worker 1$`));
-    await sleep(20); // A batch of contenders reuses its grant for 5 ms without checking Redis.
+    await sleep(20); // Outlast the 5 ms in which a batch of contenders reuses its grant without checking Redis.
     await victim.release(SLOW);
     await waiters(queueOf("stolen"), 1);
     assert.equal(await redis.getdel("stolen"), "native");
@@ -124,7 +124,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     assert.ok((await waiter).held);
   });
 
-  test("a crashed waiter blocks the queue for its own TTL, even if the waiter behind it leaves", async () => {
+  test("a crashed waiter stops blocking the wait queue once its own TTL expires, even if the waiter behind it leaves", async () => {
     await using q = await client();
     const cases = [
       { resource: q.lock("crash"), script: ACQUIRE_LOCK, keys: [queueOf("crash"), "crash"] },

@@ -81,7 +81,8 @@ describe("native Redis locks", { skip: missing(REDIS) || missing(REDIS_PY), time
         const queued = async (): Promise<void> =>
           assert.ok(await server.cli("HGET", lockKeys("", name).queue, "next:"));
         await eventually("the Quorate client has joined the wait queue", queued, { withinMs: 15_000 });
-        // Both libraries fail here if their token was replaced.
+        // This release also checks that Quorate did not overwrite the native client's lock token, because both
+        // libraries fail to release a lock whose token was replaced.
         await native.release();
         assert.ok((await waiter).fence > first.fence);
         assert.equal(await native.acquire(false), false);

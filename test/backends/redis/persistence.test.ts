@@ -1,6 +1,6 @@
 /**
- * Tests restarts of a contended lock. Waiters that join its queue are not written to the AOF immediately, but a restart
- * must still find a consistent queue and the last granted fencing token.
+ * Tests Redis restarts while a lock is contended. Waiters that join a busy wait queue are not written to the AOF
+ * immediately, but after a restart the queue must still be consistent and hold the last granted fencing token.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -39,7 +39,8 @@ describe("a busy Redis lock", { skip: missing(REDIS), timeout: 300_000 }, () => 
 
   /**
    * Fills the queue: contender 0 holds the lock, 1 waits, and 2 to 4 wait without being persisted. Starts over if the
-   * server stalled, because the queue then does not count as busy.
+   * server stalled, because the lock script skips the AOF only for a waiter that joins within 50 ms after the last
+   * fencing token was issued.
    */
   function fill(): Promise<void> {
     const attempt = async (): Promise<void> => {

@@ -3,7 +3,7 @@ import { createRequire } from "node:module";
 import type { Redis } from "ioredis";
 
 export interface RedlockOptions {
-  /** -1 retries forever. */
+  /** How often to retry acquiring the lock, or -1 to retry forever. */
   readonly retryCount: number;
   readonly retryDelay?: number;
   readonly retryJitter?: number;

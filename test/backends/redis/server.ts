@@ -13,7 +13,9 @@ export const REDIS: Installable = fromConda("Redis", ["redis-server=8.8.0"]);
 const START_TIMEOUT_MS = 60_000;
 
 export interface RedisSettings {
-  /** Lines of redis.conf. They override the default, which is an fsync for each write. */
+  /**
+   * Additional lines of redis.conf. They override the defaults of this class, which include an fsync for each write.
+   */
   readonly config?: readonly string[];
   /** The password of the default user. */
   readonly password?: string;

@@ -6,7 +6,7 @@ import { fromConda, type Installable } from "../../support/install.ts";
 import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 
-// Child processes inherit this variable.
+// Keep the AWS SDK from querying the EC2 instance metadata service. Child processes inherit this variable.
 process.env["AWS_EC2_METADATA_DISABLED"] = "true";
 
 export const MINIO: Installable = fromConda("MinIO", ["minio-server=2025.01.20"]);
@@ -53,7 +53,7 @@ export class MinioServer implements AsyncDisposable {
   private constructor(port: number) {
     this.port = port;
     this.connection = connectionTo(port);
-    // The SDK adds a property to the credentials object.
+    // Pass a copy, because the SDK adds a property to the credentials object.
     this.client = new S3Client(structuredClone(this.connection));
   }
 

@@ -64,7 +64,7 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
 
   test("locks stay held for longer than the session TTL while a follower is unresponsive", async (t) => {
     const options = { ...LONG_TIMEOUTS, sessionTtlMs: 15_000 };
-    // Clients choose a server at random, so some of these use the follower.
+    // Each client chooses a server at random, so some of the 16 very likely use the follower that is paused below.
     const clients = await Promise.all(Array.from({ length: 16 }, () => connect(urlOf(servers), options)));
     t.after(() => Promise.all(clients.map((q) => q.close())));
     const holds = await Promise.all(clients.map((q, index) => q.lock(`silent/${index}`).acquire(LIMIT)));
@@ -91,7 +91,8 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
       } finally {
         for (const server of others) server.signal("SIGCONT");
       }
-      // The old holder is still running, and must not keep its znode alive.
+      // The client that lost the leadership is still running. This campaign can succeed only if that client does not
+      // keep its old znode alive.
       assertIncreasing(held.fence, (await reader.election(mode).campaign("new", LIMIT)).fence);
     });
   }

@@ -105,8 +105,8 @@ function grantOf(domain: Domain, hold: Hold, weight: number): Grant {
 }
 
 /**
- * Reports the hold to the fenced resource if it is still held. The clock is read first, so a pause before the check can only
- * make the reported time too early.
+ * Reports the hold to the fenced resource if it is still held. The clock is read before the check, so the hold was
+ * valid at the reported time even if the process is paused between the two.
  */
 function reportIfHeld(grant: Grant, hold: Hold): void {
   const at = Number(process.hrtime.bigint());

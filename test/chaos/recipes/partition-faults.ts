@@ -30,7 +30,7 @@ function partition(name: string, cut: (cluster: ClusterUnderTest, links: Proxied
   };
 }
 
-/** The faults are injected in this order. */
+/** The test cycles through the faults in this order. */
 export const PARTITION_FAULTS: readonly Fault[] = [
   partition("leader isolated from all members", async (cluster, links) => {
     const leader = await cluster.leader();

@@ -39,7 +39,8 @@ export async function bundle(name: string, program: string, edit?: Edit): Promis
     bundle: true,
     write: false,
     platform: "node",
-    // An ES module runs inside a microtask, where process.ts could not run further microtasks.
+    // Use CommonJS, because an ES module is evaluated inside a microtask, where process.ts could not run further
+    // microtasks.
     format: "cjs",
     logLevel: "error",
     plugins: [{ name: "instrument", setup: (plugin) => plugin.onLoad({ filter: /\.ts$/ }, load) }],

@@ -44,7 +44,7 @@ export function instrument(typescript: string, newCounter: ((line: number) => nu
       count(node.consequent);
       count(node.alternate);
     } else if (type === "SwitchCase") count([node.consequent].flat()[0], false);
-    // Most uses of ?? only satisfy the type checker, as in `bytes[at] ?? 0`.
+    // `??` gets no branch counter, because most of its uses only satisfy the type checker, as in `bytes[at] ?? 0`.
     else if (type === "LogicalExpression" && node.operator !== "??") count(node.right);
     else if (type === "NewExpression" || type === "CallExpression") {
       const [size] = node.arguments;

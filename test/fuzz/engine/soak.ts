@@ -6,7 +6,10 @@ import { test } from "node:test";
 import { fuzz } from "./fuzz.ts";
 import { missingTools } from "./tools.ts";
 
-/** Defines a target's soak test. Each target has its own test file, because the test runner schedules files. */
+/**
+ * Defines a target's soak test. Each target has its own test file, because the test runner schedules whole files, not
+ * individual tests.
+ */
 export function soak(name: string): void {
   const { QUORATE_FUZZ_INPUTS: count = "10000000", QUORATE_FUZZ_DIR: outputDirectory } = process.env;
   assert.match(count, /^[1-9]\d{0,8}$/, `QUORATE_FUZZ_INPUTS is "${count}": use an integer from 1 to 999999999`);

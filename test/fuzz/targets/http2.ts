@@ -40,7 +40,10 @@ const GRPC = { "content-type": "application/grpc" };
 const NO_METADATA = {};
 const clock = new ManualClock();
 
-/** A connection catches every exception, so a crash shows only as a GOAWAY with INTERNAL_ERROR. */
+/**
+ * A wire that records the GOAWAY frame that the connection writes. A connection catches every exception, so a crash
+ * shows only as a GOAWAY with INTERNAL_ERROR.
+ */
 class InspectedWire extends TestWire {
   #goAway: Uint8Array | null = null;
 
@@ -137,7 +140,7 @@ const grpcServer = new GrpcServer({
     idleFrames: budget,
     settings: budget,
   },
-  // zlib is not under test.
+  // A stand-in for gunzip, because zlib is not under test.
   gunzip: (bytes) => (bytes.length > 0 ? bytes : null),
   http(exchange) {
     exchange.respond(exchange.header("host") === null ? 400 : 200);
@@ -209,7 +212,7 @@ const client: Parser = {
 };
 
 export const target: Target = {
-  // HPACK has its own target.
+  // The HPACK files are omitted, because HPACK has its own fuzz target.
   sources: ["src/shared/grpc/*.ts", "src/shared/grpc/{http2,client}/*.ts"],
   maxInputBytes: 160,
   parsers: [server, client],

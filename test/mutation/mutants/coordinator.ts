@@ -28,8 +28,8 @@ function mutant(
 }
 
 /**
- * One safety mutant and one liveness mutant of the three-phase state machines, which are also run through the
- * production client.
+ * Copies of one safety mutant and one liveness mutant of the three-phase state machines. The copies run through the
+ * production client in a simulated cluster, while the originals run on the state machines alone.
  */
 const simulatedThreePhase = threePhase
   .filter(({ name }) => name === "three-phase-classic-termination" || name === "three-phase-needs-all")

@@ -38,7 +38,8 @@ describe("kube-apiserver on Quorate", { skip: missing(HELM) || missing(KUBE_APIS
       `--etcd-cafile=${secret}/ca.crt`,
       `--etcd-certfile=${secret}/tls.crt`,
       `--etcd-keyfile=${secret}/tls.key`,
-      // Quorate itself serves the tests' watches. Other resources use the watch cache.
+      // Disable the watch cache for ConfigMaps, so that Quorate itself serves the tests' watches. Other resources still
+      // use the cache.
       "--watch-cache-sizes=configmaps#0",
       "--etcd-compaction-interval=0",
       "--enable-priority-and-fairness=false",
@@ -155,7 +156,7 @@ describe("kube-apiserver on Quorate", { skip: missing(HELM) || missing(KUBE_APIS
     await rejects(() => release("upgrade", { replicas: 5 }), refusal);
     await rejects(() => api.call("PATCH", setPath, find(resized, "StatefulSet")), /updates to statefulset spec/);
 
-    // Only a PersistentVolumeClaim is left, as after `helm uninstall`.
+    // Simulate the state after `helm uninstall`: a namespace in which only a PersistentVolumeClaim is left.
     namespace = "uninstalled";
     const claim = set?.volumeClaimTemplates?.[0];
     const metadata = Object.assign({}, claim?.metadata, { name: "data-quorate-1" });

@@ -11,8 +11,8 @@ export interface Context {
 }
 
 /**
- * A call to compare between versions, and the kind of argument that it takes. `needs` is "new cluster" if the argument
- * is a revision, and "real time" if the call waits for WebCrypto.
+ * A call to compare between versions, and the kind of argument that it takes. `needs` is "new cluster" if the call
+ * depends on specific revision numbers, and "real time" if it waits for WebCrypto.
  */
 export type Probe = readonly [
   kind: Kind,

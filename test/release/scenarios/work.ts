@@ -190,12 +190,14 @@ export const work: Readonly<Record<string, Scenario>> = {
       assert.equal(await q.schedules.delete(name), true);
     },
   },
-  // This scenario runs last, because a consumer that keeps running clears its inbox after 250 ms.
+  // This scenario must be written last, so that the client disconnects right after it. A consumer that keeps running
+  // clears its inbox after 250 ms.
   "queue-handoff": {
     async write({ q, name }) {
       const queue = q.queue(name);
       const consumer = queue.consumer();
-      // A steady flow to an idle consumer starts direct handoffs. The consumer crashes while it holds such a message.
+      // A steady flow of messages to an idle consumer starts direct handoffs. The consumer crashes while it holds a
+      // message that was handed off.
       for (let sent = 0; sent < 300; sent++) {
         const received = consumer.receive(WAIT);
         await sleep(30);

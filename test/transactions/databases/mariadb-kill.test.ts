@@ -50,7 +50,7 @@ for (const kind of [MARIADB, MYSQL]) {
       await server?.stop();
     });
 
-    test("behind a proxy that reports a wrong connection ID, cancelling a statement kills its own session, not the session with that ID", async (t) => {
+    test("behind a proxy that reports a wrong connection ID, cancelling a statement kills the statement's session, not the session with that ID", async (t) => {
       const other = await bystander(t);
       await other.query("do get_lock('busy', 0)");
       const branch = await mariadb("db", announcing(other.threadId)).begin("cancelled", { timeoutMs: 600_000 });
@@ -73,7 +73,7 @@ for (const kind of [MARIADB, MYSQL]) {
       await other.ping();
     });
 
-    test("recovery kills the owner of a branch that was prepared behind a proxy", async (t) => {
+    test("recovery commits a branch that was prepared behind a proxy, without killing the session whose ID the proxy reported", async (t) => {
       const other = await bystander(t);
       await using owner = mariadb("db", announcing(other.threadId));
       const branch = await owner.begin("held", CALL);
@@ -88,7 +88,8 @@ for (const kind of [MARIADB, MYSQL]) {
       const owner = await bystander(t);
       const xid = `'old','db#${owner.threadId}',1364348244`;
       const statements = [`xa start ${xid}`, "insert into t values (2)", `xa end ${xid}`, `xa prepare ${xid}`];
-      // MySQL detaches a prepared branch from its session.
+      // MariaDB keeps a prepared branch attached to its session, so an idle timeout must end that session. MySQL
+      // detaches the branch by itself.
       if (kind === MARIADB) statements.push("set idle_transaction_timeout = 1");
       for (const sql of statements) await owner.query(sql);
       await mariadb("db", pool).commit("old", CALL);

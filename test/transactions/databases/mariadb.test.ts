@@ -52,7 +52,8 @@ for (const kind of [MARIADB, MYSQL]) {
       (await pool.query<RowDataPacket[]>(`select 1 from ${from}`))[0].length;
 
     before(async () => {
-      // With GTIDs, MySQL itself refuses most of the mixed writes below.
+      // GTIDs are disabled, because with them MySQL itself refuses most of the writes below that mix transactional and
+      // non-transactional tables.
       const flags = kind === MYSQL ? ["--gtid-mode=OFF", "--enforce-gtid-consistency=OFF"] : [];
       server = await MariadbServer.start({ kind, flags });
       pool = server.pool({ multipleStatements: true });
@@ -73,7 +74,7 @@ for (const kind of [MARIADB, MYSQL]) {
       await server?.stop();
     });
 
-    test("recovery and the barrier work with every row format", async (t) => {
+    test("recovery and the SQL barrier work regardless of the pool's row format options", async (t) => {
       for (const [at, format] of ROW_FORMATS.entries()) {
         const own = server.pool(format);
         t.after(() => own.end());

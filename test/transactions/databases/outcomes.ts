@@ -27,7 +27,8 @@ export function outcomeOf(transaction: Promise<unknown>): Promise<string> {
 /**
  * Runs `statements` in a transaction with a second, stub participant, and returns the outcome.
  *
- * @param end `throw`: the transaction's callback throws. `veto`: the stub votes no once the database has prepared.
+ * @param end How the transaction ends. With `throw`, its callback throws. With `veto`, the stub votes no once the
+ * database has prepared.
  */
 export function run(
   database: Database,

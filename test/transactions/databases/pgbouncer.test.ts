@@ -24,7 +24,10 @@ const ADD = "update counter set n = n + 1";
 const CALL = { timeoutMs: 60_000 };
 const WITHIN = { withinMs: 15_000 };
 
-/** Hides the driver's internals, so that PREPARE returns the server connection to the pooler. */
+/**
+ * Hides the driver's internals, so that the participant cannot pin the server connection. PREPARE then returns that
+ * connection to the pooler.
+ */
 function withoutPinning(client: pg.PoolClient): PostgresClient {
   return {
     query: (text, values) => client.query(text, values),
@@ -203,14 +206,14 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
     });
   }
 
-  test("three-phase record writes do not queue behind clients that wait for the branch's locks", async (t) => {
+  test("writes of the 3PC record do not queue behind clients that wait for the branch's locks", async (t) => {
     const db = participant(t, "two", { max: 6 }, "three-phase");
     const outcomes = Array.from({ length: 12 }, (_, id) =>
       outcomeOf(
         q.transaction(
           async (tx) => {
             await tx.on(db).query(ADD);
-            // Makes PREPARE fail, so that the record must be written without the branch's session.
+            // NOTIFY makes PREPARE fail, so that the 3PC record must be written without the branch's session.
             if (id % 4 === 0) await tx.on(db).query("notify news");
             await tx.on(q.kv).put(`three-phase/${id}`, "");
           },

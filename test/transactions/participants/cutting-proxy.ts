@@ -15,7 +15,12 @@ export class CuttingProxy {
     this.port = port;
   }
 
-  /** @param cutAfter the first statement that contains this text cuts its connection; later ones pass through */
+  /**
+   * Starts a proxy in front of `serverPort`.
+   *
+   * @param cutAfter The text to look for. The first statement that contains it has its connection cut, and later
+   * statements pass through.
+   */
   static async open(serverPort: number, cutAfter: string): Promise<CuttingProxy> {
     const sockets = new Set<Socket>();
     let hasCut = false;

@@ -33,7 +33,7 @@ async function assertStores(participant: AnyParticipant, record = "x"): Promise<
 
 /**
  * Asserts that three-phase operations fail with an error that names the participant and `reason`. `list()` must still
- * succeed, because recovery also calls it for two-phase users.
+ * succeed, because recovery calls it even in applications that use only two-phase commit.
  */
 async function assertRejected(participant: AnyParticipant, reason: string): Promise<void> {
   const records = recordsOf(participant);
@@ -151,7 +151,7 @@ describe("PostgreSQL", { skip: missing(POSTGRES) }, () => {
       REVOKE ALL ON SCHEMA public FROM PUBLIC;
       ALTER DATABASE postgres SET synchronous_commit = off;
       ALTER DATABASE postgres SET default_transaction_isolation = serializable`);
-    // An asynchronous commit then stays in memory long enough for kill -9 to lose it.
+    // A long WAL writer delay keeps an asynchronous commit in memory long enough for kill -9 to lose it.
     await database.admin("ALTER SYSTEM SET wal_writer_delay = '10s'");
     await database.admin("SELECT pg_reload_conf()");
   });

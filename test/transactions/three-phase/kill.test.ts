@@ -32,7 +32,7 @@ import { BALANCES, type CoordinatorSettings, type KillPoint, type Step } from ".
 interface Case {
   readonly when: string;
   readonly point: KillPoint;
-  /** Null if the outcome depends on which majority responds first. */
+  /** The expected outcome, or null if it depends on which majority of the participants responds first. */
   readonly outcome: keyof typeof BALANCES | null;
 }
 
@@ -176,7 +176,7 @@ describe("three-phase commit without the coordinator and its cluster", { skip, t
     }
   }
 
-  test("transfers whose coordinator is killed in each phase finish and preserve the total balance", async (t) => {
+  test("transfers finish and preserve the total balance, regardless of the phase in which their coordinator is killed", async (t) => {
     const transfers = await crash(await startCluster(t, 3), EVERY_PHASE);
     for (const [index, participant] of [postgres, mariadb, store].entries()) {
       const prepared = transfers.filter(({ point }) => point[index]?.includes("prepare") && point[index] !== COMMITTED);

@@ -3,10 +3,12 @@
  * chosen point.
  */
 
-/** The coordinator's writes to one participant. */
+/** One of the writes that the coordinator makes to a participant. */
 export type Step = "record" | "prepare" | "preCommit" | "commit";
 
-/** The steps that have taken effect in PostgreSQL, MariaDB and the store. */
+/**
+ * The steps that have taken effect in PostgreSQL, MariaDB and the store, in that order, when the coordinator is killed.
+ */
 export type KillPoint = readonly [readonly Step[], readonly Step[], readonly Step[]];
 
 export interface CoordinatorSettings {

@@ -86,7 +86,10 @@ export class Bank {
     }
   }
 
-  /** Connects a client that only recovers the transactions that workers left unfinished. */
+  /**
+   * Connects a client that runs no transfers. It recovers the transactions that workers left unfinished, and is used to
+   * check the final state.
+   */
   async connectAuditor(): Promise<{ readonly q: Quorate; readonly participants: readonly AnyParticipant[] }> {
     const q = await connect(this.cluster.endpoints);
     const participants = [

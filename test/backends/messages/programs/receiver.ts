@@ -16,7 +16,8 @@ const messages: Message<string>[] = [];
 // No timeout, so that only the consumer keeps this process alive.
 while (messages.length < 3) messages.push(...(await consumer.receive()));
 const first = messages[0]?.value;
-// If a short session expires on a busy machine, the first message arrives twice or an acknowledgement fails.
+// Skip duplicates of the first message and ignore failed acknowledgements. Both can occur if a short session expires on
+// a busy machine.
 await Promise.allSettled(messages.filter(({ value }) => value !== first).map((message) => message.ack()));
 console.log(JSON.stringify(first));
 if (action === "stay") await once(process.stdin.resume(), "end");

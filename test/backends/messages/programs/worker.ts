@@ -11,8 +11,8 @@ const batch: number[] = [];
 let written: Promise<unknown> = Promise.resolve();
 
 /**
- * Resolves once the report has left this process. If the message were acknowledged earlier, a kill could lose the
- * report.
+ * Reports a handled number on stdout, and resolves once the report has left this process. The handler must wait for
+ * this, because otherwise the message could be acknowledged and a kill could still lose the report.
  */
 function report(value: number): Promise<unknown> {
   if (batch.push(value) === 1) {
