@@ -66,7 +66,10 @@ if (symbols < 500) application.logger.error(`only ${symbols} symbols and members
 console.log(`api: ${symbols} symbols and members, ${errorCount + warningCount} problems`);
 process.exitCode = application.logger.errorCount + warningCount > 0 ? 1 : 0;
 
-/** A re-export counts as documented, because its original is checked (quorate and quorate/core share exports). */
+/**
+ * Returns true if the symbol or one of its signatures has a doc comment. A re-export also counts as documented, because
+ * its original is checked (quorate and quorate/core share exports).
+ */
 function isDocumented(symbol) {
   if (symbol.variant === "reference" || symbol.hasComment()) return true;
   return (symbol.signatures ?? []).some((signature) => signature.hasComment());

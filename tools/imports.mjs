@@ -84,7 +84,7 @@ function rules() {
       { path: "^src/", pathNot: [TEST_CODE, "^src/dashboard/build-app\\.ts$"] },
       { dependencyTypes: ["npm-dev", "npm-no-pkg", "npm-unknown"], dependencyTypesNot: ["npm-peer"] },
     ),
-    // A peer dependency may not be installed, so only its types can be imported. `loadPeer` loads the code.
+    // A peer dependency might not be installed, so only its types can be imported. `loadPeer` loads the code.
     forbidden(
       "peer-package",
       { path: "^src/", pathNot: TEST_CODE },

@@ -87,7 +87,7 @@ export function isTestCode(path) {
 
 /**
  * @param {string} path relative to the project, with slashes
- * @returns {boolean} whether the file is non-test code in layer 0 or in a pure module, as found by `moduleOf`
+ * @returns {boolean} whether the file is non-test code in layer 0 or in a pure module, which may be a subfolder of another
  */
 export function isPure(path) {
   if (isTestCode(path)) return false;
