@@ -20,13 +20,13 @@ type Run = (request: SeedRequest) => Promise<Failure>;
 /** Loads only the requested level, because each level must be able to run without the others. */
 async function loadLevel(level: Level): Promise<Run> {
   if (level === "engine") {
-    const { drawPlan, runSwarm } = await import("../../src/server/consensus/testing/swarm.ts");
+    const { generatePlan, runSwarm } = await import("../../src/server/consensus/testing/swarm.ts");
     const { engines } = await import("../../src/server/consensus/engines.ts");
     return async ({ seed, engine, profile }) => {
       const kind = engines.get(engine);
       if (kind === undefined) throw new Error(`there is no engine ${engine}: ${[...engines.keys()].join(", ")}`);
       try {
-        runSwarm(kind, applyEngineProfile(profile, drawPlan(seed)));
+        runSwarm(kind, applyEngineProfile(profile, generatePlan(seed)));
         return null;
       } catch (error) {
         return toFailure(error);

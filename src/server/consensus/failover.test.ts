@@ -5,7 +5,7 @@ import { engines } from "./engines.ts";
 import { Cluster } from "./testing/cluster.ts";
 
 /** Longer than the stagger between the members' early elections, so that some members campaign concurrently. */
-const SLOW_MS = 40;
+const MAX_DELAY_MS = 40;
 
 describe("a killed leader is replaced before an election timeout has passed", () => {
   for (const [name, kind] of engines) {
@@ -15,12 +15,12 @@ describe("a killed leader is replaced before an election timeout has passed", ()
         for (let seed = 1; seed <= 60; seed++) {
           const cluster = new Cluster(kind, { seed, voters, reportLinks: true });
           const leader = cluster.elect();
-          cluster.network.maxDelayMs = SLOW_MS;
+          cluster.network.maxDelayMs = MAX_DELAY_MS;
           cluster.run(300);
-          const killed = cluster.time;
+          const killedAt = cluster.time;
           cluster.crash(leader);
           cluster.elect(5_000);
-          const ms = cluster.time - killed;
+          const ms = cluster.time - killedAt;
           assert.ok(ms < 1_000, `seed ${seed}: no leader for ${ms.toFixed(0)} ms`);
         }
       });

@@ -6,20 +6,20 @@ import { ofType, RaftHarness } from "./testing/raft-harness.ts";
 
 for (const [name, kind] of engines) {
   describe(`a follower read (${name})`, () => {
-    function roundTrips(voters: bigint[], learners: bigint[] = []): number {
+    function countRoundTrips(voters: bigint[], learners: bigint[] = []): number {
       const cluster = new Cluster(kind, { seed: 1, voters, learners });
       const leader = cluster.elect();
       cluster.run(500);
       const startedAt = cluster.time;
       cluster.read(learners[0] ?? (leader === 1n ? 2n : 1n));
-      cluster.runUntil(() => cluster.readsDone.length > 0, 100, "the read");
+      cluster.runUntil(() => cluster.completedReads.length > 0, 100, "the read");
       return Math.round((cluster.time - startedAt) / (2 * cluster.network.maxDelayMs));
     }
 
     it("takes one round trip if the follower and the leader form a quorum", () =>
-      assert.equal(roundTrips([1n, 2n, 3n]), 1));
-    it("takes two round trips with four voters", () => assert.equal(roundTrips([1n, 2n, 3n, 4n]), 2));
-    it("takes two round trips on a learner", () => assert.equal(roundTrips([1n, 2n, 3n], [4n]), 2));
+      assert.equal(countRoundTrips([1n, 2n, 3n]), 1));
+    it("takes two round trips with four voters", () => assert.equal(countRoundTrips([1n, 2n, 3n, 4n]), 2));
+    it("takes two round trips on a learner", () => assert.equal(countRoundTrips([1n, 2n, 3n], [4n]), 2));
   });
 }
 
@@ -28,7 +28,7 @@ describe("a read request", () => {
   for (const [state, envelope] of Object.entries(senders)) {
     it(`is confirmed with a heartbeat round if the follower that sent it is ${state}`, () => {
       const harness = new RaftHarness();
-      harness.settle();
+      harness.electAndCommit();
       const { sent } = harness.receive(2n, { type: "readRequest", token: 1 }, envelope);
       assert.deepEqual(new Set(sent.map(({ message }) => message.type)), new Set(["heartbeat"]));
     });
@@ -36,14 +36,14 @@ describe("a read request", () => {
 
   it("gets no response from a leader that has not yet committed an entry of its epoch", () => {
     const harness = new RaftHarness();
-    harness.lead();
+    harness.becomeLeader();
     harness.ack(2n, 1);
     assert.deepEqual(ofType(harness.receive(2n, { type: "readRequest", token: 1 }).sent, "readResponse"), []);
   });
 
   it("from a follower does not confirm the leader's own pending reads, which may be newer than the request", () => {
     const harness = new RaftHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.step({ type: "read", id: 1 });
     const { reads, sent } = harness.receive(2n, { type: "readRequest", token: 1 });
     assert.deepEqual([reads.length, ofType(sent, "readResponse").length], [0, 1]);
@@ -52,11 +52,11 @@ describe("a read request", () => {
 
 it("a leader checks for lost entries at most once per interval, regardless of the number of heartbeat responses", () => {
   const harness = new RaftHarness();
-  harness.settle();
+  harness.electAndCommit();
   harness.propose();
   const response = { type: "heartbeatResponse", session: 1, round: 0, sentAt: 0, promiseMs: 0 } as const;
-  const checks = (): number => ofType(harness.receive(2n, response).sent, "append").length;
-  assert.deepEqual([checks(), checks(), checks()], [1, 0, 0]);
+  const countProbes = (): number => ofType(harness.receive(2n, response).sent, "append").length;
+  assert.deepEqual([countProbes(), countProbes(), countProbes()], [1, 0, 0]);
   harness.tick(100);
-  assert.equal(checks(), 1);
+  assert.equal(countProbes(), 1);
 });

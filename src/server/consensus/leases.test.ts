@@ -32,7 +32,7 @@ describe("a leader whose peers have longer election timeouts and make longer lea
       // Member 1 resumes and handles this read before any message that it missed. Serving it would return stale data.
       cluster.member(1n).paused = false;
       cluster.read(1n);
-      assert.deepEqual(cluster.readsDone, []);
+      assert.deepEqual(cluster.completedReads, []);
     });
   }
 });

@@ -1,6 +1,6 @@
 /** Computes the memberships that implement a requested change. */
 import type { MemberId } from "../../environment.ts";
-import { ascending, isJoint, type Membership, type MembershipChange, validateMembership } from "./membership.ts";
+import { compareIds, isJoint, type Membership, type MembershipChange, validateMembership } from "./membership.ts";
 
 /** The result of `changeMembership`. For a joint change, a second log entry moves from `next` to `target`. */
 export type MembershipStep =
@@ -31,9 +31,9 @@ export function changeMembership(current: Membership, change: MembershipChange):
     (role === "voter" ? learners : voters).delete(id);
   }
   const target: Membership = {
-    voters: [...voters].sort(ascending),
+    voters: [...voters].sort(compareIds),
     outgoing: [],
-    learners: [...learners].sort(ascending),
+    learners: [...learners].sort(compareIds),
     learnersNext: [],
   };
   const reason = validateMembership(target);
@@ -58,7 +58,7 @@ export function leaveJoint(membership: Membership): Membership {
   return {
     voters: membership.voters,
     outgoing: [],
-    learners: [...membership.learners, ...membership.learnersNext].sort(ascending),
+    learners: [...membership.learners, ...membership.learnersNext].sort(compareIds),
     learnersNext: [],
   };
 }

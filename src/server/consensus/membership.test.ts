@@ -15,7 +15,7 @@ import {
   type Membership,
   majority,
   maxMembers,
-  quorumReached,
+  quorumValue,
   validateMembership,
   voteOutcome,
 } from "./membership.ts";
@@ -44,12 +44,12 @@ const joint = fc.tuple(nonJoint, change).map(([from, request]) => {
 /** Returns every subset of the membership's voters that is a quorum. */
 function quorums(membership: Membership): Set<bigint>[] {
   const all = [...new Set([...membership.voters, ...membership.outgoing])];
-  const found: Set<bigint>[] = [];
+  const result: Set<bigint>[] = [];
   for (let bits = 0; bits < 1 << all.length; bits++) {
     const subset = new Set(all.filter((_, i) => (bits & (1 << i)) !== 0));
-    if (hasQuorum(membership, (id) => subset.has(id))) found.push(subset);
+    if (hasQuorum(membership, (id) => subset.has(id))) result.push(subset);
   }
-  return found;
+  return result;
 }
 
 describe("quorums", () => {
@@ -67,7 +67,7 @@ describe("quorums", () => {
       false,
     );
     assert.equal(
-      quorumReached(emptyMembership, () => 0),
+      quorumValue(emptyMembership, () => 0),
       Number.POSITIVE_INFINITY,
     );
   });
@@ -88,14 +88,14 @@ describe("quorums", () => {
   it("scenario 8: quorumReached is the highest index that a quorum holds", () => {
     fc.assert(
       fc.property(joint, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (membership, reached) => {
-        const at = (id: bigint): number => reached[Number(id)] ?? 0;
-        const index = quorumReached(membership, at);
+        const matchIndexOf = (id: bigint): number => reached[Number(id)] ?? 0;
+        const index = quorumValue(membership, matchIndexOf);
         assert.equal(
-          hasQuorum(membership, (id) => at(id) >= index),
+          hasQuorum(membership, (id) => matchIndexOf(id) >= index),
           true,
         );
         assert.equal(
-          hasQuorum(membership, (id) => at(id) >= index + 1),
+          hasQuorum(membership, (id) => matchIndexOf(id) >= index + 1),
           false,
         );
       }),
@@ -104,11 +104,11 @@ describe("quorums", () => {
 
   it("tallies an election as won, lost or pending", () => {
     const three = createMembership([1n, 2n, 3n]);
-    const votes = (given: Record<string, boolean>) => voteOutcome(three, (id) => given[String(id)] ?? null);
-    assert.equal(votes({ 1: true }), "pending");
-    assert.equal(votes({ 1: true, 2: false }), "pending");
-    assert.equal(votes({ 1: true, 2: true }), "won");
-    assert.equal(votes({ 2: false, 3: false }), "lost");
+    const tally = (given: Record<string, boolean>) => voteOutcome(three, (id) => given[String(id)] ?? null);
+    assert.equal(tally({ 1: true }), "pending");
+    assert.equal(tally({ 1: true, 2: false }), "pending");
+    assert.equal(tally({ 1: true, 2: true }), "won");
+    assert.equal(tally({ 2: false, 3: false }), "lost");
   });
 
   // Scenario 23 [etcd-io/raft#372], thesis §4.1 and §4.3.

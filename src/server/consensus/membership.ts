@@ -36,14 +36,14 @@ export const emptyMembership: Membership = { voters: [], outgoing: [], learners:
 export const maxMembers = 1024;
 
 /** Orders member ids, for the sorted lists of a membership. */
-export const ascending = (a: MemberId, b: MemberId): number => (a < b ? -1 : a > b ? 1 : 0);
+export const compareIds = (a: MemberId, b: MemberId): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Creates a non-joint membership from IDs in any order. Throws a RangeError if `validateMembership` rejects it. */
 export function createMembership(voters: Iterable<MemberId>, learners: Iterable<MemberId> = []): Membership {
   const membership = {
-    voters: [...voters].sort(ascending),
+    voters: [...voters].sort(compareIds),
     outgoing: [],
-    learners: [...learners].sort(ascending),
+    learners: [...learners].sort(compareIds),
     learnersNext: [],
   };
   const problem = validateMembership(membership);
@@ -69,12 +69,12 @@ export function isMember(membership: Membership, id: MemberId): boolean {
 /** Returns the sorted IDs of all members that receive the log: the voters of both sets and the learners. */
 export function allMembers(membership: Membership): MemberId[] {
   const ids = new Set([...membership.voters, ...membership.outgoing, ...membership.learners]);
-  return [...ids].sort(ascending);
+  return [...ids].sort(compareIds);
 }
 
 /** Voters of both sets, sorted. */
 export function allVoters(membership: Membership): MemberId[] {
-  return [...new Set([...membership.voters, ...membership.outgoing])].sort(ascending);
+  return [...new Set([...membership.voters, ...membership.outgoing])].sort(compareIds);
 }
 
 export function sameMembership(a: Membership, b: Membership): boolean {
@@ -124,23 +124,23 @@ export function voteOutcome(
  * membership. The values are sorted on every call, because a cached order can commit an entry without a quorum
  * (openraft#1802).
  */
-export function quorumReached(membership: Membership, reached: (id: MemberId) => number): number {
-  return Math.min(majorityReached(membership.voters, reached), majorityReached(membership.outgoing, reached));
+export function quorumValue(membership: Membership, reached: (id: MemberId) => number): number {
+  return Math.min(majorityValue(membership.voters, reached), majorityValue(membership.outgoing, reached));
 }
 
-function majorityReached(ids: readonly MemberId[], reached: (id: MemberId) => number): number {
+function majorityValue(ids: readonly MemberId[], reached: (id: MemberId) => number): number {
   if (ids.length === 0) return Number.POSITIVE_INFINITY;
   const values: number[] = [];
   for (const id of ids) {
     // Insertion sort, descending: memberships have a handful of voters.
     const value = reached(id);
-    let at = values.length;
+    let position = values.length;
     values.push(value);
-    while (at > 0 && (values[at - 1] as number) < value) {
-      values[at] = values[at - 1] as number;
-      at--;
+    while (position > 0 && (values[position - 1] as number) < value) {
+      values[position] = values[position - 1] as number;
+      position--;
     }
-    values[at] = value;
+    values[position] = value;
   }
   return values[majority(ids.length) - 1] as number;
 }
@@ -153,8 +153,8 @@ export function validateMembership(membership: Membership): string | null {
     if (ids.length > maxMembers) return `${ids.length} members in one list: the limit is ${maxMembers}`;
     for (const [i, id] of ids.entries()) {
       if (id <= 0n || id >= 1n << 64n) return `member id ${id} must be from 1 to 2^64-1`;
-      const before = ids[i - 1];
-      if (before !== undefined && before >= id) return `member ${id} is listed twice, or the list is not sorted`;
+      const previous = ids[i - 1];
+      if (previous !== undefined && previous >= id) return `member ${id} is listed twice, or the list is not sorted`;
     }
   }
   for (const id of learners) {
@@ -170,13 +170,13 @@ export function validateMembership(membership: Membership): string | null {
 
 /** Formats a membership for logging, with IDs in hexadecimal: `voters 1,2,3 outgoing 4 learners 5`. */
 export function describeMembership(membership: Membership): string {
-  const list = (name: string, ids: readonly MemberId[]): string =>
+  const formatList = (name: string, ids: readonly MemberId[]): string =>
     ids.length === 0 ? "" : ` ${name} ${ids.map((id) => id.toString(16)).join(",")}`;
   if (membership.voters.length === 0) return "no members";
-  return `voters ${membership.voters.map((id) => id.toString(16)).join(",")}${list("outgoing", membership.outgoing)}${list(
+  return `voters ${membership.voters.map((id) => id.toString(16)).join(",")}${formatList("outgoing", membership.outgoing)}${formatList(
     "learners",
     membership.learners,
-  )}${list("then learners", membership.learnersNext)}`;
+  )}${formatList("then learners", membership.learnersNext)}`;
 }
 
 /*
@@ -185,7 +185,7 @@ export function describeMembership(membership: Membership): string {
  *     membership = version u8 (1) | 4 x count u16 | ids u64, list after list: voters, outgoing, learners, learnersNext
  *     entry data = length of membership u32 | membership | context, to the end
  */
-const version = 1;
+const FORMAT_VERSION = 1;
 
 /** The payload of a membership entry: the new membership, and data about it for the state machine. */
 export interface MembershipEntry {
@@ -204,7 +204,7 @@ function encodedSize(membership: Membership): number {
 
 function writeMembership(writer: ByteWriter, membership: Membership): void {
   const lists = listsOf(membership);
-  writer.u8(version);
+  writer.u8(FORMAT_VERSION);
   for (const ids of lists) writer.u16(ids.length);
   for (const ids of lists) for (const id of ids) writer.memberId(id);
 }
@@ -222,8 +222,8 @@ export function encodeMembership(membership: Membership): Uint8Array {
 export function decodeMembership(bytes: Uint8Array): Membership {
   const reader = new ByteReader(bytes);
   const actualVersion = reader.u8();
-  if (actualVersion !== version)
-    throw new DecodeError(`membership version ${actualVersion} is not supported, expected ${version}`);
+  if (actualVersion !== FORMAT_VERSION)
+    throw new DecodeError(`membership version ${actualVersion} is not supported, expected ${FORMAT_VERSION}`);
   const counts = [reader.u16(), reader.u16(), reader.u16(), reader.u16()];
   const lists = counts.map((count) => {
     if (count > maxMembers) throw new DecodeError(`${count} members in one list, the limit is ${maxMembers}`);

@@ -52,9 +52,9 @@ describe("an observed engine", () => {
     const kind = withObserver(raftProtocol, recorder);
     kind.create(options(1n), start, 0).step({ type: "tick" }, 5);
     kind.create(options(2n), start, 0);
-    const again = kind.create(options(1n), start, 7);
-    again.step({ type: "read", id: 4 }, 8);
-    again.effects();
+    const restarted = kind.create(options(1n), start, 7);
+    restarted.step({ type: "read", id: 4 }, 8);
+    restarted.effects();
     assert.deepEqual(recorder.lines, [
       "1 starts incarnation 1 with 1",
       "1/1 tick at 5",

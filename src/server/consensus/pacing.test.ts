@@ -32,7 +32,7 @@ for (const [name, kind] of engines) {
       const { cluster, fast, slow, commit, lag } = start();
       for (let i = 0; i < 3; i++) commit();
       assert.deepEqual([lag(fast), lag(slow)], [0, 3]);
-      cluster.runUntil(() => cluster.agree([fast, slow]), 1.5 * DELAY_MS, "all have applied");
+      cluster.runUntil(() => cluster.haveConverged([fast, slow]), 1.5 * DELAY_MS, "all have applied");
     });
 
     it("falls back to the slower follower if the faster one stops responding", () => {
@@ -48,10 +48,14 @@ for (const [name, kind] of engines) {
       const { cluster, leader, slow, commit } = start();
       commit();
       cluster.read(slow);
-      cluster.runUntil(() => cluster.agree([slow]), DELAY_MS / 2, "the read index is applied");
+      cluster.runUntil(() => cluster.haveConverged([slow]), DELAY_MS / 2, "the read index is applied");
       const call = cluster.propose(leader, new Uint8Array(1));
       cluster.feed(leader, { type: "awaited", peer: slow });
-      cluster.runUntil(() => cluster.isCommitted(call) && cluster.agree([slow]), DELAY_MS / 2, "the entry is applied");
+      cluster.runUntil(
+        () => cluster.isCommitted(call) && cluster.haveConverged([slow]),
+        DELAY_MS / 2,
+        "the entry is applied",
+      );
     });
 
     const exceptions = [
@@ -59,8 +63,8 @@ for (const [name, kind] of engines) {
       ["on a slow network", { networkMs: DELAY_MS + 10 }, 1],
       ["to large entries", {}, 8_192],
     ] as const;
-    for (const [where, setup, bytes] of exceptions) {
-      it(`is not applied ${where}, so both followers receive the entry without delay`, () => {
+    for (const [description, setup, bytes] of exceptions) {
+      it(`is not applied ${description}, so both followers receive the entry without delay`, () => {
         const { cluster, leader, fast, slow, lag } = start(setup);
         cluster.propose(leader, new Uint8Array(bytes));
         cluster.run(5);

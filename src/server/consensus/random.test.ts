@@ -2,24 +2,24 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { SeededRandom } from "./random.ts";
 
-const draw = (seed: number, count: number): number[] => {
+const generate = (seed: number, count: number): number[] => {
   const random = new SeededRandom(seed);
   return Array.from({ length: count }, () => random.uint32());
 };
 
 describe("SeededRandom", () => {
   it("yields the same sequence for the same seed, and different sequences for different seeds", () => {
-    assert.deepEqual(draw(42, 5), draw(42, 5));
-    assert.notDeepEqual(draw(42, 5), draw(43, 5));
-    assert.notDeepEqual(draw(0, 5), draw(1, 5));
+    assert.deepEqual(generate(42, 5), generate(42, 5));
+    assert.notDeepEqual(generate(42, 5), generate(43, 5));
+    assert.notDeepEqual(generate(0, 5), generate(1, 5));
   });
 
   it("distributes the first values of consecutive seeds evenly", () => {
-    const firsts = Array.from({ length: 4000 }, (_, seed) => draw(seed, 1)[0] as number);
-    assert.equal(new Set(firsts).size, 4000);
-    for (let part = 0; part < 8; part++) {
-      const hits = firsts.filter((value) => Math.floor(value / 2 ** 29) === part).length;
-      assert.ok(hits > 400 && hits < 600, `${hits} of 4000 values fell into bucket ${part} of 8, expected about 500`);
+    const firstValues = Array.from({ length: 4000 }, (_, seed) => generate(seed, 1)[0] as number);
+    assert.equal(new Set(firstValues).size, 4000);
+    for (let bucket = 0; bucket < 8; bucket++) {
+      const hits = firstValues.filter((value) => Math.floor(value / 2 ** 29) === bucket).length;
+      assert.ok(hits > 400 && hits < 600, `${hits} of 4000 values fell into bucket ${bucket} of 8, expected about 500`);
     }
   });
 

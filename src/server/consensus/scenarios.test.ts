@@ -10,14 +10,14 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { describeFailures, play, rewrite } from "./testing/script/play.ts";
-import { reference } from "./testing/script/reference.ts";
+import { generateReference } from "./testing/script/reference.ts";
 import { parseScenario } from "./testing/script/scenario-file.ts";
 
 const folder = new URL("scenarios/", import.meta.url);
 const names = readdirSync(folder)
   .filter((name) => name.endsWith(".scenario"))
   .sort();
-const record = process.env.QUORATE_GOLDEN === "write";
+const updateGolden = process.env.QUORATE_GOLDEN === "write";
 const read = (name: string, base: URL = folder): string => readFileSync(new URL(name, base), "utf8");
 
 describe("scenarios", () => {
@@ -26,7 +26,7 @@ describe("scenarios", () => {
       const text = read(name);
       const scenario = parseScenario(text);
       const played = play(scenario);
-      if (record) {
+      if (updateGolden) {
         const updated = rewrite(scenario, played);
         if (updated !== text) writeFileSync(new URL(name, folder), updated);
         if (played.failure !== null) throw played.failure.error;
@@ -42,8 +42,8 @@ describe("scenario documentation", () => {
   it("the README's language reference matches the generated one", () => {
     const text = read("README.md");
     const [before = ""] = text.split(/(?<=-->\n)/);
-    const expected = `${before}\n${reference()}\n`;
-    if (record && expected !== text) writeFileSync(new URL("README.md", folder), expected);
+    const expected = `${before}\n${generateReference()}\n`;
+    if (updateGolden && expected !== text) writeFileSync(new URL("README.md", folder), expected);
     else assert.equal(text, expected);
   });
 

@@ -8,13 +8,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { raftProtocol } from "./testing/raft-protocol.ts";
-import { drawPlan, runSwarm } from "./testing/swarm.ts";
+import { generatePlan, runSwarm } from "./testing/swarm.ts";
 
 const [first = 1, count = 200] = (process.env.QUORATE_SEEDS ?? "1:200").split(":").map(Number);
 
 describe("swarm", () => {
   it("is deterministic for a given seed", () => {
-    assert.deepEqual(runSwarm(raftProtocol, drawPlan(7)), runSwarm(raftProtocol, drawPlan(7)));
+    assert.deepEqual(runSwarm(raftProtocol, generatePlan(7)), runSwarm(raftProtocol, generatePlan(7)));
   });
 
   it(`raft passes seeds ${first} to ${first + count - 1}`, () => {
@@ -25,7 +25,7 @@ describe("swarm", () => {
     let committed = 0;
     let reads = 0;
     for (let seed = first; seed < first + count; seed++) {
-      const result = runSwarm(raftProtocol, drawPlan(seed));
+      const result = runSwarm(raftProtocol, generatePlan(seed));
       committed += result.committed;
       reads += result.reads;
     }

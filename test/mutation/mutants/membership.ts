@@ -14,7 +14,7 @@ export const membership: readonly Mutant[] = [
     patches: [
       {
         file: membershipFile,
-        text: "  return Math.min(majorityReached(membership.voters, reached), majorityReached(membership.outgoing, reached));",
+        text: "  return Math.min(majorityValue(membership.voters, reached), majorityValue(membership.outgoing, reached));",
         replacement:
           "  const { voters, outgoing, learners } = membership;\n" +
           "  const first = majorityReached([...voters, ...learners], reached, voters.length);\n" +
@@ -22,7 +22,7 @@ export const membership: readonly Mutant[] = [
       },
       {
         file: membershipFile,
-        text: "function majorityReached(ids: readonly MemberId[], reached: (id: MemberId) => number): number {",
+        text: "function majorityValue(ids: readonly MemberId[], reached: (id: MemberId) => number): number {",
         replacement:
           "function majorityReached(ids: readonly MemberId[], reached: (id: MemberId) => number, size: number): number {",
       },
@@ -56,11 +56,11 @@ export const membership: readonly Mutant[] = [
     patches: [
       {
         file: membershipFile,
-        text: "  return Math.min(majorityReached(membership.voters, reached), majorityReached(membership.outgoing, reached));",
+        text: "  return Math.min(majorityValue(membership.voters, reached), majorityValue(membership.outgoing, reached));",
         replacement:
           "  const { voters, outgoing } = membership;\n" +
-          "  if (outgoing.length === 0) return majorityReached(voters, reached);\n" +
-          "  return Math.max(majorityReached(voters, reached), majorityReached(outgoing, reached));",
+          "  if (outgoing.length === 0) return majorityValue(voters, reached);\n" +
+          "  return Math.max(majorityValue(voters, reached), majorityValue(outgoing, reached));",
       },
       {
         file: membershipFile,

@@ -87,8 +87,8 @@ const promises: readonly Mutant[] = [
       { file: candidacy, text: "    if (this.#missing > 0) return null;\n", replacement: "" },
       {
         file: candidacy,
-        text: "      if (each === undefined || each.from",
-        replacement: "      if (each === undefined) break;\n      if (each.from",
+        text: "      if (piece === undefined || piece.from",
+        replacement: "      if (piece === undefined) break;\n      if (piece.from",
       },
     ],
   },
@@ -112,10 +112,10 @@ const promises: readonly Mutant[] = [
       },
       {
         file: proposer,
-        text: "    reports.push(open.map((slot) => (slot.round === 0 ? null : slot)));",
+        text: "    reports.push(undecided.map((slot) => (slot.round === 0 ? null : slot)));",
         replacement:
           "    const unasked = Array.from({ length: Math.max(0, report.first - first) }, () => null);\n" +
-          "    reports.push([...unasked, ...open.map((slot) => (slot.round === 0 ? null : slot))]);",
+          "    reports.push([...unasked, ...undecided.map((slot) => (slot.round === 0 ? null : slot))]);",
       },
     ],
   },
@@ -258,8 +258,8 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: replication,
-        text: "held: lastHeldSlot(s, ack.round) }, s.barrier);",
-        replacement: "held: lastHeldSlot(s, ack.round) });",
+        text: "held: lastContiguousSlot(s, ack.round) }, s.barrier);",
+        replacement: "held: lastContiguousSlot(s, ack.round) });",
       },
     ],
   },
@@ -318,9 +318,9 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: replication,
-        text: '  s.send(ack.to, { type: "accepted", session: ack.session, held: lastHeldSlot(s, ack.round) }, s.barrier);',
+        text: '  s.send(ack.to, { type: "accepted", session: ack.session, held: lastContiguousSlot(s, ack.round) }, s.barrier);',
         replacement:
-          "  let held = lastHeldSlot(s, ack.round);\n" +
+          "  let held = lastContiguousSlot(s, ack.round);\n" +
           "  while (held < s.log.lastIndex && s.ballots.at(held + 1) !== 0) held++;\n" +
           '  s.send(ack.to, { type: "accepted", session: ack.session, held }, s.barrier);',
       },
@@ -336,9 +336,9 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: replication,
-        text: '  s.send(ack.to, { type: "accepted", session: ack.session, held: lastHeldSlot(s, ack.round) }, s.barrier);',
+        text: '  s.send(ack.to, { type: "accepted", session: ack.session, held: lastContiguousSlot(s, ack.round) }, s.barrier);',
         replacement:
-          "  const held = s.ballots.lastRound === ack.round ? s.log.lastIndex : lastHeldSlot(s, ack.round);\n" +
+          "  const held = s.ballots.lastRound === ack.round ? s.log.lastIndex : lastContiguousSlot(s, ack.round);\n" +
           '  s.send(ack.to, { type: "accepted", session: ack.session, held }, s.barrier);',
       },
     ],
@@ -372,7 +372,7 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: acceptor,
-        text: "  const index = Math.min(s.leaderDecided, lastHeldSlot(s, s.round));",
+        text: "  const index = Math.min(s.leaderDecided, lastContiguousSlot(s, s.round));",
         replacement: "  const index = Math.min(s.leaderDecided, s.log.lastIndex);",
       },
     ],
@@ -470,8 +470,10 @@ const memberships: readonly Mutant[] = [
       },
       {
         file: "src/server/consensus/paxos/election.ts",
-        text: "  if (hasPhase1(s.membership, phase2, yes) && hasPhase1(s.memberships.active, phase2, yes)) startElection",
-        replacement: "  if (hasPhase1(s.membership, phase2, yes)) startElection",
+        text:
+          "if (hasPhase1Quorum(s.membership, phase2, hasGranted) && hasPhase1Quorum(s.memberships.active, phase2, hasGranted))\n" +
+          "    startElection",
+        replacement: "if (hasPhase1Quorum(s.membership, phase2, hasGranted)) startElection",
       },
     ],
   },

@@ -59,8 +59,8 @@ export const reads: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/consensus/common/forwarded-reads.ts",
-        text: "    return this.#incarnation * tokensPerIncarnation + this.#tokens;",
-        replacement: "    return this.#tokens;",
+        text: "    return this.#incarnation * tokensPerIncarnation + this.#tokenCounter;",
+        replacement: "    return this.#tokenCounter;",
       },
     ],
   },

@@ -88,7 +88,11 @@ export const replication: readonly Mutant[] = [
     source: "etcd-io/raft handleAppendEntries (index below committed); etcd-io/etcd#13509",
     engine: "raft",
     patches: [
-      { file: replicationFile, text: "  if (m.prevIndex < s.commit) return onOverlap(s, from, m);\n", replacement: "" },
+      {
+        file: replicationFile,
+        text: "  if (m.prevIndex < s.commit) return onAppendBelowCommit(s, from, m);\n",
+        replacement: "",
+      },
       {
         file: replicationFile,
         text: "    if (s.log.epochAt(entry.index) === entry.epoch) continue;\n",
@@ -190,9 +194,9 @@ export const replication: readonly Mutant[] = [
     patches: [
       {
         file: snapshotFile,
-        text: "  const reached = Math.min(Math.max(index, p.snapshotIndex), s.log.lastIndex);\n",
+        text: "  const sentIndex = Math.min(Math.max(index, p.snapshotIndex), s.log.lastIndex);\n",
         replacement:
-          "  if (!ok) return;\n  const reached = Math.min(Math.max(index, p.snapshotIndex), s.log.lastIndex);\n",
+          "  if (!ok) return;\n" + "  const sentIndex = Math.min(Math.max(index, p.snapshotIndex), s.log.lastIndex);\n",
       },
     ],
   },

@@ -20,8 +20,8 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: discovery,
-        text: "history: s.history, counts }, s.barrier);",
-        replacement: "history: s.history, counts });",
+        text: "history: s.history, countsTowardQuorum }, s.barrier);",
+        replacement: "history: s.history, countsTowardQuorum });",
       },
     ],
   },
@@ -52,12 +52,12 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: `${directory}/sending.ts`,
-        text: '  const after = lead.phase === "discovery" ? lead.ownWrite : 0;',
+        text: '  const after = lead.phase === "discovery" ? lead.epochWriteNumber : 0;',
         replacement: "  const after = 0;",
       },
       {
         file: discovery,
-        text: "    id === s.id ? (s.writes.durable >= lead.ownWrite ? true : null) : (lead.acceptances.get(id) ?? null);",
+        text: "    id === s.id ? (s.writes.durable >= lead.epochWriteNumber ? true : null) : (lead.acceptances.get(id) ?? null);",
         replacement: "    id === s.id ? true : (lead.acceptances.get(id) ?? null);",
       },
     ],
@@ -77,8 +77,8 @@ export const zab: readonly Mutant[] = [
       },
       {
         file: discovery,
-        text: "  const counts = !leads && s.acceptedFrom === from;",
-        replacement: "  const counts = !leads;",
+        text: "  const countsTowardQuorum = !isEstablishedLeader && s.acceptedFrom === from;",
+        replacement: "  const countsTowardQuorum = !isEstablishedLeader;",
       },
     ],
   },
@@ -148,11 +148,13 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: broadcast,
-        text: "  if (m.newLeader) adopt(s, stream.match);\n",
+        text: "  if (m.newLeader) adoptHistory(s, stream.match);\n",
         replacement:
-          "  if (m.newLeader) {\n    adopt(s, stream.match);\n" +
+          "  if (m.newLeader) {\n" +
+          "    adoptHistory(s, stream.match);\n" +
           "    const position = { index: stream.match, epoch: 0 };\n" +
-          '    s.send(from, { type: "ack", session: stream.session, ok: true, adopted: true, position });\n  }\n',
+          '    s.send(from, { type: "ack", session: stream.session, ok: true, adopted: true, position });\n' +
+          "  }\n",
       },
     ],
   },
@@ -182,12 +184,12 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: `${directory}/commit.ts`,
-        text: "    if (id === s.id) return s.writes.durable >= lead.ownWrite ? s.writes.durableIndex : 0;",
+        text: "    if (id === s.id) return s.writes.durable >= lead.epochWriteNumber ? s.writes.durableIndex : 0;",
         replacement: "    if (id === s.id) return s.log.lastIndex;",
       },
       {
         file: synchronisation,
-        text: "    if (id === s.id) return s.writes.durable >= lead.ownWrite;",
+        text: "    if (id === s.id) return s.writes.durable >= lead.epochWriteNumber;",
         replacement: "    if (id === s.id) return true;",
       },
     ],
@@ -274,8 +276,8 @@ export const zab: readonly Mutant[] = [
       },
       {
         file: broadcast,
-        text: "  const matches = known === null ? m.prevIndex <= s.commit : known === m.prevEpoch;",
-        replacement: "  const matches = known === null ? m.prevIndex <= s.commit : known <= m.prevEpoch;",
+        text: "  const matches = localEpoch === null ? m.prevIndex <= s.commit : localEpoch === m.prevEpoch;",
+        replacement: "  const matches = localEpoch === null ? m.prevIndex <= s.commit : localEpoch <= m.prevEpoch;",
       },
     ],
   },
@@ -327,7 +329,8 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/consensus/common/progress.ts",
-        text: "    this.matchBefore = Math.max(this.matchBefore, this.match);\n    this.match = 0;\n",
+        text:
+          "    this.matchBeforeRestart = Math.max(this.matchBeforeRestart, this.match);\n" + "    this.match = 0;\n",
         replacement: "",
       },
       { file: `${directory}/progress.ts`, text: "    this.next = 1;\n    this.synced = false;\n", replacement: "" },
@@ -400,7 +403,7 @@ export const zab: readonly Mutant[] = [
         file: `${directory}/zab.ts`,
         text:
           '  if (lead.phase !== "discovery" && !isQuorumActive(s, lead))\n' +
-          "    return giveUp(s, `no response from a quorum for ${electionTimeoutMs} ms`);\n",
+          "    return abandonEpoch(s, `no response from a quorum for ${electionTimeoutMs} ms`);\n",
         replacement: "",
       },
     ],

@@ -72,7 +72,7 @@ export interface Protocol<S, L, B> {
   wakeTime(s: S): number | null;
 }
 
-const none: readonly Entry[] = [];
+const NO_ENTRIES: readonly Entry[] = [];
 
 /** Runs a state's constructor, and reports stored state that cannot be decoded as `CORRUPT`. */
 export function restoreState<S>(create: () => S): S {
@@ -123,7 +123,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
       this.#protocol.sendAsLeader(s, s.lead);
     }
     const write = s.writes.issue(s.log, () => s.encodeState(), s.now);
-    const committed = s.commit > s.emitted ? emitCommitted(s) : none;
+    const committed = s.commit > s.emitted ? emitCommitted(s) : NO_ENTRIES;
     this.#status = null;
     return s.out.take({
       write,
@@ -192,8 +192,8 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
 
   #onTick(): void {
     const s = this.#state;
-    const gap = s.now - s.lastTick;
-    s.lastTick = s.now;
+    const gap = s.now - s.lastTickAt;
+    s.lastTickAt = s.now;
     // After a pause, messages may be waiting to be delivered, so skip the timeout checks. Never skip them twice in a
     // row: on a machine where every tick is late, they would never run.
     s.paused = gap > s.options.electionTimeoutMs / 2 && !s.paused;
@@ -269,8 +269,8 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
 }
 
 function emitCommitted(s: EngineState): readonly Entry[] {
-  const upTo = s.emittable;
-  if (upTo <= s.emitted) return none;
+  const upTo = s.maxEmittableIndex;
+  if (upTo <= s.emitted) return NO_ENTRIES;
   const entries = s.log.slice(s.emitted + 1, upTo);
   s.emitted = upTo;
   return entries;

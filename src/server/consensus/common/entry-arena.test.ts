@@ -11,14 +11,14 @@ function entry(index: number, size: number): Entry {
 test("a log that packs its entries into the arena returns the same entries as an unpacked log, even after their memory is reused", () => {
   const steps = fc.array(fc.tuple(fc.nat(20), fc.nat(30), fc.nat(30)), { minLength: 200, maxLength: 250 });
   fc.assert(
-    fc.property(steps, (drawn) => {
+    fc.property(steps, (operations) => {
       const base = { epoch: 0, index: 0 };
-      const results = [true, false].map((packs) => {
+      const results = [true, false].map((shouldPack) => {
         const log = new EntryLog(base, [], 64);
         const seen: unknown[] = [];
-        for (const [size, action, back] of drawn) {
+        for (const [size, action, back] of operations) {
           log.append(entry(log.lastIndex + 1, size));
-          if (packs) log.pack(log.lastIndex);
+          if (shouldPack) log.pack(log.lastIndex);
           const index = Math.max(log.firstIndex, log.lastIndex - back);
           seen.push(log.bytes, log.bytesFrom(index), log.epochAt(index));
           if (action < 3) log.compact(index);

@@ -46,8 +46,8 @@ describe("EntryLog", () => {
 
   it("limits a slice by size, but returns at least one entry if any remain", () => {
     const log = logOf(1, 1, 1);
-    const each = 4 + entryOverheadBytes;
-    assert.equal(log.sliceBytes(1, 2 * each).length, 2);
+    const bytesPerEntry = 4 + entryOverheadBytes;
+    assert.equal(log.sliceBytes(1, 2 * bytesPerEntry).length, 2);
     assert.equal(log.sliceBytes(1, 1).length, 1);
     assert.equal(log.sliceBytes(4, 1000).length, 0);
     assert.throws(() => log.slice(2, 4), /not all in the log/);
@@ -69,9 +69,9 @@ describe("EntryLog", () => {
     fc.assert(
       fc.property(epochs, fc.nat(35), fc.nat(60), (list, index, epoch) => {
         const log = logOf(...list);
-        const found = log.findConflictByEpoch(index, epoch);
+        const actual = log.findConflictByEpoch(index, epoch);
         const expected = [0, ...list].findLastIndex((e, i) => i <= Math.min(index, list.length) && e <= epoch);
-        assert.equal(found, expected);
+        assert.equal(actual, expected);
       }),
     );
   });

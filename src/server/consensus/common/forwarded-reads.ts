@@ -24,7 +24,7 @@ export class ForwardedReads {
   /** Requests that await a response, by token, in deadline order. */
   readonly #inflight: Map<number, PendingRequest> = new Map();
   #unsent: number[] = [];
-  #tokens = 0;
+  #tokenCounter = 0;
 
   /** @param incarnation a nonzero 32-bit number that identifies this run of the member. */
   constructor(incarnation: number) {
@@ -51,8 +51,8 @@ export class ForwardedReads {
   }
 
   #nextToken(): number {
-    this.#tokens = (this.#tokens + 1) % tokensPerIncarnation;
-    return this.#incarnation * tokensPerIncarnation + this.#tokens;
+    this.#tokenCounter = (this.#tokenCounter + 1) % tokensPerIncarnation;
+    return this.#incarnation * tokensPerIncarnation + this.#tokenCounter;
   }
 
   /**

@@ -38,10 +38,10 @@ export class BasePreviousState {
 
 /** Asserts an invariant, and formats the state only on failure. */
 export function assertInvariant(condition: boolean, description: string, s: EngineState): void {
-  if (!condition) throw new InvariantViolation(`${description}: ${describe(s)}`);
+  if (!condition) throw new InvariantViolation(`${description}: ${describeState(s)}`);
 }
 
-function describe(s: EngineState): string {
+function describeState(s: EngineState): string {
   const { log, writes } = s;
   const peers = [...(s.lead?.progress.values() ?? [])].map(
     (p) => `; ${formatId(p.id)} ${p.state} ${p.match}/${p.next}`,

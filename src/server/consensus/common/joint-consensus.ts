@@ -34,7 +34,7 @@ export function appendMembership<S extends EngineState, L extends BaseLeadership
 }
 
 /** Leaves a committed joint membership. Unlike a requested change, this is never refused. */
-export function continueChange<S extends EngineState, L extends BaseLeadership>(
+export function leaveJointMembership<S extends EngineState, L extends BaseLeadership>(
   s: S,
   lead: L,
   addPeer: AddPeer<S, L>,

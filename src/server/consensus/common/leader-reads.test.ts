@@ -10,12 +10,12 @@ describe("reads at a leader", () => {
     reads.park(local(1));
     reads.add(local(2));
     reads.add(local(3));
-    assert.equal(reads.waiting, 3);
+    assert.equal(reads.waitingCount, 3);
     assert.deepEqual(reads.takeParked(), [local(1)]);
     assert.deepEqual(reads.takeParked(), []);
     reads.batch(7, 41);
     assert.equal(reads.hasQueued, false);
-    assert.equal(reads.waiting, 1);
+    assert.equal(reads.waitingCount, 1);
   });
 
   it("are confirmed by their own round or a later one, but not by an earlier one", () => {
@@ -27,13 +27,13 @@ describe("reads at a leader", () => {
     assert.deepEqual(reads.takeConfirmed(6), []);
     assert.deepEqual(reads.takeConfirmed(7), [{ round: 7, index: 41, origins: [local(1)] }]);
     assert.deepEqual(reads.takeConfirmed(9), [{ round: 8, index: 42, origins: [local(2)] }]);
-    assert.equal(reads.waiting, 0);
+    assert.equal(reads.waitingCount, 0);
   });
 
   it("are not batched when the queue is empty, so no empty batch is left waiting", () => {
     const reads = new LeaderReads();
     reads.batch(7, 41);
-    assert.equal(reads.waiting, 0);
+    assert.equal(reads.waitingCount, 0);
   });
 
   it("are all returned by takeAll, whether parked, queued or batched", () => {
@@ -43,6 +43,6 @@ describe("reads at a leader", () => {
     reads.park(local(1));
     reads.add(local(2));
     assert.deepEqual(reads.takeAll(), [local(1), local(2), local(3)]);
-    assert.equal(reads.waiting, 0);
+    assert.equal(reads.waitingCount, 0);
   });
 });

@@ -27,7 +27,7 @@ export interface ReadBatch {
  */
 export const maxPeerReads = 4096;
 
-const none: readonly never[] = Object.freeze([]);
+const EMPTY: readonly never[] = Object.freeze([]);
 
 export class LeaderReads {
   /** Reads that arrived before the leader committed an entry of its epoch. */
@@ -38,7 +38,7 @@ export class LeaderReads {
   #batches: ReadBatch[] = [];
 
   /** Number of waiting reads, counting each batch as one. */
-  get waiting(): number {
+  get waitingCount(): number {
     return this.#parked.length + this.#queued.length + this.#batches.length;
   }
 
@@ -73,12 +73,12 @@ export class LeaderReads {
 
   /** Removes and returns the batches that are confirmed once a quorum has acknowledged `round`. */
   takeConfirmed(round: number): readonly ReadBatch[] {
-    let done = 0;
+    let confirmedCount = 0;
     for (const batch of this.#batches) {
       if (batch.round > round) break;
-      done++;
+      confirmedCount++;
     }
-    return done === 0 ? none : this.#batches.splice(0, done);
+    return confirmedCount === 0 ? EMPTY : this.#batches.splice(0, confirmedCount);
   }
 
   /** Removes and returns all waiting reads. Used when the leader steps down. */

@@ -25,7 +25,7 @@ export function advanceCommit(s: EngineState, index: number): void {
   const before = s.commit;
   s.commit = index;
   if (lead === null) return;
-  lead.noticeAt ??= s.now + (s.options.commitNoticeMs ?? 0);
+  lead.deferredSendAt ??= s.now + (s.options.commitNoticeMs ?? 0);
   for (let at = before + 1; at <= index; at++) lead.uncommittedBytes -= entryBytes(s, at);
 }
 

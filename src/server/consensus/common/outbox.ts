@@ -29,15 +29,15 @@ export class Outbox {
       committed: rest.committed,
       statusChanged: rest.statusChanged,
       wakeAt: rest.wakeAt,
-      messages: messages.length > 0 ? messages : none,
-      reads: reads.length > 0 ? reads : none,
-      accepted: accepted.length > 0 ? accepted : none,
-      refused: refused.length > 0 ? refused : none,
-      sendSnapshot: sendSnapshot.length > 0 ? sendSnapshot : none,
-      notices: notices.length > 0 ? notices : none,
+      messages: messages.length > 0 ? messages : EMPTY,
+      reads: reads.length > 0 ? reads : EMPTY,
+      accepted: accepted.length > 0 ? accepted : EMPTY,
+      refused: refused.length > 0 ? refused : EMPTY,
+      sendSnapshot: sendSnapshot.length > 0 ? sendSnapshot : EMPTY,
+      notices: notices.length > 0 ? notices : EMPTY,
       installSnapshot,
     };
   }
 }
 
-const none: readonly never[] = Object.freeze([]);
+const EMPTY: readonly never[] = Object.freeze([]);

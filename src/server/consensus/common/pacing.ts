@@ -33,27 +33,27 @@ export function sendPaced<S extends EngineState, L extends BaseLeadership<P>, P 
   let unsent = false;
   for (const p of lead.progress.values()) {
     peers.push(p);
-    p.roundTrip.reached(Math.min(p.match, s.writes.durableIndex), s.now, delayMs);
+    p.roundTrip.recordDurable(Math.min(p.match, s.writes.durableIndex), s.now, delayMs);
     unsent ||= p.next <= lastIndex;
   }
-  const deferred = unsent ? deferrable(s, lead, peers, delayMs) : none;
+  const deferred = unsent ? deferrablePeers(s, lead, peers, delayMs) : NO_PEERS;
   for (const p of peers) {
     if (deferred.includes(p)) continue;
     const { next } = p;
     sender.sendEntries(s, p, lead);
-    if (p.next > next) p.roundTrip.sent(p.next - 1, s.now);
+    if (p.next > next) p.roundTrip.recordSend(p.next - 1, s.now);
   }
   let noticeAt: number | null = null;
   for (const p of peers) {
     let withheld = deferred.includes(p);
-    if (!withheld && lead.noticeAt !== null && sender.lacksCommit(s, p)) {
+    if (!withheld && lead.deferredSendAt !== null && sender.lacksCommit(s, p)) {
       withheld = delayMs > 0 && !isDue(s, p);
       if (!withheld) sender.sendCommit(s, p, lead);
     }
     p.dueAt = withheld ? (p.dueAt ?? s.now + delayMs) : null;
     if (p.dueAt !== null) noticeAt = Math.min(p.dueAt, noticeAt ?? p.dueAt);
   }
-  lead.noticeAt = noticeAt;
+  lead.deferredSendAt = noticeAt;
 }
 
 /**
@@ -72,7 +72,7 @@ export function onWatchers(s: EngineState, peer: MemberId, present: boolean): vo
   if (p !== undefined) p.hasWatchers = present;
 }
 
-const none: readonly BaseProgress[] = [];
+const NO_PEERS: readonly BaseProgress[] = [];
 
 function isDue(s: EngineState, p: BaseProgress): boolean {
   if (p.dueAt !== null && s.now >= p.dueAt) return true;
@@ -80,13 +80,13 @@ function isDue(s: EngineState, p: BaseProgress): boolean {
 }
 
 /** Returns the peers whose new entries can be deferred, because faster peers form a quorum. */
-function deferrable(
+function deferrablePeers(
   s: EngineState,
   lead: BaseLeadership,
   peers: readonly BaseProgress[],
   delayMs: number,
 ): readonly BaseProgress[] {
-  if (delayMs === 0 || lead.uncommittedBytes > MAX_DEFERRED_BYTES || lead.transfer !== null) return none;
+  if (delayMs === 0 || lead.uncommittedBytes > MAX_DEFERRED_BYTES || lead.transfer !== null) return NO_PEERS;
   const { lastIndex } = s.log;
   const deferred = peers.filter((p) => p.next <= lastIndex && canDefer(s, p));
   if (deferred.length === 0 || s.commit === lastIndex) return deferred;
@@ -109,5 +109,5 @@ function canDefer(s: EngineState, p: BaseProgress): boolean {
 }
 
 function isHealthy(p: BaseProgress): boolean {
-  return p.state === "replicate" && p.following && !p.learner && !p.untrusted && !p.stalled && p.departing === null;
+  return p.state === "replicate" && p.isFollowing && !p.learner && !p.untrusted && !p.stalled && p.departing === null;
 }

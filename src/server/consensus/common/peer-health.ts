@@ -64,14 +64,14 @@ export function isQuorumActive(s: EngineState, lead: BaseLeadership): boolean {
  * Whether another leader might make progress where this one cannot: entries await commit and too few reachable peers
  * can write, but the other members that are not known to be stalled could elect a leader and commit.
  */
-export function blockedByStalledPeers(s: EngineState, lead: BaseLeadership): boolean {
+export function isBlockedByStalledPeers(s: EngineState, lead: BaseLeadership): boolean {
   if (s.log.lastIndex === s.commit) return false;
   const isStalled = (id: MemberId): boolean => lead.progress.get(id)?.stalled === true;
   const canWrite = (id: MemberId): boolean =>
     id === s.id || (isRecentlyActive(s, lead.progress.get(id)) && !isStalled(id));
   if (s.hasCommitQuorum(canWrite)) return false;
-  const others = (id: MemberId): boolean => id !== s.id && !isStalled(id);
-  return s.hasElectionQuorum(others) && s.hasCommitQuorum(others);
+  const isOtherWritableMember = (id: MemberId): boolean => id !== s.id && !isStalled(id);
+  return s.hasElectionQuorum(isOtherWritableMember) && s.hasCommitQuorum(isOtherWritableMember);
 }
 
 function isRecentlyActive(s: EngineState, p: BaseProgress | undefined): boolean {

@@ -25,7 +25,7 @@ export interface Inflight {
   readonly bytes: number;
 }
 
-export interface ProgressSetup {
+export interface ProgressOptions {
   readonly learner: boolean;
   /** The first index to send. Default: 1. */
   readonly next?: number;
@@ -64,7 +64,7 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   /** The replication session number. Responses echo it, so that stale ones can be recognized. */
   session = 1;
   /** Highest index acknowledged by an earlier incarnation, which an intact disk would still hold. */
-  matchBefore = 0;
+  matchBeforeRestart = 0;
   lostData = false;
   untrusted = false;
   stalled = false;
@@ -74,7 +74,7 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   /** End of the peer's lease promise on the leader's clock, with no margin for drift. */
   promisedUntil: number = Number.NEGATIVE_INFINITY;
   /** The time since which the peer has kept up with the log, or Infinity if it lags. */
-  keepsUpSince: number = Number.POSITIVE_INFINITY;
+  caughtUpSince: number = Number.POSITIVE_INFINITY;
   /**
    * Set for a removed member: the index of its removal entry, which the leader still replicates to it, and the deadline
    * for doing so.
@@ -87,13 +87,13 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   #inflight: M[] = [];
   #inflightBytes = 0;
 
-  constructor(id: MemberId, setup: ProgressSetup) {
+  constructor(id: MemberId, options: ProgressOptions) {
     this.id = id;
-    this.learner = setup.learner;
-    this.next = setup.next ?? 1;
-    this.lastResponseAt = setup.now;
-    this.#maxMessages = setup.maxMessages;
-    this.#maxBytes = setup.maxBytes;
+    this.learner = options.learner;
+    this.next = options.next ?? 1;
+    this.lastResponseAt = options.now;
+    this.#maxMessages = options.maxMessages;
+    this.#maxBytes = options.maxBytes;
   }
 
   get inflightMessages(): number {
@@ -113,12 +113,12 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
    * Returns the value of `inflightBytes` at which the leader stops sending until the engine's next input. Checksumming
    * and writing a whole window for a peer that is catching up would block the event loop.
    */
-  burstEnd(maxMessageBytes: number): number {
+  burstLimit(maxMessageBytes: number): number {
     return this.#inflightBytes + BURST_MESSAGES * maxMessageBytes;
   }
 
   /** Whether the peer's current incarnation is known to follow this leader. */
-  get following(): boolean {
+  get isFollowing(): boolean {
     return this.incarnation !== 0;
   }
 
@@ -140,7 +140,7 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
 
   /** Discards what the peer acknowledged before it restarted: its disk may have been wiped or rolled back. */
   restarted(): void {
-    this.matchBefore = Math.max(this.matchBefore, this.match);
+    this.matchBeforeRestart = Math.max(this.matchBeforeRestart, this.match);
     this.match = 0;
     this.incarnation = 0;
     this.recovery = null;

@@ -47,7 +47,7 @@ function hasValidLease(s: EngineState, lead: BaseLeadership): boolean {
 }
 
 function leaseUntil(s: EngineState, lead: BaseLeadership): number {
-  const until = s.commitQuorumReached((id) => {
+  const until = s.commitQuorumValue((id) => {
     if (id === s.id) return Number.POSITIVE_INFINITY;
     const p = lead.progress.get(id);
     return p === undefined || p.untrusted ? Number.NEGATIVE_INFINITY : p.promisedUntil;
@@ -57,7 +57,7 @@ function leaseUntil(s: EngineState, lead: BaseLeadership): number {
 
 /** The latest heartbeat round that a quorum has responded to. */
 export function confirmedRound(s: EngineState, lead: BaseLeadership): number {
-  return s.commitQuorumReached((id) => {
+  return s.commitQuorumValue((id) => {
     if (id === s.id) return lead.heartbeatRound;
     const p = lead.progress.get(id);
     return p === undefined || p.untrusted ? 0 : p.heartbeatRound;
@@ -79,7 +79,7 @@ export function readsNeedRound(s: EngineState, lead: BaseLeadership): boolean {
 
 /** Completes the reads whose round is confirmed. Called after a heartbeat response. */
 export function confirmReads(s: EngineState, lead: BaseLeadership): void {
-  if (lead.reads.waiting === 0) return;
+  if (lead.reads.waitingCount === 0) return;
   for (const { index, origins } of lead.reads.takeConfirmed(confirmedRound(s, lead))) {
     for (const origin of origins) completeRead(s, origin, index);
   }
@@ -130,7 +130,7 @@ function requestConfirmsLeadership(s: EngineState, p: BaseProgress, requester: R
 export function onReadRequest(s: EngineState, from: MemberId, token: number, requester: Requester): void {
   const origin: ReadOrigin = { from: "peer", peer: from, token };
   const { leading } = s;
-  if (leading === null || leading.reads.waiting >= maxPeerReads) return refuse(s, origin, "");
+  if (leading === null || leading.reads.waitingCount >= maxPeerReads) return refuse(s, origin, "");
   const p = leading.progress.get(from);
   if (p !== undefined && requestConfirmsLeadership(s, p, requester)) completeRead(s, origin, s.commit);
   else readAsLeader(s, leading, origin);

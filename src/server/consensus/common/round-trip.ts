@@ -6,7 +6,7 @@ export class RoundTrip {
   #index = 0;
   #sentAt = 0;
 
-  sent(index: number, now: number): void {
+  recordSend(index: number, now: number): void {
     if (this.#index !== 0) return;
     this.#index = index;
     this.#sentAt = now;
@@ -16,7 +16,7 @@ export class RoundTrip {
    * Takes a sample once `index` reaches the timed entry. Samples are capped at twice `limitMs` to limit the effect of
    * one long pause.
    */
-  reached(index: number, now: number, limitMs: number): void {
+  recordDurable(index: number, now: number, limitMs: number): void {
     if (this.#index === 0 || index < this.#index) return;
     this.#index = 0;
     const cap = 2 * limitMs;

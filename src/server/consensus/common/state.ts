@@ -2,7 +2,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { type EngineOptions, type EngineStart, EntryKind, type Notice, type Role } from "../engine.ts";
-import { decodeMembershipEntry, emptyMembership, hasQuorum, type Membership, quorumReached } from "../membership.ts";
+import { decodeMembershipEntry, emptyMembership, hasQuorum, type Membership, quorumValue } from "../membership.ts";
 import { SeededRandom } from "../random.ts";
 import { EntryLog } from "./entry-log.ts";
 import { formatId } from "./format-id.ts";
@@ -29,7 +29,7 @@ export interface BaseLeadership<P extends BaseProgress = BaseProgress> {
   uncommittedBytes: number;
   /** Number of the latest heartbeat round. */
   heartbeatRound: number;
-  nextHeartbeat: number;
+  nextHeartbeatAt: number;
   /** Commit index at the last periodic heartbeat. A peer that reaches it by the next one is keeping up. */
   commitAtHeartbeat: number;
   transfer: Transfer | null;
@@ -40,7 +40,7 @@ export interface BaseLeadership<P extends BaseProgress = BaseProgress> {
   leaseForfeited: boolean;
   readonly reads: LeaderReads;
   /** When the next deferred entries or commit index are due, or null if nothing is deferred. */
-  noticeAt: number | null;
+  deferredSendAt: number | null;
 }
 
 /** The part of the persisted state that every protocol has. */
@@ -68,7 +68,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   readonly out: Outbox = new Outbox();
 
   now: number;
-  lastTick: number;
+  lastTickAt: number;
   /** True if the last tick was late, so its timeout checks were skipped. */
   paused = false;
   role: Role = "follower";
@@ -100,13 +100,13 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   readonly forwardedReads: ForwardedReads;
   readonly priorities: Map<MemberId, number> = new Map();
   readonly transferBackoff: TransferBackoff;
-  dropped = 0;
+  droppedMessages = 0;
 
   constructor(options: EngineOptions, start: EngineStart, now: number, saved: SavedState) {
     this.options = options;
     this.id = options.id;
     this.now = now;
-    this.lastTick = now;
+    this.lastTickAt = now;
     this.random = new SeededRandom(options.seed);
     this.incarnation = this.random.uint32() || 1;
     this.transferBackoff = new TransferBackoff(options.electionTimeoutMs);
@@ -167,7 +167,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   }
 
   /** The highest index that may be emitted as committed. */
-  get emittable(): number {
+  get maxEmittableIndex(): number {
     return this.commit;
   }
 
@@ -191,13 +191,13 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   }
 
   /** The highest value that a commit quorum has reached. */
-  commitQuorumReached(reached: (id: MemberId) => number): number {
-    return quorumReached(this.membership, reached);
+  commitQuorumValue(reached: (id: MemberId) => number): number {
+    return quorumValue(this.membership, reached);
   }
 
   /** Marks the persistent state as changed, so that the next write includes it. */
   saveState(): void {
-    this.writes.stateChanged();
+    this.writes.markStateChanged();
   }
 
   /**
@@ -217,7 +217,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
    * The duration in ms of the lease promise that this member may make now. It is 0 unless the member would honor the
    * promise after a crash.
    */
-  get givenPromiseMs(): number {
+  get grantablePromiseMs(): number {
     const { leaseReads, electionTimeoutMs } = this.options;
     if (!leaseReads || this.#savedPromiseMs < electionTimeoutMs) return 0;
     return this.writes.durable >= this.#promiseWrite ? Math.floor(electionTimeoutMs) : 0;

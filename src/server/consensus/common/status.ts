@@ -43,7 +43,7 @@ export class EngineStatus implements Status {
     this.transferee = s.transferee;
     this.untrusted = s.untrusted;
     this.diskStalled = s.diskStalled;
-    this.droppedMessages = s.dropped;
+    this.droppedMessages = s.droppedMessages;
   }
 
   get peers(): ReadonlyMap<MemberId, PeerProgress> {

@@ -40,7 +40,7 @@ export function continueTransfer(s: EngineState, lead: BaseLeadership): void {
   const { transfer } = lead;
   if (transfer === null || transfer.takeOverSent) return;
   const p = lead.progress.get(transfer.to);
-  if (p === undefined || !p.following || p.match < s.log.lastIndex) return;
+  if (p === undefined || !p.isFollowing || p.match < s.log.lastIndex) return;
   transfer.takeOverSent = true;
   requestTakeOver(s, lead, p.id);
 }
@@ -67,11 +67,11 @@ export function tickTransfer(s: EngineState, lead: BaseLeadership): void {
 /** The healthy, recently active voter with the longest log. Priority breaks ties. */
 function bestSuccessor(s: EngineState, lead: BaseLeadership): BaseProgress | null {
   let best: BaseProgress | null = null;
-  const rank = (p: BaseProgress): number => s.priorities.get(p.id) ?? 0;
+  const priorityOf = (p: BaseProgress): number => s.priorities.get(p.id) ?? 0;
   for (const p of lead.progress.values()) {
-    if (!s.membership.voters.includes(p.id) || p.untrusted || p.stalled || !p.following) continue;
+    if (!s.membership.voters.includes(p.id) || p.untrusted || p.stalled || !p.isFollowing) continue;
     if (p.lastResponseAt < s.now - s.options.electionTimeoutMs) continue;
-    if (best === null || p.match > best.match || (p.match === best.match && rank(p) > rank(best))) best = p;
+    if (best === null || p.match > best.match || (p.match === best.match && priorityOf(p) > priorityOf(best))) best = p;
   }
   return best;
 }
@@ -97,11 +97,11 @@ export function maybeTransferToPreferred(s: EngineState, lead: BaseLeadership, r
   let best: BaseProgress | null = null;
   for (const p of lead.progress.values()) {
     const isActive = p.lastResponseAt >= s.now - electionTimeoutMs && !p.untrusted && !p.stalled;
-    const keepsUp = isActive && p.state === "replicate" && p.match >= lead.commitAtHeartbeat;
-    if (!keepsUp) p.keepsUpSince = Number.POSITIVE_INFINITY;
-    else if (p.keepsUpSince === Number.POSITIVE_INFINITY) p.keepsUpSince = s.now;
+    const isCaughtUp = isActive && p.state === "replicate" && p.match >= lead.commitAtHeartbeat;
+    if (!isCaughtUp) p.caughtUpSince = Number.POSITIVE_INFINITY;
+    else if (p.caughtUpSince === Number.POSITIVE_INFINITY) p.caughtUpSince = s.now;
     const peerPriority = s.priorities.get(p.id) ?? priority;
-    if (peerPriority <= priority || s.now < p.keepsUpSince + 2 * electionTimeoutMs) continue;
+    if (peerPriority <= priority || s.now < p.caughtUpSince + 2 * electionTimeoutMs) continue;
     if (!s.membership.voters.includes(p.id)) continue;
     if (best === null || peerPriority > (s.priorities.get(best.id) ?? priority)) best = p;
   }

@@ -5,7 +5,7 @@ import { RaftHarness } from "../testing/raft-harness.ts";
 
 test("trimming the log stops at the applied index, and a snapshot that later completes at a lower index does not change the first index", () => {
   const harness = new RaftHarness({ epochs: [1, 1, 1, 1, 1, 1, 1, 1] });
-  harness.settle([2n]);
+  harness.electAndCommit([2n]);
   harness.step({ type: "applied", index: 7 });
   harness.step({ type: "trim", upTo: 100 });
   assert.equal(harness.engine.status.firstIndex, 8);

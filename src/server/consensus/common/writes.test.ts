@@ -18,7 +18,7 @@ describe("Writes", () => {
     assert.equal(issue(), null);
     assert.equal(writes.barrier(log), 0);
     log.append(command(2, 3));
-    writes.stateChanged();
+    writes.markStateChanged();
     assert.equal(writes.barrier(log), 1);
     const write = issue();
     assert.deepEqual([write?.number, write?.entries.map((entry) => entry.index), write?.state], [1, [3], state]);
@@ -47,7 +47,7 @@ describe("Writes", () => {
     const { log, writes, issue } = setup();
     const replace = (epoch: number): void => {
       log.truncateFrom(3);
-      writes.truncated(3);
+      writes.recordTruncation(3);
       log.append(command(epoch, 3));
     };
     log.append(command(2, 3));
@@ -55,7 +55,7 @@ describe("Writes", () => {
     replace(3);
     assert.equal(issue()?.truncateFrom, 3);
     log.truncateFrom(3);
-    writes.truncated(3);
+    writes.recordTruncation(3);
     log.append(command(3, 3));
     assert.equal(issue()?.truncateFrom, 3);
     writes.complete(1);
@@ -70,7 +70,7 @@ describe("Writes", () => {
     const { log, writes, issue } = setup();
     log.append(command(2, 3));
     log.truncateFrom(3);
-    writes.truncated(3);
+    writes.recordTruncation(3);
     log.append(command(3, 3));
     const write = issue();
     assert.deepEqual([write?.truncateFrom, write?.entries.map((entry) => entry.epoch)], [null, [3]]);
@@ -82,7 +82,7 @@ describe("Writes", () => {
     issue();
     const snapshot = { epoch: 3, index: 10, membership: createMembership([1n]) };
     log.reset(snapshot);
-    writes.restarted(snapshot);
+    writes.resetToSnapshot(snapshot);
     log.append(command(3, 11));
     const write = issue();
     assert.deepEqual([write?.snapshot, write?.entries.map((entry) => entry.index)], [snapshot, [11]]);
@@ -98,7 +98,7 @@ describe("Writes", () => {
     issue();
     const snapshot = { epoch: 1, index: 2, membership: createMembership([1n]) };
     log.reset(snapshot);
-    writes.restarted(snapshot, true);
+    writes.resetToSnapshot(snapshot, true);
     log.append(command(2, 3));
     const write = issue();
     assert.deepEqual([write?.truncateFrom, write?.entries.map((entry) => entry.index)], [3, [3]]);

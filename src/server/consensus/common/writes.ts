@@ -50,7 +50,7 @@ export class Writes {
     return this.#issued;
   }
 
-  pending(log: EntryLog): boolean {
+  hasPendingChanges(log: EntryLog): boolean {
     return (
       this.#stateChanged || this.#snapshot !== null || this.#truncateFrom !== null || log.lastIndex >= this.#nextIndex
     );
@@ -61,16 +61,16 @@ export class Writes {
    * if all changes are durable.
    */
   barrier(log: EntryLog): number {
-    if (this.pending(log)) return this.#issued + 1;
+    if (this.hasPendingChanges(log)) return this.#issued + 1;
     return this.#inflight.length > 0 ? this.#issued : 0;
   }
 
-  stateChanged(): void {
+  markStateChanged(): void {
     this.#stateChanged = true;
   }
 
   /** Records that the log was truncated from `index` on. */
-  truncated(index: number): void {
+  recordTruncation(index: number): void {
     if (index < this.#nextIndex) {
       this.#nextIndex = index;
       this.#truncateFrom = index;
@@ -84,7 +84,7 @@ export class Writes {
    * @param truncateTail also drops the stored entries after the snapshot, which the storage would otherwise keep if its
    * log contains the snapshot's position. The caller then appends again the entries that it wants to retain.
    */
-  restarted(snapshot: SnapshotMeta, truncateTail = false): void {
+  resetToSnapshot(snapshot: SnapshotMeta, truncateTail = false): void {
     this.#snapshot = snapshot;
     this.#truncateFrom = truncateTail ? snapshot.index + 1 : null;
     this.#nextIndex = snapshot.index + 1;
@@ -96,7 +96,7 @@ export class Writes {
    * Returns the pending changes as one write, or null if there are none. Calls `encodeState` only if the state changed.
    */
   issue(log: EntryLog, encodeState: () => Uint8Array, now: number): Write | null {
-    if (!this.pending(log)) return null;
+    if (!this.hasPendingChanges(log)) return null;
     this.#issued++;
     const write: Write = {
       number: this.#issued,
@@ -119,12 +119,15 @@ export class Writes {
       throw new InvariantViolation(`write ${number} cannot be durable: the latest issued is ${this.#issued}`);
     if (number <= this.#durable) return false;
     this.#durable = number;
-    let done = 0;
-    while (done < this.#inflight.length && (this.#inflight[done] as InflightWrite).number <= number) {
-      this.#durableIndex = Math.max(this.#durableIndex, (this.#inflight[done] as InflightWrite).lastIndex);
-      done++;
+    let completedCount = 0;
+    while (
+      completedCount < this.#inflight.length &&
+      (this.#inflight[completedCount] as InflightWrite).number <= number
+    ) {
+      this.#durableIndex = Math.max(this.#durableIndex, (this.#inflight[completedCount] as InflightWrite).lastIndex);
+      completedCount++;
     }
-    this.#inflight.splice(0, done);
+    this.#inflight.splice(0, completedCount);
     return true;
   }
 

@@ -19,7 +19,7 @@ interface QuorumContact {
   /** When the last message from each peer arrived, in the leader's `awakeMs`. */
   readonly lastMessageAt: Map<MemberId, number>;
   /** When a quorum was last active. */
-  quorumAt: number;
+  lastQuorumAt: number;
 }
 
 export class CheckQuorum implements Property {
@@ -32,33 +32,33 @@ export class CheckQuorum implements Property {
   }
 
   stepped(member: ObservedMember, input: Input): void {
-    const { now, awakeMs } = member;
-    if (now.role !== "leader") return;
-    if (input.type === "message") this.#contactOf(member).lastMessageAt.set(input.from, awakeMs);
+    const { status, runningMs } = member;
+    if (status.role !== "leader") return;
+    if (input.type === "message") this.#contactOf(member).lastMessageAt.set(input.from, runningMs);
     else if (input.type === "tick") this.#check(member, this.#contactOf(member));
   }
 
   #contactOf(member: ObservedMember): QuorumContact {
-    const { now, awakeMs } = member;
+    const { status, runningMs } = member;
     const known = this.#contacts.get(member);
-    if (known !== undefined && known.epoch === now.epoch) return known;
-    const contact = { epoch: now.epoch, lastMessageAt: new Map<MemberId, number>(), quorumAt: awakeMs };
+    if (known !== undefined && known.epoch === status.epoch) return known;
+    const contact = { epoch: status.epoch, lastMessageAt: new Map<MemberId, number>(), lastQuorumAt: runningMs };
     this.#contacts.set(member, contact);
     return contact;
   }
 
   #check(member: ObservedMember, contact: QuorumContact): void {
-    const { now, awakeMs, options } = member;
+    const { status, runningMs, options } = member;
     const { electionTimeoutMs } = options;
     const isRecentlyActive = (id: MemberId): boolean =>
-      id === member.id || (contact.lastMessageAt.get(id) ?? Number.NEGATIVE_INFINITY) >= awakeMs - electionTimeoutMs;
-    if (isCommitQuorum(now.membership, options, isRecentlyActive)) contact.quorumAt = awakeMs;
-    const silentMs = awakeMs - contact.quorumAt;
+      id === member.id || (contact.lastMessageAt.get(id) ?? Number.NEGATIVE_INFINITY) >= runningMs - electionTimeoutMs;
+    if (isCommitQuorum(status.membership, options, isRecentlyActive)) contact.lastQuorumAt = runningMs;
+    const silentMs = runningMs - contact.lastQuorumAt;
     if (silentMs <= GRACE_TIMEOUTS * electionTimeoutMs) return;
     violated(
       this,
       member,
-      `still leads epoch ${now.epoch}, with no active quorum for ${Math.round(silentMs)} ms (election timeout ${electionTimeoutMs} ms)`,
+      `still leads epoch ${status.epoch}, with no active quorum for ${Math.round(silentMs)} ms (election timeout ${electionTimeoutMs} ms)`,
       { silentMs },
     );
   }

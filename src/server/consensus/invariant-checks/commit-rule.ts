@@ -28,17 +28,21 @@ export class CommitRule implements Property {
   }
 
   started(member: ObservedMember, _start: EngineStart): void {
-    const { last } = this.#group.committed;
-    if (member.now.commit > last) {
-      violated(this, member, `starts with commit index ${member.now.commit}, but only ${last} was ever committed`);
+    const { lastIndex } = this.#group.committed;
+    if (member.status.commit > lastIndex) {
+      violated(
+        this,
+        member,
+        `starts with commit index ${member.status.commit}, but only ${lastIndex} was ever committed`,
+      );
     }
   }
 
   advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
     if (firstNew > to) return;
-    const { before, now } = member;
+    const { before, status } = member;
     // A leader that commits its own removal steps down in the same step.
-    const epoch = before.role === "leader" ? before.epoch : now.role === "leader" ? now.epoch : null;
+    const epoch = before.role === "leader" ? before.epoch : status.role === "leader" ? status.epoch : null;
     const position = { index: to, epoch: member.engine.entryAt(to)?.epoch ?? 0 };
     if (epoch === null) {
       violated(this, member, `considers entry ${to} committed, but no leader has committed it`, { index: to });
@@ -64,10 +68,10 @@ export class CommitRule implements Property {
     relation: string,
     hasEntry: (id: MemberId) => boolean,
   ): void {
-    const { before, now, options } = leader;
-    if (isCommitQuorum(before.membership, options, hasEntry) || isCommitQuorum(now.membership, options, hasEntry))
+    const { before, status, options } = leader;
+    if (isCommitQuorum(before.membership, options, hasEntry) || isCommitQuorum(status.membership, options, hasEntry))
       return;
-    const holders = voters(before.membership).filter(hasEntry);
+    const holders = votersOf(before.membership).filter(hasEntry);
     const holderList = holders.length === 0 ? "no member" : holders.map((id) => id.toString(16)).join(",");
     violated(
       this,
@@ -86,6 +90,6 @@ export class CommitRule implements Property {
   }
 }
 
-function voters({ voters: incoming, outgoing }: Membership): MemberId[] {
+function votersOf({ voters: incoming, outgoing }: Membership): MemberId[] {
   return [...new Set([...incoming, ...outgoing])];
 }

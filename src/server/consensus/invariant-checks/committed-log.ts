@@ -5,7 +5,7 @@ import { fingerprint } from "./fingerprint.ts";
 
 export class CommittedLog {
   /** Position of the snapshot from which the cluster was bootstrapped. The index is 0 if it started empty. */
-  #base = 0;
+  #baseIndex = 0;
   #baseEpoch = 0;
   readonly #epochs: number[] = [];
   readonly #fingerprints: number[] = [];
@@ -13,18 +13,18 @@ export class CommittedLog {
   /** For each epoch, the highest index that a member in that epoch committed before any other member did. */
   readonly #lastByEpoch = new Map<number, number>();
 
-  get last(): number {
-    return this.#base + this.#epochs.length;
+  get lastIndex(): number {
+    return this.#baseIndex + this.#epochs.length;
   }
 
   /** Returns the epoch of a committed entry, or null if the index is uncommitted or precedes the bootstrap snapshot. */
   epochAt(index: number): number | null {
-    if (index === this.#base) return this.#baseEpoch;
-    return this.#epochs[index - this.#base - 1] ?? null;
+    if (index === this.#baseIndex) return this.#baseEpoch;
+    return this.#epochs[index - this.#baseIndex - 1] ?? null;
   }
 
   fingerprintAt(index: number): number | null {
-    return this.#fingerprints[index - this.#base - 1] ?? null;
+    return this.#fingerprints[index - this.#baseIndex - 1] ?? null;
   }
 
   /** Returns the committed membership in effect at `index`, or null if none is known. */
@@ -37,15 +37,15 @@ export class CommittedLog {
   }
 
   /** Returns the last index known to have been committed before this epoch, or 0 if there is none. */
-  lastBefore(epoch: number): number {
-    let last = this.#base;
+  lastIndexBeforeEpoch(epoch: number): number {
+    let last = this.#baseIndex;
     for (const [earlier, index] of this.#lastByEpoch) if (earlier < epoch) last = Math.max(last, index);
     return last;
   }
 
   /** Records that the cluster was bootstrapped from a snapshot. */
   bootstrap(snapshot: SnapshotMeta): void {
-    this.#base = snapshot.index;
+    this.#baseIndex = snapshot.index;
     this.#baseEpoch = snapshot.epoch;
     this.#memberships.push({ index: snapshot.index, membership: snapshot.membership });
   }

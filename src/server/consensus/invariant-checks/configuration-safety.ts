@@ -51,19 +51,19 @@ export class ConfigurationSafety implements Property {
 
   /** Checks the changes that a leader proposes, which are the only way in which its membership can change. */
   stepped(member: ObservedMember): void {
-    const { before, now } = member;
-    if (!member.staysLeader || now.membership === before.membership) return;
+    const { before, status } = member;
+    if (!member.remainsLeader || status.membership === before.membership) return;
     const previous = this.#unwrittenChanges.get(member) ?? this.#histories.get(member)?.at(-1)?.index ?? 0;
-    let index = now.lastIndex;
+    let index = status.lastIndex;
     while (index > before.lastIndex && member.engine.entryAt(index)?.kind !== EntryKind.membership) index--;
     this.#unwrittenChanges.set(member, index);
     const change = `changes the membership at ${index}`;
-    if (previous > now.commit) {
+    if (previous > status.commit) {
       violated(this, member, `${change} before its change at ${previous} is committed`, { index, previous });
     }
-    const committedEpoch = this.#group.committed.epochAt(now.commit);
-    if (committedEpoch !== now.epoch) {
-      violated(this, member, `${change} before it has committed an entry of its epoch ${now.epoch}`, {
+    const committedEpoch = this.#group.committed.epochAt(status.commit);
+    if (committedEpoch !== status.epoch) {
+      violated(this, member, `${change} before it has committed an entry of its epoch ${status.epoch}`, {
         index,
         committedEpoch,
       });
@@ -94,7 +94,7 @@ export class ConfigurationSafety implements Property {
       history.push({ index, membership });
     }
     this.#unwrittenChanges.delete(member);
-    const { membership: active } = member.now;
+    const { membership: active } = member.status;
     // Only a truncation or a snapshot can remove the active membership from the log.
     if (
       (truncateFrom === null && snapshot === null) ||

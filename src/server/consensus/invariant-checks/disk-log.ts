@@ -29,7 +29,7 @@ export class DiskLog {
     return this.#base;
   }
 
-  get last(): number {
+  get lastIndex(): number {
     return this.#base.index + this.#epochs.length;
   }
 
@@ -70,7 +70,7 @@ export class DiskLog {
     // The snapshot is ahead of the log, or the log is an uncommitted divergent branch, so only the snapshot is
     // recovered.
     if (epoch !== base.epoch) return entries.length === 0;
-    if (entries.length !== this.last - base.index) return false;
+    if (entries.length !== this.lastIndex - base.index) return false;
     return entries.every((entry) => this.epochAt(entry.index) === entry.epoch);
   }
 

@@ -50,7 +50,7 @@ describe("durability", () => {
   it("allows a snapshot to replace an uncommitted divergent log", () => {
     const t = new FakeCluster();
     t.store(1n, [command(1, 2), command(1, 3)]);
-    t.lead(2n, 2, [2n, 3n]);
+    t.becomeLeader(2n, 2, [2n, 3n]);
     for (const id of [2n, 3n]) t.store(id, [noop(2, 2)]);
     t.step(2n, { commit: 2 });
     t.step(1n, {}, { type: "snapshotReceived", from: 2n, snapshot: snapshotAt(2, 2) });
@@ -58,25 +58,25 @@ describe("durability", () => {
   });
 
   it("is violated if entries are missing after a detectable fault and the restart is not marked untrusted", () => {
-    const lose = (): FakeCluster => {
+    const clusterAfterLoss = (): FakeCluster => {
       const t = new FakeCluster();
       t.store(1n, [a]);
-      t.properties.lost(1n, true);
+      t.properties.recordDataLoss(1n, true);
       return t;
     };
-    const t = lose();
+    const t = clusterAfterLoss();
     assertViolation("durability", /trusts a log that ends at 0, though 2 was durable/, () =>
       t.start(1n, { state: null }, { commit: 0 }),
     );
-    lose().start(1n, { untrusted: true, state: null }, { commit: 0 });
-    const intact = lose();
+    clusterAfterLoss().start(1n, { untrusted: true, state: null }, { commit: 0 });
+    const intact = clusterAfterLoss();
     intact.start(1n, { entries: [...intact.engine(1n).log], state });
   });
 
   it("allows a loss that is undetectable or reported as untrusted", () => {
     const t = new FakeCluster();
     t.store(1n, [a]);
-    t.properties.lost(1n);
+    t.properties.recordDataLoss(1n);
     t.start(1n, { state: null }, { commit: 0 });
     const u = new FakeCluster();
     u.store(1n, [a]);

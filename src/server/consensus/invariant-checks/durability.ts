@@ -38,11 +38,11 @@ export class Durability implements Property {
     return violated(
       this,
       member,
-      `starts with a log up to ${last}, which matches no prefix of its writes: ${member.durable.last} was durable, ` +
+      `starts with a log up to ${last}, which matches no prefix of its writes: ${member.durable.lastIndex} was durable, ` +
         `${member.inflight.length} writes were in flight`,
       {
         found: last,
-        durable: member.durable.last,
+        durable: member.durable.lastIndex,
         durableWrite: member.durableWrite,
         inflight: member.inflight.map(({ number }) => number),
         stateFound: start.state,
@@ -64,17 +64,22 @@ export class Durability implements Property {
       if (containsLastEntry(start, log)) return;
     }
     const last = start.entries.at(-1)?.index ?? start.snapshot?.index ?? 0;
-    violated(this, member, `trusts a log that ends at ${last}, though ${member.durable.last} was durable and is gone`, {
-      found: last,
-      durable: member.durable.last,
-    });
+    violated(
+      this,
+      member,
+      `trusts a log that ends at ${last}, though ${member.durable.lastIndex} was durable and is gone`,
+      {
+        found: last,
+        durable: member.durable.lastIndex,
+      },
+    );
   }
 }
 
 /** Whether the recovered state contains the last entry of `log`, or a snapshot that covers it. */
 function containsLastEntry({ snapshot, entries }: EngineStart, log: DiskLog): boolean {
   const base = snapshot?.index ?? 0;
-  return log.last <= base || entries[log.last - base - 1]?.epoch === log.epochAt(log.last);
+  return log.lastIndex <= base || entries[log.lastIndex - base - 1]?.epoch === log.epochAt(log.lastIndex);
 }
 
 function sameBytes(a: Uint8Array | null, b: Uint8Array | null): boolean {

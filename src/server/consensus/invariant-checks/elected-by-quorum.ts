@@ -31,18 +31,18 @@ export class ElectedByQuorum implements Property {
   }
 
   stepped(member: ObservedMember): void {
-    const { before, now, options } = member;
-    if (now.role !== "leader" || member.staysLeader) return;
-    const votes = (id: MemberId): boolean => this.#durableVote(id, now.epoch) === member.id;
-    if (isElectionQuorum(before.membership, options, votes)) return;
+    const { before, status, options } = member;
+    if (status.role !== "leader" || member.remainsLeader) return;
+    const votedForMember = (id: MemberId): boolean => this.#durableVote(id, status.epoch) === member.id;
+    if (isElectionQuorum(before.membership, options, votedForMember)) return;
     const { voters, outgoing } = before.membership;
-    const supporters = [...new Set([...voters, ...outgoing])].filter(votes);
+    const supporters = [...new Set([...voters, ...outgoing])].filter(votedForMember);
     const supporterList = supporters.length === 0 ? "no member" : supporters.map((id) => id.toString(16)).join(",");
     const needed = describeMembership(before.membership);
     violated(
       this,
       member,
-      `leads epoch ${now.epoch}, for which ${supporterList} voted on disk: no quorum of ${needed}`,
+      `leads epoch ${status.epoch}, for which ${supporterList} voted on disk: no quorum of ${needed}`,
       { supporters },
     );
   }

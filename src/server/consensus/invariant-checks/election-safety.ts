@@ -9,17 +9,17 @@ export class ElectionSafety implements Property {
   readonly #leaders = new Map<number, { readonly id: MemberId; readonly incarnation: number }>();
 
   stepped(member: ObservedMember): void {
-    const { now, id, incarnation } = member;
-    if (now.role !== "leader" || member.staysLeader) return;
-    const known = this.#leaders.get(now.epoch);
+    const { status, id, incarnation } = member;
+    if (status.role !== "leader" || member.remainsLeader) return;
+    const known = this.#leaders.get(status.epoch);
     if (known === undefined) {
-      this.#leaders.set(now.epoch, { id, incarnation });
+      this.#leaders.set(status.epoch, { id, incarnation });
     } else if (known.id !== id) {
-      violated(this, member, `leads epoch ${now.epoch}, which member ${known.id.toString(16)} has led`, {
+      violated(this, member, `leads epoch ${status.epoch}, which member ${known.id.toString(16)} has led`, {
         other: known.id,
       });
     } else if (known.incarnation !== incarnation) {
-      violated(this, member, `leads epoch ${now.epoch} again, which it led in incarnation ${known.incarnation}`, {
+      violated(this, member, `leads epoch ${status.epoch} again, which it led in incarnation ${known.incarnation}`, {
         earlierIncarnation: known.incarnation,
       });
     }

@@ -32,7 +32,7 @@ export class FreshReads implements Property {
   stepped(member: ObservedMember, input: Input): void {
     if (input.type !== "read") return;
     const { committed, latestLeaderEpoch } = this.#group;
-    this.#pending.get(member)?.set(input.id, { committed: committed.last, leaderEpoch: latestLeaderEpoch });
+    this.#pending.get(member)?.set(input.id, { committed: committed.lastIndex, leaderEpoch: latestLeaderEpoch });
   }
 
   drained(member: ObservedMember, { reads, refused }: Effects): void {
@@ -56,7 +56,7 @@ export class FreshReads implements Property {
         );
       }
       const led = member.ledEpoch;
-      if (led > 0 && member.leads(led) && request.leaderEpoch > led) {
+      if (led > 0 && member.isLeaderOf(led) && request.leaderEpoch > led) {
         violated(
           this,
           member,

@@ -8,18 +8,18 @@ export class LeaderAppendOnly implements Property {
   readonly source = "Raft figure 3; LogCabin RaftConsensusInvariants checkDelta";
 
   stepped(member: ObservedMember): void {
-    const { before, now } = member;
-    if (member.staysLeader && now.lastIndex < before.lastIndex) {
+    const { before, status } = member;
+    if (member.remainsLeader && status.lastIndex < before.lastIndex) {
       violated(
         this,
         member,
-        `leads and dropped entries: its log ends at ${now.lastIndex}, it ended at ${before.lastIndex}`,
+        `leads and dropped entries: its log ends at ${status.lastIndex}, it ended at ${before.lastIndex}`,
       );
     }
   }
 
   drained(member: ObservedMember, { write }: Effects): void {
-    if (write === null || member.ledEpoch === 0 || !member.leads(member.ledEpoch)) return;
+    if (write === null || member.ledEpoch === 0 || !member.isLeaderOf(member.ledEpoch)) return;
     const { truncateFrom, snapshot } = write;
     if (truncateFrom === null && snapshot === null) return;
     const description =

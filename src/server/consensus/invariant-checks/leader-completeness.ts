@@ -17,10 +17,10 @@ export class LeaderCompleteness implements Property {
   }
 
   stepped(member: ObservedMember): void {
-    const { now } = member;
-    if (now.role !== "leader" || member.staysLeader) return;
+    const { status } = member;
+    if (status.role !== "leader" || member.remainsLeader) return;
     const { committed } = this.#group;
-    const index = committed.lastBefore(now.epoch);
+    const index = committed.lastIndexBeforeEpoch(status.epoch);
     if (index > 0) this.#checkContains(member, index, committed.epochAt(index));
   }
 
@@ -33,8 +33,8 @@ export class LeaderCompleteness implements Property {
     for (const other of this.#group.members.values()) {
       if (
         other.incarnation > 0 &&
-        other.now.role === "leader" &&
-        other.now.epoch > member.before.epoch &&
+        other.status.role === "leader" &&
+        other.status.epoch > member.before.epoch &&
         other !== member
       ) {
         this.#checkContains(other, to, epoch);
@@ -43,20 +43,20 @@ export class LeaderCompleteness implements Property {
   }
 
   #checkContains(leader: ObservedMember, index: number, epoch: number | null): void {
-    const { now, engine } = leader;
-    if (index < now.firstIndex) return;
+    const { status, engine } = leader;
+    if (index < status.firstIndex) return;
     const own = engine.entryAt(index)?.epoch ?? null;
     if (own === epoch) return;
-    const has = own === null ? "ends before it" : `has an entry of epoch ${own} there`;
+    const description = own === null ? "ends before it" : `has an entry of epoch ${own} there`;
     violated(
       this,
       leader,
-      `leads epoch ${now.epoch} without entry ${index} of epoch ${epoch}, which is committed: its log ${has}`,
+      `leads epoch ${status.epoch} without entry ${index} of epoch ${epoch}, which is committed: its log ${description}`,
       {
         index,
         entryEpoch: epoch,
         own,
-        lastIndex: now.lastIndex,
+        lastIndex: status.lastIndex,
       },
     );
   }

@@ -4,7 +4,7 @@ import { createMembership } from "../membership.ts";
 import { assertViolation, FakeCluster, hardState, noop, snapshotAt } from "../testing/fake-engines.ts";
 
 /** Returns a cluster with a single voter. */
-function singleVoter(): FakeCluster {
+function singleVoterCluster(): FakeCluster {
   const t = new FakeCluster([]);
   t.start(1n, { snapshot: snapshotAt(1, 1, createMembership([1n])), state: hardState({ epoch: 1 }) });
   return t;
@@ -13,16 +13,16 @@ function singleVoter(): FakeCluster {
 describe("election safety", () => {
   it("is violated if two members lead the same epoch", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
-    t.lead(2n, 3);
-    assertViolation("election safety", /member 3 leads epoch 2, which member 1 has led/, () => t.lead(3n, 2));
+    t.becomeLeader(1n, 2);
+    t.becomeLeader(2n, 3);
+    assertViolation("election safety", /member 3 leads epoch 2, which member 1 has led/, () => t.becomeLeader(3n, 2));
   });
 
   it("is violated if a member leads the same epoch again after a restart", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.start(1n, { entries: [...t.engine(1n).log], state: hardState({ epoch: 2, vote: 1n }) }, { epoch: 2 });
-    assertViolation("election safety", /again/, () => t.lead(1n, 2));
+    assertViolation("election safety", /again/, () => t.becomeLeader(1n, 2));
   });
 });
 
@@ -30,7 +30,7 @@ describe("elected by a quorum", () => {
   it("is violated if a leader has too few durable votes", () => {
     const t = new FakeCluster();
     assertViolation("elected by a quorum", /epoch 2, for which 1 voted on disk: no quorum of voters 1,2,3/, () =>
-      t.lead(1n, 2, [1n]),
+      t.becomeLeader(1n, 2, [1n]),
     );
   });
 
@@ -38,24 +38,24 @@ describe("elected by a quorum", () => {
     const t = new FakeCluster();
     t.vote(2n, 2, 2n);
     t.vote(3n, 1, 1n);
-    assertViolation("elected by a quorum", /for which 1 voted/, () => t.lead(1n, 2, [1n]));
+    assertViolation("elected by a quorum", /for which 1 voted/, () => t.becomeLeader(1n, 2, [1n]));
   });
 
   it("counts a vote even if the voter later loses its disk", () => {
     const t = new FakeCluster();
     t.vote(2n, 2, 1n);
-    t.properties.lost(2n);
+    t.properties.recordDataLoss(2n);
     t.start(2n, {}, { commit: 0, epoch: 0 });
-    t.lead(1n, 2, [1n]);
+    t.becomeLeader(1n, 2, [1n]);
   });
 });
 
 describe("check-quorum", () => {
-  const hello = { type: "voteResponse", granted: false } as const;
+  const message = { type: "voteResponse", granted: false } as const;
 
   it("is violated if a leader receives no messages and does not step down", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.wait(1n, 4_000);
     assertViolation("check-quorum", /still leads epoch 2, with no active quorum for \d+ ms/, () => t.wait(1n, 1_200));
   });
@@ -63,20 +63,20 @@ describe("check-quorum", () => {
   it("is violated if only two of four voters are active", () => {
     const t = new FakeCluster();
     t.step(1n, { membership: createMembership([1n, 2n, 3n, 4n]) });
-    t.lead(1n, 2);
-    const listen = (from: readonly bigint[]): void => {
+    t.becomeLeader(1n, 2);
+    const receiveMessagesFrom = (from: readonly bigint[]): void => {
       for (let i = 0; i < 20; i++) {
-        for (const id of from) t.deliver(id, 1n, 2, hello);
+        for (const id of from) t.deliver(id, 1n, 2, message);
         t.wait(1n, 500);
       }
     };
-    listen([2n, 3n]);
-    assertViolation("check-quorum", /no active quorum/, () => listen([3n]));
+    receiveMessagesFrom([2n, 3n]);
+    assertViolation("check-quorum", /no active quorum/, () => receiveMessagesFrom([3n]));
   });
 
   it("does not count the time during which the leader is paused", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.now += 100_000;
     t.wait(1n, 3_500);
   });
@@ -84,8 +84,8 @@ describe("check-quorum", () => {
 
 describe("leadership transfer terminates", () => {
   it("is violated if a transfer to the same target exceeds the time limit", () => {
-    const t = singleVoter();
-    t.lead(1n, 2);
+    const t = singleVoterCluster();
+    t.becomeLeader(1n, 2);
     t.step(1n, { transferee: 2n });
     t.wait(1n, 3_000);
     t.step(1n, { transferee: 3n });
@@ -99,7 +99,7 @@ describe("leadership transfer terminates", () => {
 describe("a leader with a stalled disk resigns", () => {
   it("is violated if a write never completes and the leader does not step down", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.write(1n, [noop(2, 2)]);
     assertViolation("a leader with a stalled disk resigns", /has not finished write 2 for \d+ ms/, () => {
       for (let i = 0; i < 20; i++) {
@@ -110,8 +110,8 @@ describe("a leader with a stalled disk resigns", () => {
   });
 
   it("does not apply to a leader that is the only voter", () => {
-    const t = singleVoter();
-    t.lead(1n, 2);
+    const t = singleVoterCluster();
+    t.becomeLeader(1n, 2);
     t.write(1n, [noop(2, 2)]);
     t.wait(1n, 20_000);
   });

@@ -28,7 +28,8 @@ export class LogMatching implements Property {
     const { entries, truncateFrom, snapshot } = write;
     const [first] = entries;
     if (first === undefined) return;
-    const lastRetained = truncateFrom === null ? member.written.last : Math.min(member.written.last, truncateFrom - 1);
+    const lastRetained =
+      truncateFrom === null ? member.written.lastIndex : Math.min(member.written.lastIndex, truncateFrom - 1);
     let previous = member.written.epochAt(first.index - 1);
     if (snapshot !== null && snapshot.index === first.index - 1) previous = snapshot.epoch;
     else if (snapshot === null && first.index !== lastRetained + 1) {

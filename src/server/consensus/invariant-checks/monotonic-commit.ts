@@ -11,14 +11,14 @@ export class MonotonicCommit implements Property {
   }
 
   stepped(member: ObservedMember): void {
-    const { before, now } = member;
-    if (now.commit < before.commit)
-      violated(this, member, `moved its commit index from ${before.commit} back to ${now.commit}`);
+    const { before, status } = member;
+    if (status.commit < before.commit)
+      violated(this, member, `moved its commit index from ${before.commit} back to ${status.commit}`);
     this.#checkWithinLog(member);
   }
 
   #checkWithinLog(member: ObservedMember): void {
-    const { commit, lastIndex } = member.now;
+    const { commit, lastIndex } = member.status;
     if (commit > lastIndex) violated(this, member, `has commit index ${commit}, but its log ends at ${lastIndex}`);
   }
 }

@@ -17,14 +17,14 @@ export class MonotonicEpoch implements Property {
   started(member: ObservedMember, { state }: EngineStart): void {
     const epoch = this.#epochOf(state);
     this.#written.set(member, epoch);
-    if (member.now.epoch < epoch) {
-      violated(this, member, `starts in epoch ${member.now.epoch}, but persisted ${epoch}`, { durableEpoch: epoch });
+    if (member.status.epoch < epoch) {
+      violated(this, member, `starts in epoch ${member.status.epoch}, but persisted ${epoch}`, { durableEpoch: epoch });
     }
   }
 
   stepped(member: ObservedMember): void {
-    const { before, now } = member;
-    if (now.epoch < before.epoch) violated(this, member, `went from epoch ${before.epoch} back to ${now.epoch}`);
+    const { before, status } = member;
+    if (status.epoch < before.epoch) violated(this, member, `went from epoch ${before.epoch} back to ${status.epoch}`);
   }
 
   drained(member: ObservedMember, { write }: Effects): void {

@@ -52,10 +52,10 @@ export class ObservedMember {
    * Running time of this incarnation in ms, excluding process pauses, during which a member cannot act. Each gap
    * between two inputs counts as at most one heartbeat interval.
    */
-  awakeMs = 0;
+  runningMs = 0;
   /** The status before and after the latest input. */
   before: StatusView = new StatusView();
-  now: StatusView = new StatusView();
+  status: StatusView = new StatusView();
 
   /** The log after all issued writes, and after only the durable ones. */
   written: DiskLog = new DiskLog(logStart, []);
@@ -109,14 +109,14 @@ export class ObservedMember {
   }
 
   /** Whether the member considers itself the leader of this epoch. */
-  leads(epoch: number): boolean {
-    return this.now.role === "leader" && this.now.epoch === epoch;
+  isLeaderOf(epoch: number): boolean {
+    return this.status.role === "leader" && this.status.epoch === epoch;
   }
 
   /** Whether the member led the same epoch before and after the latest input. */
-  get staysLeader(): boolean {
-    const { before, now } = this;
-    return before.role === "leader" && now.role === "leader" && before.epoch === now.epoch;
+  get remainsLeader(): boolean {
+    const { before, status } = this;
+    return before.role === "leader" && status.role === "leader" && before.epoch === status.epoch;
   }
 
   /** Starts an incarnation. Everything that it recovered counts as durable. */
@@ -135,32 +135,32 @@ export class ObservedMember {
     this.#engine = engine;
     this.#options = options;
     this.#clockMs = Number.POSITIVE_INFINITY;
-    this.awakeMs = 0;
-    this.now.capture(engine);
+    this.runningMs = 0;
+    this.status.capture(engine);
     this.before.capture(engine);
     this.written = DiskLog.of(base, start.entries);
     this.durable = this.written.copy();
     this.inflight = [];
     this.durableWrite = 0;
-    this.snapshotted(base);
+    this.recordSnapshot(base);
     this.#setDurableState(start.state);
     this.loss = "none";
     this.emitted = base.index;
-    this.knownCommit = this.now.commit;
+    this.knownCommit = this.status.commit;
     this.ledEpoch = 0;
   }
 
   /** Records an input that was processed at `clockMs` on the member's clock. */
   step(input: Input, clockMs: number): void {
-    this.awakeMs += Math.max(0, Math.min(clockMs - this.#clockMs, this.options.heartbeatIntervalMs));
+    this.runningMs += Math.max(0, Math.min(clockMs - this.#clockMs, this.options.heartbeatIntervalMs));
     this.#clockMs = clockMs;
-    if (input.type === "durable") this.#completed(input.write);
-    else if (input.type === "compact") this.snapshotted(input.snapshot);
-    else if (input.type === "snapshotReceived") this.#received(input.snapshot);
+    if (input.type === "durable") this.#completeWrites(input.write);
+    else if (input.type === "compact") this.recordSnapshot(input.snapshot);
+    else if (input.type === "snapshotReceived") this.#recordReceivedSnapshot(input.snapshot);
     const { before } = this;
-    this.before = this.now;
-    this.now = before;
-    this.now.capture(this.engine);
+    this.before = this.status;
+    this.status = before;
+    this.status.capture(this.engine);
   }
 
   /** Records the effects that the engine's owner (the replica or a test harness) drained. */
@@ -170,12 +170,12 @@ export class ObservedMember {
       this.inflight.push(write);
     }
     this.emitted = Math.max(this.emitted, installSnapshot?.index ?? 0, committed.at(-1)?.index ?? 0);
-    this.knownCommit = this.now.commit;
-    this.ledEpoch = this.now.role === "leader" ? this.now.epoch : 0;
+    this.knownCommit = this.status.commit;
+    this.ledEpoch = this.status.role === "leader" ? this.status.epoch : 0;
   }
 
-  #completed(number: number): void {
-    let done = 0;
+  #completeWrites(number: number): void {
+    let completedCount = 0;
     for (const write of this.inflight) {
       if (write.number > number) break;
       const former = write.truncateFrom !== null || write.snapshot !== null ? this.durable.copy() : null;
@@ -184,9 +184,9 @@ export class ObservedMember {
       // Keep the old log even if this write began the epoch: a candidate that loses at once has already advertised that
       // log.
       if (former !== null) this.formerLogs.push(former);
-      done++;
+      completedCount++;
     }
-    this.inflight.splice(0, done);
+    this.inflight.splice(0, completedCount);
     this.durableWrite = Math.max(this.durableWrite, number);
   }
 
@@ -204,7 +204,7 @@ export class ObservedMember {
   }
 
   /** Records a durable snapshot and compacts both logs up to it. */
-  snapshotted(position: Position): void {
+  recordSnapshot(position: Position): void {
     if (position.index <= this.snapshot.index) return;
     this.snapshot = { index: position.index, epoch: position.epoch };
     this.written.compact(position);
@@ -212,7 +212,7 @@ export class ObservedMember {
   }
 
   /** Records a received snapshot. The log may not reach it yet, but a restart would recover from it. */
-  #received(snapshot: SnapshotMeta): void {
+  #recordReceivedSnapshot(snapshot: SnapshotMeta): void {
     if (snapshot.index > this.snapshot.index) this.snapshot = { index: snapshot.index, epoch: snapshot.epoch };
   }
 }

@@ -37,7 +37,7 @@ describe("persist before send", () => {
       t.deliver(2n, 1n, 1, { ...response, type: "appendResponse", ok: true, index: 2 }),
     );
     const u = new FakeCluster();
-    u.lead(1n, 2);
+    u.becomeLeader(1n, 2);
     u.store(1n, [noop(2, 2)]);
     u.store(2n, [command(1, 2)]);
     assertViolation("persist before send", /holds entry 2/, () =>
@@ -90,7 +90,7 @@ describe("persist before send", () => {
   it("does not check messages that the test has marked as forged", () => {
     const t = new FakeCluster();
     const bytes = t.message(1n, 2, { type: "voteResponse", granted: true }).pieces[0] as Uint8Array;
-    t.properties.forged(bytes);
+    t.properties.markForged(bytes);
     t.step(1n, {}, { type: "message", from: 3n, bytes });
   });
 });

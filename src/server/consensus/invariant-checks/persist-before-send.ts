@@ -71,11 +71,11 @@ export class PersistBeforeSend implements Property {
       violated(
         this,
         sender,
-        `claims (${type}) in epoch ${epoch} that it holds entry ${durableIndex}, but its durable log ends at ${sender.durable.last}`,
+        `claims (${type}) in epoch ${epoch} that it holds entry ${durableIndex}, but its durable log ends at ${sender.durable.lastIndex}`,
         {
           to,
           index: durableIndex,
-          durable: sender.durable.last,
+          durable: sender.durable.lastIndex,
           durableEpochThere: sender.durable.epochAt(durableIndex),
         },
       );
@@ -84,18 +84,18 @@ export class PersistBeforeSend implements Property {
 
   #isDurable(sender: ObservedMember, { epoch, durableIndex, durableIndexEpoch }: InspectedMessage): boolean {
     if (sender.snapshot.index >= durableIndex) return true;
-    const wanted = durableIndexEpoch ?? this.#epochInLeaderLog(epoch, durableIndex);
+    const expectedEpoch = durableIndexEpoch ?? this.#epochInLeaderLog(epoch, durableIndex);
     // A candidate's log may be truncated before its request is sent, so it is enough that an earlier durable log had
     // the entry.
     return [sender.durable, ...sender.formerLogs, ...sender.lostLogs].some(
-      (log) => log.last >= durableIndex && (wanted === null || log.contains(durableIndex, wanted)),
+      (log) => log.lastIndex >= durableIndex && (expectedEpoch === null || log.contains(durableIndex, expectedEpoch)),
     );
   }
 
   /** Returns the epoch of the entry at `index` in the log of this epoch's leader, or null if unknown. */
   #epochInLeaderLog(epoch: number, index: number): number | null {
     for (const member of this.#group.members.values()) {
-      if (member.incarnation > 0 && member.leads(epoch)) return member.written.epochAt(index);
+      if (member.incarnation > 0 && member.isLeaderOf(epoch)) return member.written.epochAt(index);
     }
     return null;
   }

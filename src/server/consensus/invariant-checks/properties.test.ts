@@ -22,11 +22,11 @@ describe("the properties", () => {
 
   it("record the first violation even if the caller catches the error, and report no further violations", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
-    assert.throws(() => t.lead(2n, 2));
+    t.becomeLeader(1n, 2);
+    assert.throws(() => t.becomeLeader(2n, 2));
     assert.equal(t.properties.violation?.property, "election safety");
     assert.deepEqual(t.properties.violation?.facts["other"], 1n);
-    t.lead(3n, 2);
+    t.becomeLeader(3n, 2);
   });
 
   it("reject an input for an incarnation other than the current one", () => {
@@ -51,7 +51,7 @@ describe("a pending snapshot is in flight", () => {
 
   it("is violated if the leader keeps waiting after the transfer failed", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.step(1n, { peers });
     t.drain(1n, { sendSnapshot: [{ to: 2n, index: 1 }] });
     t.step(1n, {}, { type: "snapshotSent", to: 2n, index: 1, ok: false });
@@ -60,7 +60,7 @@ describe("a pending snapshot is in flight", () => {
 
   it("allows the leader to keep waiting if it requests another snapshot immediately after the transfer failed", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.step(1n, { peers });
     t.drain(1n, { sendSnapshot: [{ to: 2n, index: 1 }] });
     t.step(1n, {}, { type: "snapshotSent", to: 2n, index: 1, ok: false });
@@ -71,14 +71,14 @@ describe("a pending snapshot is in flight", () => {
 describe("leader append-only", () => {
   it("is violated if a leader's last index decreases", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.store(1n, [command(2, 2), command(2, 3)]);
     assertViolation("leader append-only", /ends at 2, it ended at 3/, () => t.step(1n, { lastIndex: 2 }));
   });
 
   it("is violated if a leader overwrites an entry", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.store(1n, [command(2, 2)]);
     assertViolation("leader append-only", /drops entries from 2 on/, () =>
       t.write(1n, [command(2, 2)], { truncateFrom: 2 }),
@@ -89,7 +89,7 @@ describe("leader append-only", () => {
     const t = new FakeCluster();
     t.store(1n, [command(1, 2, "a")]);
     t.write(1n, [], { truncateFrom: 2 });
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
   });
 });
 
@@ -117,34 +117,34 @@ describe("log matching", () => {
 describe("leader completeness", () => {
   it("is violated if a leader is elected without a committed entry", () => {
     const t = new FakeCluster([1n, 2n]);
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.commit(1n, [noop(2, 2), command(2, 3)]);
     t.start(3n, { state: hardState({ epoch: 1 }) }, { epoch: 1 });
-    assertViolation("leader completeness", /without entry 3 of epoch 2/, () => t.lead(3n, 3));
+    assertViolation("leader completeness", /without entry 3 of epoch 2/, () => t.becomeLeader(3n, 3));
   });
 
   it("is violated if an old leader commits an entry that a newer leader lacks", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     for (const id of [1n, 2n]) t.store(id, [noop(2, 2)]);
-    t.lead(3n, 3);
+    t.becomeLeader(3n, 3);
     assertViolation("leader completeness", /member 3 leads epoch 3 without entry 2/, () => t.step(1n, { commit: 2 }));
   });
 
   it("allows the late winner of an old epoch to lack entries that a newer leader committed", () => {
     const t = new FakeCluster();
     for (const id of [2n, 3n]) t.vote(id, 2, 2n);
-    t.lead(1n, 3, [1n, 3n]);
+    t.becomeLeader(1n, 3, [1n, 3n]);
     for (const id of [1n, 3n]) t.store(id, [noop(3, 2)]);
     t.step(1n, { commit: 2 });
-    t.lead(2n, 2);
+    t.becomeLeader(2n, 2);
   });
 });
 
 describe("the commit rule", () => {
   it("is violated if the entry is not reported durable on a quorum", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.store(1n, [noop(2, 2)]);
     t.write(2n, [noop(2, 2)]);
     assertViolation("commit rule", /acknowledged by 1: no quorum of voters 1,2,3/, () => t.step(1n, { commit: 2 }));
@@ -153,14 +153,14 @@ describe("the commit rule", () => {
   it("is violated if the disks lack an entry that they reported durable", () => {
     const t = new FakeCluster();
     t.properties.diskProbe = (id) => id === 1n;
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     assertViolation("commit rule", /on the disks of 1: no quorum/, () => t.commit(1n, [noop(2, 2)]));
   });
 
   it("is violated if an entry of an earlier epoch is committed by counting replicas", () => {
     const t = new FakeCluster();
     for (const id of [1n, 2n, 3n]) t.store(id, [command(1, 2)]);
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     assertViolation("commit rule", /leads epoch 2 and commits entry 2 of epoch 1/, () => t.step(1n, { commit: 2 }));
   });
 
@@ -181,10 +181,10 @@ describe("the commit rule", () => {
 
   it("counts an acknowledged entry even if a fault destroyed it later", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.store(1n, [noop(2, 2)]);
     t.store(2n, [noop(2, 2)], { state: hardState({ epoch: 2 }) });
-    t.properties.lost(2n);
+    t.properties.recordDataLoss(2n);
     t.start(2n, {}, { commit: 0, epoch: 0 });
     t.step(1n, { commit: 2 });
   });
@@ -193,7 +193,7 @@ describe("the commit rule", () => {
 describe("state machine safety", () => {
   it("is violated if two members commit different entries at one index", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     for (const id of [1n, 2n]) t.store(id, [noop(2, 2)]);
     t.step(1n, { commit: 2 });
     t.store(3n, [command(1, 2)]);
@@ -202,7 +202,7 @@ describe("state machine safety", () => {
 
   it("is violated if an entry's data changes between commit and emission", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     for (const id of t.engines.keys()) t.store(id, [command(2, 2, "a")]);
     t.step(1n, { commit: 2 });
     assertViolation("state machine safety", /conflicting entry 2/, () =>
@@ -212,7 +212,7 @@ describe("state machine safety", () => {
 
   it("is violated if a committed entry is skipped", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.commit(1n, [noop(2, 2), command(2, 3)]);
     t.step(2n, { commit: 3 });
     const [, , third] = t.engine(2n).log;
@@ -223,7 +223,7 @@ describe("state machine safety", () => {
 
   it("is violated if an installed snapshot is not newer than the emitted entries", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.commit(1n, [noop(2, 2)]);
     assertViolation("state machine safety", /having emitted 2/, () =>
       t.drain(1n, { installSnapshot: snapshotAt(2, 2) }),
@@ -245,7 +245,7 @@ describe("state machine safety", () => {
 describe("committed entries are never removed", () => {
   it("is violated if a member truncates an entry that it knows is committed", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.commit(1n, [noop(2, 2)]);
     t.step(2n, { commit: 2 });
     t.drain(2n, {});
@@ -256,7 +256,7 @@ describe("committed entries are never removed", () => {
 
   it("is violated if a member truncates a committed entry without knowing that it is committed", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.commit(1n, [noop(2, 2)]);
     assertViolation("committed entries are never removed", /drops entry 2 of epoch 2/, () =>
       t.write(2n, [], { truncateFrom: 2 }),
@@ -293,7 +293,7 @@ describe("fresh reads", () => {
 
   it("is violated if a read misses an entry committed before it was requested", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.commit(1n, [noop(2, 2)]);
     t.step(2n, {}, read);
     assertViolation("fresh reads", /state at 1; 2 was committed/, () => t.drain(2n, { reads: [{ id: 7, index: 1 }] }));
@@ -301,17 +301,17 @@ describe("fresh reads", () => {
 
   it("is violated if a deposed leader serves a read", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
-    t.lead(2n, 3);
+    t.becomeLeader(1n, 2);
+    t.becomeLeader(2n, 3);
     t.step(1n, {}, read);
     assertViolation("fresh reads", /leader of 2; epoch 3 had one/, () => t.drain(1n, { reads: [{ id: 7, index: 1 }] }));
   });
 
   it("allows a deposed leader to serve a read that was requested while it still led, but not to serve that read twice", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.step(1n, {}, read);
-    t.lead(2n, 3);
+    t.becomeLeader(2n, 3);
     t.drain(1n, { reads: [{ id: 7, index: 1 }] });
     assertViolation("fresh reads", /not pending/, () => t.drain(1n, { reads: [{ id: 7, index: 1 }] }));
   });
@@ -322,7 +322,7 @@ describe("configuration safety", () => {
 
   it("is violated if a leader changes the membership before committing an entry of its epoch", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.engine(1n).log.push(noop(2, 2), membershipEntry(2, 3, four));
     assertViolation("configuration safety", /before it has committed an entry of its epoch 2/, () =>
       t.step(1n, { lastIndex: 3, membership: four }),
@@ -331,7 +331,7 @@ describe("configuration safety", () => {
 
   it("is violated if a leader starts a change before the previous one is committed", () => {
     const t = new FakeCluster();
-    t.lead(1n, 2);
+    t.becomeLeader(1n, 2);
     t.commit(1n, [noop(2, 2)]);
     const five = createMembership([1n, 2n, 3n, 4n, 5n]);
     t.engine(1n).log.push(membershipEntry(2, 3, four));
@@ -389,7 +389,7 @@ describe("snapshots are committed state", () => {
     const t = new FakeCluster([]);
     t.start(1n, { snapshot: snapshotAt(100, 7), state: hardState({ epoch: 7 }) });
     t.start(2n, { snapshot: snapshotAt(100, 7), state: hardState({ epoch: 7 }) });
-    assert.equal(t.properties.committed.last, 100);
+    assert.equal(t.properties.committed.lastIndex, 100);
     assert.equal(t.properties.committed.membershipAt(100), initialMembership);
   });
 });

@@ -33,8 +33,8 @@ export class Properties implements EngineObserver, ObservedGroup {
   readonly #inspector: EngineInspector;
   readonly #commitRule: CommitRule | null;
   readonly #forged = new WeakSet<Uint8Array>();
-  #latest: ObservedMember | null = null;
-  readonly #on: { readonly [hook in Hook]: readonly Property[] };
+  #cachedMember: ObservedMember | null = null;
+  readonly #byHook: { readonly [hook in Hook]: readonly Property[] };
 
   /** @param kind the protocol, which selects the properties and decodes messages and hard states. */
   constructor(kind: Pick<EngineKind, "name" | "inspector">) {
@@ -42,7 +42,7 @@ export class Properties implements EngineObserver, ObservedGroup {
     this.all = propertiesOf(kind.name, this, kind.inspector);
     this.#commitRule = this.all.find((property) => property instanceof CommitRule) ?? null;
     const withHook = (hook: Hook): Property[] => this.all.filter((property) => property[hook] !== undefined);
-    this.#on = {
+    this.#byHook = {
       starting: withHook("starting"),
       started: withHook("started"),
       stepped: withHook("stepped"),
@@ -67,12 +67,12 @@ export class Properties implements EngineObserver, ObservedGroup {
     try {
       const member = this.members.get(id) ?? new ObservedMember(id, this.#inspector);
       this.members.set(id, member);
-      for (const property of this.#on.starting) property.starting?.(member, start);
+      for (const property of this.#byHook.starting) property.starting?.(member, start);
       member.start(incarnation, start, engine, options);
-      if (this.committed.last === 0) this.#bootstrap(member, start);
-      for (const property of this.#on.started) property.started?.(member, start);
+      if (this.committed.lastIndex === 0) this.#bootstrap(member, start);
+      for (const property of this.#byHook.started) property.started?.(member, start);
     } catch (error) {
-      this.#failed(error);
+      this.#recordAndRethrow(error);
     }
   }
 
@@ -82,13 +82,13 @@ export class Properties implements EngineObserver, ObservedGroup {
       const member = this.#currentIncarnation(id, incarnation);
       if (input.type === "message") this.#checkReceived(id, input.from, input.bytes);
       member.step(input, now);
-      if (member.now.role === "leader" && member.now.epoch > this.latestLeaderEpoch) {
-        this.latestLeaderEpoch = member.now.epoch;
+      if (member.status.role === "leader" && member.status.epoch > this.latestLeaderEpoch) {
+        this.latestLeaderEpoch = member.status.epoch;
       }
-      if (member.now.commit > member.before.commit) this.#advance(member);
-      for (const property of this.#on.stepped) property.stepped?.(member, input);
+      if (member.status.commit > member.before.commit) this.#onCommitAdvanced(member);
+      for (const property of this.#byHook.stepped) property.stepped?.(member, input);
     } catch (error) {
-      this.#failed(error);
+      this.#recordAndRethrow(error);
     }
   }
 
@@ -96,10 +96,10 @@ export class Properties implements EngineObserver, ObservedGroup {
     if (this.violation !== null) return;
     try {
       const member = this.#currentIncarnation(id, incarnation);
-      for (const property of this.#on.drained) property.drained?.(member, effects);
+      for (const property of this.#byHook.drained) property.drained?.(member, effects);
       member.drain(effects);
     } catch (error) {
-      this.#failed(error);
+      this.#recordAndRethrow(error);
     }
   }
 
@@ -111,13 +111,13 @@ export class Properties implements EngineObserver, ObservedGroup {
   sent(id: MemberId, message: Pick<Outbound, "to" | "pieces">): void {
     if (this.violation !== null) return;
     try {
-      const sender = this.#member(id);
+      const sender = this.#lookup(id);
       const [head] = message.pieces;
       if (sender === undefined || head === undefined) return;
-      for (const property of this.#on.sent) property.sent?.(sender, message);
+      for (const property of this.#byHook.sent) property.sent?.(sender, message);
       this.#checkMessage(sender, message.to, head);
     } catch (error) {
-      this.#failed(error);
+      this.#recordAndRethrow(error);
     }
   }
 
@@ -128,11 +128,11 @@ export class Properties implements EngineObserver, ObservedGroup {
   applied(id: MemberId, index: number, fingerprint: number | string): void {
     if (this.violation !== null) return;
     try {
-      const member = this.#member(id);
+      const member = this.#lookup(id);
       if (member === undefined) return;
-      for (const property of this.#on.applied) property.applied?.(member, index, fingerprint);
+      for (const property of this.#byHook.applied) property.applied?.(member, index, fingerprint);
     } catch (error) {
-      this.#failed(error);
+      this.#recordAndRethrow(error);
     }
   }
 
@@ -141,18 +141,18 @@ export class Properties implements EngineObserver, ObservedGroup {
    * messages still count, and all properties must continue to hold.
    * @param detectable whether recovery can detect the loss from the remaining data.
    */
-  lost(id: MemberId, detectable = false): void {
+  recordDataLoss(id: MemberId, detectable = false): void {
     const member = this.members.get(id);
     if (member !== undefined) member.loss = detectable && member.loss !== "hidden" ? "detectable" : "hidden";
   }
 
   /** Marks a message as forged by the test, so that its claims are not attributed to its apparent sender. */
-  forged(bytes: Uint8Array): void {
+  markForged(bytes: Uint8Array): void {
     this.#forged.add(bytes);
   }
 
   /** Records a violation and rethrows. Checking then stops, because later violations would only be consequences. */
-  #failed(error: unknown): never {
+  #recordAndRethrow(error: unknown): never {
     if (error instanceof SafetyViolation) this.violation = error;
     throw error;
   }
@@ -160,16 +160,16 @@ export class Properties implements EngineObserver, ObservedGroup {
   /**
    * Looks up a member. Caches the last result, because a map lookup by bigint costs more than all the other work here.
    */
-  #member(id: MemberId): ObservedMember | undefined {
-    const latest = this.#latest;
+  #lookup(id: MemberId): ObservedMember | undefined {
+    const latest = this.#cachedMember;
     if (latest !== null && latest.id === id) return latest;
     const member = this.members.get(id);
-    if (member !== undefined) this.#latest = member;
+    if (member !== undefined) this.#cachedMember = member;
     return member;
   }
 
   #currentIncarnation(id: MemberId, incarnation: number): ObservedMember {
-    const member = this.#member(id);
+    const member = this.#lookup(id);
     if (member === undefined || member.incarnation !== incarnation) {
       throw new Error(
         `incarnation ${incarnation} of member ${id.toString(16)} is running after incarnation ${member?.incarnation ?? 0} started`,
@@ -181,21 +181,21 @@ export class Properties implements EngineObserver, ObservedGroup {
   /** Handles the cluster's first start. Everything that the initial disk marks as committed counts as committed. */
   #bootstrap(member: ObservedMember, { snapshot }: EngineStart): void {
     if (snapshot !== null) this.committed.bootstrap(snapshot);
-    this.#recordCommitted(member, member.now.commit);
+    this.#recordCommitted(member, member.status.commit);
   }
 
-  #advance(member: ObservedMember): void {
-    const { before, now } = member;
+  #onCommitAdvanced(member: ObservedMember): void {
+    const { before, status } = member;
     // An index committed by installing a snapshot is not in the log. `SnapshotSafety` checks it instead.
-    const to = now.commit < now.firstIndex ? 0 : now.commit;
+    const to = status.commit < status.firstIndex ? 0 : status.commit;
     if (to === 0) return;
-    const advance = { from: before.commit + 1, to, firstNew: Math.max(before.commit, this.committed.last) + 1 };
-    for (const property of this.#on.advanced) property.advanced?.(member, advance);
+    const advance = { from: before.commit + 1, to, firstNew: Math.max(before.commit, this.committed.lastIndex) + 1 };
+    for (const property of this.#byHook.advanced) property.advanced?.(member, advance);
     this.#recordCommitted(member, to);
   }
 
   #recordCommitted(member: ObservedMember, to: number): void {
-    for (let index = this.committed.last + 1; index <= to; index++) {
+    for (let index = this.committed.lastIndex + 1; index <= to; index++) {
       const entry = member.engine.entryAt(index);
       if (entry === null) throw new Error(`entry ${index} was committed and is not in memory`);
       this.committed.add(entry, member.before.epoch);
@@ -210,7 +210,7 @@ export class Properties implements EngineObserver, ObservedGroup {
   #checkMessage(sender: ObservedMember, to: MemberId, head: Uint8Array): void {
     const message = this.#inspector.message(head);
     if (message === null) return;
-    for (const property of this.#on.messageSeen) property.messageSeen?.(sender, to, message);
+    for (const property of this.#byHook.messageSeen) property.messageSeen?.(sender, to, message);
   }
 }
 

@@ -62,9 +62,9 @@ export function violated(
   throw new SafetyViolation(property.name, `member ${member.id.toString(16)} ${description}`, {
     member: member.id,
     incarnation: member.incarnation,
-    role: member.now.role,
-    epoch: member.now.epoch,
-    commit: member.now.commit,
+    role: member.status.role,
+    epoch: member.status.epoch,
+    commit: member.status.commit,
     ...facts,
   });
 }

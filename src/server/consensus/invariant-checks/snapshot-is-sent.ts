@@ -11,30 +11,30 @@ export class SnapshotIsSent implements Property {
   readonly name = "a pending snapshot is in flight";
   readonly source = "Effects.sendSnapshot; etcd-io/raft ReportSnapshot; databendlabs/openraft#1828";
   /** Number of requested transfers whose outcome has not been reported, by peer. */
-  readonly #open = new Map<ObservedMember, Map<MemberId, number>>();
+  readonly #inflight = new Map<ObservedMember, Map<MemberId, number>>();
   /** Peers whose transfer outcome was reported since the effects were last drained. */
   readonly #reported = new Map<ObservedMember, MemberId[]>();
 
   started(member: ObservedMember): void {
-    this.#open.set(member, new Map());
+    this.#inflight.set(member, new Map());
     this.#reported.set(member, []);
   }
 
   stepped(member: ObservedMember, input: Input): void {
     if (input.type !== "snapshotSent") return;
-    const open = this.#open.get(member);
-    open?.set(input.to, Math.max(0, (open.get(input.to) ?? 0) - 1));
+    const inflight = this.#inflight.get(member);
+    inflight?.set(input.to, Math.max(0, (inflight.get(input.to) ?? 0) - 1));
     this.#reported.get(member)?.push(input.to);
   }
 
   drained(member: ObservedMember, { sendSnapshot }: Effects): void {
-    const open = this.#open.get(member);
+    const inflight = this.#inflight.get(member);
     const reported = this.#reported.get(member);
-    if (open === undefined || reported === undefined) return;
-    for (const { to } of sendSnapshot) open.set(to, (open.get(to) ?? 0) + 1);
+    if (inflight === undefined || reported === undefined) return;
+    for (const { to } of sendSnapshot) inflight.set(to, (inflight.get(to) ?? 0) + 1);
     if (reported.length === 0) return;
     for (const to of reported.splice(0)) {
-      if (open.get(to) !== 0 || member.engine.status.peers.get(to)?.state !== "snapshot") continue;
+      if (inflight.get(to) !== 0 || member.engine.status.peers.get(to)?.state !== "snapshot") continue;
       violated(this, member, `waits for a snapshot to reach ${to.toString(16)}, and none is in flight`, { to });
     }
   }

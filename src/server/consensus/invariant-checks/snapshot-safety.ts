@@ -30,10 +30,13 @@ export class SnapshotSafety implements Property {
   #check(member: ObservedMember, { index, epoch, membership }: SnapshotMeta, action: string): void {
     const { committed } = this.#group;
     const description = `${action} a snapshot at ${index} of epoch ${epoch}`;
-    const known = committed.epochAt(index);
-    if (known !== epoch) {
-      const actual = known === null ? `only ${committed.last} is committed` : `epoch ${known} is committed there`;
-      violated(this, member, `${description}: ${actual}`, { index, snapshotEpoch: epoch, known });
+    const committedEpoch = committed.epochAt(index);
+    if (committedEpoch !== epoch) {
+      const actual =
+        committedEpoch === null
+          ? `only ${committed.lastIndex} is committed`
+          : `epoch ${committedEpoch} is committed there`;
+      violated(this, member, `${description}: ${actual}`, { index, snapshotEpoch: epoch, known: committedEpoch });
     }
     const expected = committed.membershipAt(index);
     if (expected === null || sameMembership(expected, membership)) return;

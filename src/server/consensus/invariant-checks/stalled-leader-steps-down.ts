@@ -35,20 +35,20 @@ export class StalledLeaderStepsDown implements Property {
       return;
     }
     const [oldest] = inflight;
-    const { now, options, awakeMs } = member;
-    if (input.type !== "tick" || oldest === undefined || now.role !== "leader") return;
-    const ageMs = awakeMs - oldest.at;
+    const { status, options, runningMs } = member;
+    if (input.type !== "tick" || oldest === undefined || status.role !== "leader") return;
+    const ageMs = runningMs - oldest.at;
     if (ageMs <= options.diskStallMs + GRACE_TIMEOUTS * options.electionTimeoutMs) return;
-    if (!canMakeProgress(now.membership, options, (id) => id !== member.id)) return;
+    if (!canMakeProgress(status.membership, options, (id) => id !== member.id)) return;
     violated(
       this,
       member,
-      `still leads epoch ${now.epoch}, its disk has not finished write ${oldest.number} for ${Math.round(ageMs)} ms (limit ${options.diskStallMs} ms)`,
+      `still leads epoch ${status.epoch}, its disk has not finished write ${oldest.number} for ${Math.round(ageMs)} ms (limit ${options.diskStallMs} ms)`,
       { write: oldest.number, ageMs },
     );
   }
 
   drained(member: ObservedMember, { write }: Effects): void {
-    if (write !== null) this.#inflight.get(member)?.push({ number: write.number, at: member.awakeMs });
+    if (write !== null) this.#inflight.get(member)?.push({ number: write.number, at: member.runningMs });
   }
 }

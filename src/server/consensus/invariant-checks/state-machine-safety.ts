@@ -13,20 +13,21 @@ export class StateMachineSafety implements Property {
   readonly source = "Raft figure 3; raft.tla StateMachineSafety";
   readonly #group: ObservedGroup;
   /** The state's fingerprint at each index, as reported by the first member to apply it. */
-  readonly #states = new Map<number, { readonly fingerprint: number | string; readonly by: bigint }>();
+  readonly #fingerprints = new Map<number, { readonly fingerprint: number | string; readonly by: bigint }>();
 
   constructor(group: ObservedGroup) {
     this.#group = group;
   }
 
   started(member: ObservedMember, _start: EngineStart): void {
-    const { now, engine } = member;
-    if (now.commit >= now.firstIndex) this.#checkEpoch(member, now.commit, engine.entryAt(now.commit)?.epoch ?? null);
+    const { status, engine } = member;
+    if (status.commit >= status.firstIndex)
+      this.#checkEpoch(member, status.commit, engine.entryAt(status.commit)?.epoch ?? null);
   }
 
   advanced(member: ObservedMember, { from, to, firstNew }: CommitAdvance): void {
     const { committed } = this.#group;
-    for (let index = Math.max(from, member.now.firstIndex); index <= to && index < firstNew; index++) {
+    for (let index = Math.max(from, member.status.firstIndex); index <= to && index < firstNew; index++) {
       const entry = member.engine.entryAt(index);
       this.#checkEpoch(member, index, entry?.epoch ?? null);
       if (entry !== null && fingerprint(entry) !== committed.fingerprintAt(index)) {
@@ -67,8 +68,8 @@ export class StateMachineSafety implements Property {
     if (index > member.emitted) {
       violated(this, member, `applied ${index}, but only ${member.emitted} were emitted`, { index });
     }
-    const known = this.#states.get(index);
-    if (known === undefined) this.#states.set(index, { fingerprint: state, by: member.id });
+    const known = this.#fingerprints.get(index);
+    if (known === undefined) this.#fingerprints.set(index, { fingerprint: state, by: member.id });
     else if (known.fingerprint !== state) {
       violated(this, member, `has a different state after entry ${index} than member ${known.by.toString(16)}`, {
         index,
@@ -80,12 +81,12 @@ export class StateMachineSafety implements Property {
   }
 
   #checkEpoch(member: ObservedMember, index: number, epoch: number | null): void {
-    const known = this.#group.committed.epochAt(index);
-    if (epoch === known) return;
-    const actual = known === null ? "is not committed" : `was committed with epoch ${known}`;
+    const committedEpoch = this.#group.committed.epochAt(index);
+    if (epoch === committedEpoch) return;
+    const actual = committedEpoch === null ? "is not committed" : `was committed with epoch ${committedEpoch}`;
     violated(this, member, `considers entry ${index} of epoch ${epoch} committed, but that index ${actual}`, {
       index,
-      known,
+      known: committedEpoch,
     });
   }
 }

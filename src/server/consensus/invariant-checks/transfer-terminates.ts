@@ -28,24 +28,24 @@ export class TransferTerminates implements Property {
   }
 
   stepped(member: ObservedMember, input: Input): void {
-    const { now, awakeMs, options } = member;
-    if (input.type !== "tick" || now.role !== "leader") return;
+    const { status, runningMs, options } = member;
+    if (input.type !== "tick" || status.role !== "leader") return;
     const to = member.engine.status.transferee;
     if (to === 0n) {
       this.#transfers.delete(member);
       return;
     }
-    const known = this.#transfers.get(member);
-    if (known === undefined || known.epoch !== now.epoch || known.to !== to) {
-      this.#transfers.set(member, { epoch: now.epoch, to, since: awakeMs });
+    const observed = this.#transfers.get(member);
+    if (observed === undefined || observed.epoch !== status.epoch || observed.to !== to) {
+      this.#transfers.set(member, { epoch: status.epoch, to, since: runningMs });
       return;
     }
-    const elapsedMs = awakeMs - known.since;
+    const elapsedMs = runningMs - observed.since;
     if (elapsedMs <= GRACE_TIMEOUTS * options.electionTimeoutMs) return;
     violated(
       this,
       member,
-      `has been transferring epoch ${now.epoch} to ${to.toString(16)} for ${Math.round(elapsedMs)} ms (election timeout ${options.electionTimeoutMs} ms)`,
+      `has been transferring epoch ${status.epoch} to ${to.toString(16)} for ${Math.round(elapsedMs)} ms (election timeout ${options.electionTimeoutMs} ms)`,
       { to, elapsedMs },
     );
   }

@@ -44,11 +44,11 @@ describe("an acceptor", () => {
               } else {
                 assert.deepEqual(harness.slots, before, description);
               }
-              let last = 0;
+              let previousEpoch = 0;
               for (let slot = 1; slot <= harness.engine.status.lastIndex; slot++) {
-                const now = harness.engine.entryAt(slot)?.epoch ?? 0;
-                assert.ok(now >= last, `${description}: ${harness.slots.join()}`);
-                last = now;
+                const slotEpoch = harness.engine.entryAt(slot)?.epoch ?? 0;
+                assert.ok(slotEpoch >= previousEpoch, `${description}: ${harness.slots.join()}`);
+                previousEpoch = slotEpoch;
               }
             }
           }
@@ -123,14 +123,14 @@ describe("an acceptor", () => {
         [3, 3],
       ],
     });
-    const again = harness.accept(2n, 5, [command(3, 2), command(3, 3)]);
-    assert.deepEqual([again.write?.entries, again.write?.truncateFrom], [[], null]);
-    assert.deepEqual(roundsOf(again), [
+    const reproposed = harness.accept(2n, 5, [command(3, 2), command(3, 3)]);
+    assert.deepEqual([reproposed.write?.entries, reproposed.write?.truncateFrom], [[], null]);
+    assert.deepEqual(roundsOf(reproposed), [
       { from: 2, round: 5 },
       { from: 4, round: 3 },
     ]);
-    assert.deepEqual(ofType(again.sent, "accepted")[0]?.message.held, 3);
-    assert.equal(ofType(again.sent, "accepted")[0]?.after, again.write?.number);
+    assert.deepEqual(ofType(reproposed.sent, "accepted")[0]?.message.held, 3);
+    assert.equal(ofType(reproposed.sent, "accepted")[0]?.after, reproposed.write?.number);
     // The leader's own value in slot 4 proves that the old values from that slot on were not chosen.
     harness.accept(2n, 5, [noop(5, 4)]);
     assert.deepEqual(harness.slots, ["3/2", "3/3", "=5/4"]);
@@ -156,14 +156,14 @@ describe("an acceptor", () => {
         [3, 3],
       ],
     });
-    harness.take();
+    harness.takeEffects();
     const effects = harness.receive(
       2n,
       {
         type: "heartbeat",
         session: 1,
         toIncarnation: 0,
-        beat: 1,
+        heartbeat: 1,
         sentAt: 0,
         decided: 3,
         wantsResponse: true,
@@ -184,10 +184,17 @@ describe("an acceptor", () => {
   it("reports the first accepted slot after a gap in its heartbeat response", () => {
     const harness = new PaxosHarness();
     harness.accept(2n, 5, [command(5, 4)]);
-    const beat = { toIncarnation: 0, beat: 1, sentAt: 0, decided: 0, wantsResponse: true, trusted: false } as const;
-    const { sent } = harness.receive(2n, { type: "heartbeat", session: 1, ...beat }, { round: 5 });
+    const heartbeat = {
+      toIncarnation: 0,
+      heartbeat: 1,
+      sentAt: 0,
+      decided: 0,
+      wantsResponse: true,
+      trusted: false,
+    } as const;
+    const { sent } = harness.receive(2n, { type: "heartbeat", session: 1, ...heartbeat }, { round: 5 });
     const [response] = ofType(sent, "heartbeatResponse");
-    assert.deepEqual([response?.message.held, response?.message.resumes], [1, 4]);
+    assert.deepEqual([response?.message.held, response?.message.firstAfterGap], [1, 4]);
   });
 
   it("drops a value that conflicts with one that it already has, is too far ahead of its log, or comes from a second leader of the round", () => {

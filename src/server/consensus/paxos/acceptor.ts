@@ -27,22 +27,22 @@ const maxGap = 4096;
 const emptyData = new Uint8Array(0);
 
 /** Returns the last slot of the contiguous prefix that is decided or was accepted in this round. */
-export function lastHeldSlot(s: PaxosState, round: number): number {
+export function lastContiguousSlot(s: PaxosState, round: number): number {
   const { decided, ballots, log } = s;
   if (decided === log.lastIndex || ballots.at(decided + 1) !== round) return decided;
-  return ballots.endOf(decided + 1, log.lastIndex);
+  return ballots.lastSlotOfRun(decided + 1, log.lastIndex);
 }
 
 /** Returns the first slot after a gap that was accepted in this round, or 0 if there is none. */
 export function firstSlotAfterGap(s: PaxosState, round: number): number {
-  const held = lastHeldSlot(s, round);
-  return held === s.log.lastIndex ? 0 : s.ballots.nextIn(round, held);
+  const lastContiguous = lastContiguousSlot(s, round);
+  return lastContiguous === s.log.lastIndex ? 0 : s.ballots.nextRunStart(round, lastContiguous);
 }
 
 /**
  * Returns the contents of the slots from `first` to the end of the log, with null for a hole. All must be undecided.
  */
-export function openSlots(s: PaxosState, first: number): (Accepted | null)[] {
+export function undecidedSlots(s: PaxosState, first: number): (Accepted | null)[] {
   const slots: (Accepted | null)[] = [];
   for (let index = first; index <= s.log.lastIndex; index++) slots.push(slotAt(s, index));
   return slots;
@@ -65,9 +65,12 @@ export function accept(s: PaxosState, from: bigint, round: number, entries: read
   for (; at < entries.length; at++) {
     const { index, epoch } = entries[at] as Entry;
     if (index > log.lastIndex || (index > s.decided && ballots.at(index) !== round)) break;
-    const known = log.epochAt(index);
-    if (known === null || known === epoch) continue;
-    s.notice("warn", `refused values from ${formatId(from)} that contradict slot ${index}`, { known, theirs: epoch });
+    const localEpoch = log.epochAt(index);
+    if (localEpoch === null || localEpoch === epoch) continue;
+    s.notice("warn", `refused values from ${formatId(from)} that contradict slot ${index}`, {
+      known: localEpoch,
+      theirs: epoch,
+    });
     return false;
   }
   const first = entries[at];
@@ -78,7 +81,7 @@ export function accept(s: PaxosState, from: bigint, round: number, entries: read
     for (; at < entries.length; at++) append(s, entries[at] as Entry);
     return true;
   }
-  if (mergeIntoOpenSlots(s, round, at === 0 ? entries : entries.slice(at))) return true;
+  if (mergeIntoUndecidedSlots(s, round, at === 0 ? entries : entries.slice(at))) return true;
   s.notice("warn", `refused values from ${formatId(from)} whose epochs decrease`, {
     from: first.index,
     epoch: first.epoch,
@@ -90,23 +93,23 @@ export function accept(s: PaxosState, from: bigint, round: number, entries: read
  * Merges values into the open slots, at any position, and drops earlier values that cannot have been chosen. Returns
  * false and changes nothing if the epochs of one round's values would decrease, which no leader proposes.
  */
-function mergeIntoOpenSlots(s: PaxosState, round: number, entries: readonly Entry[]): boolean {
+function mergeIntoUndecidedSlots(s: PaxosState, round: number, entries: readonly Entry[]): boolean {
   const first = s.decided + 1;
-  const slots = openSlots(s, first);
+  const slots = undecidedSlots(s, first);
   for (const entry of entries) {
     const offset = entry.index - first;
     while (slots.length < offset) slots.push(null);
-    const known = s.log.at(entry.index);
+    const existing = s.log.at(entry.index);
     // If the value is unchanged, keep the stored entry so that only its round has to be written.
-    slots[offset] = { entry: known !== null && sameValue(known, entry) ? known : entry, round };
+    slots[offset] = { entry: existing !== null && sameValue(existing, entry) ? existing : entry, round };
   }
   const monotonic = dropDecreasingEpochs(slots, s.log.epochAt(s.decided) ?? 0);
-  if (monotonic !== null) replaceOpen(s, monotonic);
+  if (monotonic !== null) replaceUndecidedSlots(s, monotonic);
   return monotonic !== null;
 }
 
 /** Replaces the contents of the open slots. The log is rewritten only from the first slot that differs. */
-export function replaceOpen(s: PaxosState, slots: readonly (Accepted | null)[]): void {
+export function replaceUndecidedSlots(s: PaxosState, slots: readonly (Accepted | null)[]): void {
   const first = s.decided + 1;
   let length = slots.length;
   while (length > 0 && slots[length - 1] === null) length--;
@@ -119,14 +122,15 @@ export function replaceOpen(s: PaxosState, slots: readonly (Accepted | null)[]):
     const index = first + offset;
     rounds.push(slot?.round ?? 0);
     epoch = slot?.entry.epoch ?? epoch;
-    const known = s.log.at(index);
-    const unchanged = slot === null ? known?.kind === EntryKind.hole && known.epoch === epoch : known === slot.entry;
+    const existing = s.log.at(index);
+    const unchanged =
+      slot === null ? existing?.kind === EntryKind.hole && existing.epoch === epoch : existing === slot.entry;
     if (unchanged && retained === offset) retained++;
     else toAppend.push(slot?.entry ?? { epoch, index, kind: EntryKind.hole, data: emptyData });
   }
   if (first + retained <= s.log.lastIndex) {
     logDropped(s, slots, first, first + retained);
-    dropFrom(s, first + retained);
+    truncateFrom(s, first + retained);
   }
   for (const entry of toAppend) append(s, entry);
   if (s.ballots.replace(first, rounds)) s.saveState();
@@ -135,8 +139,8 @@ export function replaceOpen(s: PaxosState, slots: readonly (Accepted | null)[]):
 function logDropped(s: PaxosState, slots: readonly (Accepted | null)[], first: number, from: number): void {
   let dropped = 0;
   for (let index = from; index <= s.log.lastIndex; index++) {
-    const known = s.log.at(index);
-    if (known?.kind !== EntryKind.hole && slots[index - first]?.entry !== known) dropped++;
+    const existing = s.log.at(index);
+    if (existing?.kind !== EntryKind.hole && slots[index - first]?.entry !== existing) dropped++;
   }
   if (dropped > 0) s.notice("info", `truncating ${dropped} uncommitted entries from slot ${from}`, { index: from });
 }
@@ -149,10 +153,10 @@ export function append(s: PaxosState, entry: Entry): void {
   }
 }
 
-function dropFrom(s: PaxosState, index: number): void {
+function truncateFrom(s: PaxosState, index: number): void {
   s.log.truncateFrom(index);
   s.memberships.truncateFrom(index);
-  s.writes.truncated(index);
+  s.writes.recordTruncation(index);
 }
 
 /**
@@ -162,6 +166,6 @@ function dropFrom(s: PaxosState, index: number): void {
 export function learnDecided(s: PaxosState, leaderDecided: number): void {
   if (leaderDecided > s.leaderDecided) s.leaderDecided = leaderDecided;
   if (s.leaderDecided <= s.decided) return;
-  const index = Math.min(s.leaderDecided, lastHeldSlot(s, s.round));
+  const index = Math.min(s.leaderDecided, lastContiguousSlot(s, s.round));
   if (index > s.decided) decide(s, index);
 }

@@ -3,9 +3,9 @@
 import { releaseParkedReads } from "../common/reads.ts";
 import { continueTransfer } from "../common/transfer.ts";
 import { isVoter } from "../membership.ts";
-import { hasPendingChange, proposeWaiting } from "./leadership.ts";
+import { hasPendingChange, proposeQueued } from "./leadership.ts";
 import type { Leadership, PaxosState } from "./state.ts";
-import { resign } from "./transfer.ts";
+import { stepDownWithTransfer } from "./transfer.ts";
 
 /** @param decidedBefore the decided index before the step. */
 export function afterStep(s: PaxosState, decidedBefore: number): void {
@@ -19,8 +19,8 @@ function afterDecision(s: PaxosState, lead: Leadership, before: number): void {
     releaseParkedReads(s, lead);
   }
   if (hasPendingChange(s)) return;
-  if (lead.waiting.length > 0) proposeWaiting(s, lead);
+  if (lead.queued.length > 0) proposeQueued(s, lead);
   // Step down only once a slot after the removal is decided. A quorum of the remaining voters has then persisted the
   // removal.
-  if (!isVoter(s.membership, s.id) && s.decided > s.changedAt) resign(s, lead, "it is no longer a voter");
+  if (!isVoter(s.membership, s.id) && s.decided > s.changedAt) stepDownWithTransfer(s, lead, "it is no longer a voter");
 }

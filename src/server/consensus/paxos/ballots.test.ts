@@ -14,9 +14,12 @@ describe("ballots", () => {
       [2, 3, 5, 6, 7, 99].map((slot) => ballots.at(slot)),
       [0, 5, 5, 0, 5, 5],
     );
-    assert.deepEqual([ballots.endOf(3, 9), ballots.endOf(6, 9), ballots.endOf(8, 9)], [5, 6, 9]);
+    assert.deepEqual(
+      [ballots.lastSlotOfRun(3, 9), ballots.lastSlotOfRun(6, 9), ballots.lastSlotOfRun(8, 9)],
+      [5, 6, 9],
+    );
     assert.deepEqual([ballots.hasHole(3, 5), ballots.hasHole(4, 6), ballots.hasHole(7, 9)], [false, true, false]);
-    assert.deepEqual([ballots.nextIn(5, 5), ballots.nextIn(5, 7), ballots.nextIn(4, 0)], [7, 0, 0]);
+    assert.deepEqual([ballots.nextRunStart(5, 5), ballots.nextRunStart(5, 7), ballots.nextRunStart(4, 0)], [7, 0, 0]);
     assert.equal(ballots.lastRound, 5);
   });
 
@@ -51,7 +54,7 @@ describe("ballots", () => {
         model.forEach((round, at) => {
           let end = at + 1;
           while (end < model.length && model[end] === round) end++;
-          assert.equal(ballots.endOf(at + 1, model.length), end);
+          assert.equal(ballots.lastSlotOfRun(at + 1, model.length), end);
         });
       }),
     );

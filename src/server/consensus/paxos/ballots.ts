@@ -41,7 +41,7 @@ export class Ballots {
   }
 
   /** Returns the last slot of the run that contains `slot`. `last` is the last index of the log. */
-  endOf(slot: number, last: number): number {
+  lastSlotOfRun(slot: number, last: number): number {
     for (let at = this.#runs.length - 1; at >= 0; at--) {
       const run = this.#runs[at] as Run;
       if (run.from <= slot) break;
@@ -51,7 +51,7 @@ export class Ballots {
   }
 
   /** Returns the first slot of the next run of `round` that starts after slot `after`, or 0 if there is none. */
-  nextIn(round: number, after: number): number {
+  nextRunStart(round: number, after: number): number {
     for (const run of this.#runs) if (run.from > after && run.round === round) return run.from;
     return 0;
   }

@@ -16,7 +16,7 @@ export interface PromiseReport {
   readonly slots: readonly ReportedSlot[];
 }
 
-class Reply {
+class PartialPromise {
   readonly incarnation: number;
   readonly number: number;
   /** When the latest part arrived, and the longest interval between two parts, in ms. */
@@ -42,9 +42,10 @@ class Reply {
     this.#missing--;
     if (this.#missing > 0) return null;
     const slots: ReportedSlot[] = [];
-    for (const each of this.#parts) {
-      if (each === undefined || each.from !== part.first + slots.length || each.decided !== part.decided) return null;
-      slots.push(...each.slots);
+    for (const piece of this.#parts) {
+      if (piece === undefined || piece.from !== part.first + slots.length || piece.decided !== part.decided)
+        return null;
+      slots.push(...piece.slots);
     }
     // The reply must include every requested slot that it reports as decided.
     if (part.decided >= part.first + slots.length) return null;
@@ -63,7 +64,7 @@ export class Candidacy {
   readonly contacted: Set<MemberId> = new Set();
   readonly refused: Set<MemberId> = new Set();
   readonly reports: Map<MemberId, PromiseReport> = new Map();
-  readonly #replies = new Map<MemberId, Reply>();
+  readonly #replies = new Map<MemberId, PartialPromise>();
 
   constructor(setup: { first: number; transfer: boolean; write: number; resendAt: number }) {
     this.first = setup.first;
@@ -89,7 +90,7 @@ export class Candidacy {
     // an older reply does not discard the parts collected so far.
     const newer = reply === undefined || reply.incarnation !== incarnation || part.reply > reply.number;
     if (reply === undefined || newer) {
-      reply = new Reply(incarnation, part);
+      reply = new PartialPromise(incarnation, part);
       this.#replies.set(from, reply);
     } else if (part.reply !== reply.number) {
       return null;

@@ -12,23 +12,23 @@ import { change, command, noop } from "./testing/harness.ts";
 
 const envelope: Envelope = { round: 9, incarnation: 5, priority: -3, untrusted: false, stalled: true, phase2: 2 };
 const hole = { epoch: 3, index: 7, kind: EntryKind.hole, data: new Uint8Array(0) };
-const three = change(4, 8, createMembership([1n, 2n, 3n]));
+const membershipEntry = change(4, 8, createMembership([1n, 2n, 3n]));
 
 const messages: readonly Message[] = [
-  { type: "accept", session: 2, first: 7, decided: 6, entries: [command(3, 7, "abc"), three, noop(9, 9)] },
+  { type: "accept", session: 2, first: 7, decided: 6, entries: [command(3, 7, "abc"), membershipEntry, noop(9, 9)] },
   { type: "accept", session: 2, first: 7, decided: 6, entries: [] },
   { type: "accepted", session: 4, held: 99 },
   {
     type: "heartbeat",
     session: 1,
     toIncarnation: 8,
-    beat: 77,
+    heartbeat: 77,
     sentAt: 1.5,
     decided: 12,
     wantsResponse: true,
     trusted: true,
   },
-  { type: "heartbeatResponse", session: 1, beat: 77, sentAt: 1.5, promiseMs: 1000, held: 12, resumes: 15 },
+  { type: "heartbeatResponse", session: 1, heartbeat: 77, sentAt: 1.5, promiseMs: 1000, held: 12, firstAfterGap: 15 },
   { type: "preVote", first: 13 },
   { type: "preVoteResponse", requestedRound: 10, granted: true },
   { type: "prepare", first: 13, transfer: true },
@@ -43,7 +43,7 @@ const messages: readonly Message[] = [
     slots: [
       { entry: command(3, 6), round: 0 },
       { entry: hole, round: 0 },
-      { entry: three, round: 8 },
+      { entry: membershipEntry, round: 8 },
     ],
   },
   { type: "nack", requestedRound: 9 },
@@ -52,8 +52,8 @@ const messages: readonly Message[] = [
   { type: "readResponse", token: 3, index: 12, ok: false },
 ];
 
-function bytesOf(message: Message, of: Partial<Envelope> = {}): Uint8Array {
-  return concatBytes(encodeMessage({ ...envelope, ...of }, message));
+function bytesOf(message: Message, overrides: Partial<Envelope> = {}): Uint8Array {
+  return concatBytes(encodeMessage({ ...envelope, ...overrides }, message));
 }
 
 describe("Paxos messages", () => {
@@ -97,12 +97,12 @@ describe("Paxos messages", () => {
   it("are rejected with a specific error if no correct engine would send them", () => {
     const joint = { voters: [1n], outgoing: [2n], learners: [], learnersNext: [] };
     const jointEntry = {
-      ...three,
+      ...membershipEntry,
       data: encodeMembershipEntry({ membership: joint, context: new Uint8Array(0) }),
     };
     const accept = { type: "accept", session: 1, first: 7, decided: 0 } as const;
     const promise = { type: "promise", first: 5, decided: 6, reply: 1, part: 0, parts: 1, from: 5 } as const;
-    const wrong: [Message, RegExp][] = [
+    const invalidMessages: [Message, RegExp][] = [
       [{ ...accept, entries: [command(4, 7), command(3, 8)] }, /epoch 3 after 4/],
       [{ ...accept, entries: [command(10, 7)] }, /epoch 10 after 0, in a message of round 9/],
       [{ ...accept, entries: [hole] }, /unknown entry kind 4/],
@@ -115,7 +115,7 @@ describe("Paxos messages", () => {
       [{ ...promise, from: 7, slots: [{ entry: hole, round: 2 }] }, /slot 7 of kind 4 .* round 2/],
       [{ ...promise, from: 6, slots: [{ entry: { ...hole, index: 6 }, round: 0 }] }, /slot 6 of kind 4/],
     ];
-    for (const [message, expected] of wrong) {
+    for (const [message, expected] of invalidMessages) {
       assert.throws(() => decodeMessage(bytesOf(message)), expected);
     }
     assert.throws(() => decodeMessage(bytesOf(messages[0] as Message, { incarnation: 0 })), /incarnation 0/);

@@ -57,7 +57,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       );
       writer.u32(message.session);
       writer.u32(message.toIncarnation);
-      writer.u53(message.beat);
+      writer.u53(message.heartbeat);
       writer.f64(message.sentAt);
       writer.u53(message.decided);
       return [writer.finish()];
@@ -65,11 +65,11 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
     case "heartbeatResponse": {
       const writer = writeHeader(envelope, message.type, 0, 40);
       writer.u32(message.session);
-      writer.u53(message.beat);
+      writer.u53(message.heartbeat);
       writer.f64(message.sentAt);
       writer.u32(message.promiseMs);
       writer.u53(message.held);
-      writer.u53(message.resumes);
+      writer.u53(message.firstAfterGap);
       return [writer.finish()];
     }
     case "preVote":
@@ -178,7 +178,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, round: numb
         trusted: (flags & 2) !== 0,
         session: reader.u32(),
         toIncarnation: reader.u32(),
-        beat: reader.u53(),
+        heartbeat: reader.u53(),
         sentAt: reader.f64(),
         decided: reader.u53(),
       };
@@ -186,18 +186,18 @@ function decodeBody(reader: ByteReader, type: number, flags: number, round: numb
       return {
         type: "heartbeatResponse",
         session: reader.u32(),
-        beat: reader.u53(),
+        heartbeat: reader.u53(),
         sentAt: reader.f64(),
         promiseMs: reader.u32(),
         held: reader.u53(),
-        resumes: reader.u53(),
+        firstAfterGap: reader.u53(),
       };
     case typeNumbers.preVote:
-      return { type: "preVote", first: decodeFirst(reader) };
+      return { type: "preVote", first: decodeFirstSlot(reader) };
     case typeNumbers.preVoteResponse:
       return { type: "preVoteResponse", granted: flag, requestedRound: reader.u53() };
     case typeNumbers.prepare:
-      return { type: "prepare", transfer: flag, first: decodeFirst(reader) };
+      return { type: "prepare", transfer: flag, first: decodeFirstSlot(reader) };
     case typeNumbers.promise:
       return decodePromise(reader, round);
     case typeNumbers.nack:
@@ -213,7 +213,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, round: numb
   }
 }
 
-function decodeFirst(reader: ByteReader): number {
+function decodeFirstSlot(reader: ByteReader): number {
   const first = reader.u53();
   if (first === 0) throw new DecodeError("slot 0: the first slot is 1");
   return first;
@@ -221,7 +221,7 @@ function decodeFirst(reader: ByteReader): number {
 
 function decodeAccept(reader: ByteReader, round: number): Accept {
   const session = reader.u32();
-  const first = decodeFirst(reader);
+  const first = decodeFirstSlot(reader);
   const decided = reader.u53();
   const count = reader.u32();
   if (count * entryHeaderSize > reader.remaining) throw new DecodeError(`${count} entries do not fit`);
@@ -229,13 +229,13 @@ function decodeAccept(reader: ByteReader, round: number): Accept {
   // Round 0 marks a hole, so values accepted in it would be treated as missing.
   if (round === 0) throw new DecodeError("round 0 cannot have a leader");
   const headers: { kind: EntryKind; epoch: number; size: number }[] = [];
-  let newest = 0;
+  let previousEpoch = 0;
   for (let at = 0; at < count; at++) {
-    const header = { kind: entryKind(reader.u8(), false), epoch: reader.u53(), size: reader.u32() };
-    if (header.epoch < newest || header.epoch > round) {
-      throw new DecodeError(`an entry of epoch ${header.epoch} after ${newest}, in a message of round ${round}`);
+    const header = { kind: decodeEntryKind(reader.u8(), false), epoch: reader.u53(), size: reader.u32() };
+    if (header.epoch < previousEpoch || header.epoch > round) {
+      throw new DecodeError(`an entry of epoch ${header.epoch} after ${previousEpoch}, in a message of round ${round}`);
     }
-    newest = header.epoch;
+    previousEpoch = header.epoch;
     headers.push(header);
   }
   const entries: Entry[] = [];
@@ -246,7 +246,7 @@ function decodeAccept(reader: ByteReader, round: number): Accept {
 }
 
 function decodePromise(reader: ByteReader, round: number): PromiseMessage {
-  const first = decodeFirst(reader);
+  const first = decodeFirstSlot(reader);
   const decided = reader.u53();
   const reply = reader.u32();
   const part = reader.u32();
@@ -259,13 +259,18 @@ function decodePromise(reader: ByteReader, round: number): PromiseMessage {
     throw new DecodeError(`slots from ${from} on, ${first} asked`);
   const headers: { kind: EntryKind; epoch: number; round: number; size: number }[] = [];
   for (let at = 0; at < count; at++) {
-    const header = { kind: entryKind(reader.u8(), true), epoch: reader.u53(), round: reader.u53(), size: reader.u32() };
-    const isOpen = from + at > decided;
+    const header = {
+      kind: decodeEntryKind(reader.u8(), true),
+      epoch: reader.u53(),
+      round: reader.u53(),
+      size: reader.u32(),
+    };
+    const isUndecided = from + at > decided;
     const hasValue = header.kind !== EntryKind.hole;
     if (header.round >= round || header.epoch > round) {
       throw new DecodeError(`a slot of epoch ${header.epoch}, accepted in ${header.round}, promised to round ${round}`);
     }
-    if (isOpen ? hasValue !== header.round > 0 : !hasValue) {
+    if (isUndecided ? hasValue !== header.round > 0 : !hasValue) {
       throw new DecodeError(`slot ${from + at} of kind ${header.kind} was accepted in round ${header.round}`);
     }
     headers.push(header);
@@ -286,7 +291,7 @@ function decodeEntry(reader: ByteReader, kind: EntryKind, epoch: number, index: 
   return { epoch, index, kind, data };
 }
 
-function entryKind(value: number, allowHoles: boolean): EntryKind {
+function decodeEntryKind(value: number, allowHoles: boolean): EntryKind {
   if (value === EntryKind.command || value === EntryKind.membership || value === EntryKind.noop) return value;
   if (allowHoles && value === EntryKind.hole) return value;
   throw new DecodeError(`unknown entry kind ${value}`);

@@ -32,7 +32,7 @@ export function onMessage(s: PaxosState, from: MemberId, bytes: Uint8Array): voi
     return dropMessage(s, from, error.message);
   }
   if (from === s.id || from === 0n) {
-    s.dropped++;
+    s.droppedMessages++;
     return;
   }
   if (envelope.phase2 !== s.phase2) {
@@ -43,7 +43,7 @@ export function onMessage(s: PaxosState, from: MemberId, bytes: Uint8Array): voi
     );
   }
   recordPeerState(s, from, envelope);
-  if (!dispatch(s, from, envelope, message)) s.dropped++;
+  if (!dispatch(s, from, envelope, message)) s.droppedMessages++;
 }
 
 function recordPeerState(s: PaxosState, from: MemberId, envelope: Envelope): void {

@@ -24,8 +24,8 @@ import {
   scheduleEarlyElection,
 } from "./eligibility.ts";
 import type { Envelope } from "./messages.ts";
-import { repeatPrepare, startElection } from "./proposer.ts";
-import { hasPhase1, phase1Possible } from "./quorums.ts";
+import { resendPrepare, startElection } from "./proposer.ts";
+import { hasPhase1Quorum, isPhase1QuorumPossible } from "./quorums.ts";
 import { becomeFollower, resetElectionTimeout, setLeader } from "./role.ts";
 import type { PaxosState } from "./state.ts";
 
@@ -36,7 +36,7 @@ import type { PaxosState } from "./state.ts";
 export function tickElection(s: PaxosState): void {
   const early = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !isUncontested(s);
   if ((!early && s.now < s.electionDeadline) || isReceivingPromise(s)) {
-    if (s.candidacy !== null) repeatPrepare(s, s.candidacy);
+    if (s.candidacy !== null) resendPrepare(s, s.candidacy);
     return;
   }
   if (!canCampaign(s)) {
@@ -51,8 +51,9 @@ export function tickElection(s: PaxosState): void {
   }
   if (early) {
     s.earlyAttempts++;
-    const pause = s.options.heartbeatIntervalMs;
-    s.earlyElectionAt = s.earlyAttempts < maxEarlyAttempts ? s.now + s.random.between(0.5 * pause, pause) : null;
+    const retryIntervalMs = s.options.heartbeatIntervalMs;
+    s.earlyElectionAt =
+      s.earlyAttempts < maxEarlyAttempts ? s.now + s.random.between(0.5 * retryIntervalMs, retryIntervalMs) : null;
   }
   startPreVote(s);
 }
@@ -87,14 +88,15 @@ function startPreVote(s: PaxosState): void {
 
 function tallyPreVotes(s: PaxosState): void {
   const { preVotes, phase2 } = s;
-  const yes = (id: MemberId): boolean => preVotes.get(id) === true;
-  const no = (id: MemberId): boolean => preVotes.get(id) === false;
+  const hasGranted = (id: MemberId): boolean => preVotes.get(id) === true;
+  const hasRejected = (id: MemberId): boolean => preVotes.get(id) === false;
   for (const membership of [s.membership, s.memberships.active]) {
-    if (phase1Possible(membership, phase2, no)) continue;
+    if (isPhase1QuorumPossible(membership, phase2, hasRejected)) continue;
     const refusing = [...preVotes].filter(([, granted]) => !granted).map(([id]) => formatId(id));
     return becomeFollower(s, s.round, 0n, `refused by ${refusing.join(", ")}`);
   }
-  if (hasPhase1(s.membership, phase2, yes) && hasPhase1(s.memberships.active, phase2, yes)) startElection(s, false);
+  if (hasPhase1Quorum(s.membership, phase2, hasGranted) && hasPhase1Quorum(s.memberships.active, phase2, hasGranted))
+    startElection(s, false);
 }
 
 export function onPreVote(s: PaxosState, from: MemberId, envelope: Envelope, first: number): void {

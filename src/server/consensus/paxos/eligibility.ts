@@ -5,7 +5,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { isQuorumActive } from "../common/peer-health.ts";
-import { ascending, isVoter } from "../membership.ts";
+import { compareIds, isVoter } from "../membership.ts";
 import type { PaxosState } from "./state.ts";
 
 /**
@@ -92,7 +92,7 @@ export function electorate(s: PaxosState): readonly MemberId[] {
   const { membership } = s;
   const { active } = s.memberships;
   if (active === membership) return membership.voters;
-  return [...new Set([...membership.voters, ...active.voters])].sort(ascending);
+  return [...new Set([...membership.voters, ...active.voters])].sort(compareIds);
 }
 
 /**
@@ -116,8 +116,8 @@ export function scheduleEarlyElection(s: PaxosState, delayMs: number): void {
   // Non-voters campaign after all voters.
   const rank =
     rivals.filter((id) => hasPrecedence(s, id)).length + (isVoter(s.membership, s.id) ? 0 : s.membership.voters.length);
-  const slot = s.options.heartbeatIntervalMs / 5;
+  const staggerMs = s.options.heartbeatIntervalMs / 5;
   // Wait for the lease promise to expire, with a margin because the other members' promises may expire slightly later.
-  const earliest = isBlockedByLease(s, s.id) ? s.promiseUntil + slot / 2 : s.now;
-  s.earlyElectionAt = Math.max(s.now + delayMs, earliest) + slot * rank + s.random.between(0, slot / 4);
+  const earliest = isBlockedByLease(s, s.id) ? s.promiseUntil + staggerMs / 2 : s.now;
+  s.earlyElectionAt = Math.max(s.now + delayMs, earliest) + staggerMs * rank + s.random.between(0, staggerMs / 4);
 }

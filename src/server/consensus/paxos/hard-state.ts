@@ -67,8 +67,9 @@ export function encodeHardState(state: HardState): Uint8Array {
 /** @throws DecodeError if the bytes were not written by `encodeHardState`. */
 export function decodeHardState(bytes: Uint8Array): HardState {
   const reader = new ByteReader(bytes);
-  const found = reader.u8();
-  if (found !== version) throw new DecodeError(`engine state version ${found} is not supported, expected ${version}`);
+  const actualVersion = reader.u8();
+  if (actualVersion !== version)
+    throw new DecodeError(`engine state version ${actualVersion} is not supported, expected ${version}`);
   const flags = reader.u8();
   if (flags > 3) throw new DecodeError(`engine state has unknown flags ${flags}`);
   const round = reader.u53();

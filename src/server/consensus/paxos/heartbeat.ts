@@ -10,7 +10,7 @@ import type { MemberId } from "../../../environment.ts";
 import { formatId } from "../common/format-id.ts";
 import { acceptResponse } from "../common/peer-health.ts";
 import { confirmReads } from "../common/reads.ts";
-import { firstSlotAfterGap, lastHeldSlot, learnDecided } from "./acceptor.ts";
+import { firstSlotAfterGap, lastContiguousSlot, learnDecided } from "./acceptor.ts";
 import type { Heartbeat, HeartbeatResponse } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { onLeaderMessage } from "./role.ts";
@@ -30,9 +30,9 @@ export function onHeartbeatResponse(
   const p = lead?.progress.get(from);
   if (lead === null || p === undefined) return false;
   // Drop impossible responses: a future heartbeat round or send time, or more slots than the leader has.
-  if (m.beat > lead.heartbeatRound || m.sentAt > s.now || m.held > s.log.lastIndex) return false;
+  if (m.heartbeat > lead.heartbeatRound || m.sentAt > s.now || m.held > s.log.lastIndex) return false;
   if (!acceptResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
-  p.heartbeatRound = Math.max(p.heartbeatRound, m.beat);
+  p.heartbeatRound = Math.max(p.heartbeatRound, m.heartbeat);
   // The clock drift allowance assumes this member's election timeout, so cap longer promises at that value.
   const promiseMs = Math.min(m.promiseMs, s.options.electionTimeoutMs);
   if (promiseMs > 0) p.promisedUntil = Math.max(p.promisedUntil, m.sentAt + promiseMs);
@@ -41,16 +41,16 @@ export function onHeartbeatResponse(
   return true;
 }
 
-function updatePeerProgress(s: PaxosState, p: Progress, { beat, held, resumes }: HeartbeatResponse): void {
+function updatePeerProgress(s: PaxosState, p: Progress, { heartbeat, held, firstAfterGap }: HeartbeatResponse): void {
   if (p.state === "probe" || (p.state === "snapshot" && held >= p.snapshotIndex)) {
-    if (held < p.matchBefore && !p.lostData && p.match === 0) {
+    if (held < p.matchBeforeRestart && !p.lostData && p.match === 0) {
       p.lostData = true;
       s.notice(
         "warn",
         `${formatId(p.id)} restarted without entries it had acknowledged: its disk was wiped or rolled back`,
         {
           peer: formatId(p.id),
-          acknowledged: p.matchBefore,
+          acknowledged: p.matchBeforeRestart,
           held,
         },
       );
@@ -61,16 +61,16 @@ function updatePeerProgress(s: PaxosState, p: Progress, { beat, held, resumes }:
   }
   if (p.state === "snapshot") return;
   const { lossCheck } = p;
-  if (lossCheck !== null && beat >= lossCheck.beat) {
+  if (lossCheck !== null && heartbeat >= lossCheck.heartbeatSeq) {
     p.lossCheck = null;
     const from = Math.max(held, p.match) + 1;
     if (from < lossCheck.next)
-      retransmit(s, p, from, Math.min(resumes > held ? resumes : lossCheck.next, lossCheck.next) - 1);
+      retransmit(s, p, from, Math.min(firstAfterGap > held ? firstAfterGap : lossCheck.next, lossCheck.next) - 1);
   }
   // The peer's previous heartbeat response reported slots that it has still not acknowledged. An empty accept requests
   // the acknowledgement again.
-  if (p.heldHint > p.match) sendEmptyAccept(s, p);
-  p.heldHint = held;
+  if (p.reportedContiguous > p.match) sendEmptyAccept(s, p);
+  p.reportedContiguous = held;
 }
 
 // The acceptor's side.
@@ -90,13 +90,13 @@ export function onHeartbeat(s: PaxosState, from: MemberId, round: number, m: Hea
     s.notice("info", `${formatId(from)} has brought this member up to date: it can vote again`, {});
   }
   if (!m.wantsResponse) return true;
-  const promiseMs = s.givenPromiseMs;
+  const promiseMs = s.grantablePromiseMs;
   if (promiseMs > 0) {
     s.promiseUntil = Math.max(s.promiseUntil, s.now + promiseMs);
     s.promisee = from;
   }
-  const [held, resumes] = [lastHeldSlot(s, round), firstSlotAfterGap(s, round)];
-  const { session, beat, sentAt } = m;
-  s.send(from, { type: "heartbeatResponse", session, beat, sentAt, promiseMs, held, resumes });
+  const [held, firstAfterGap] = [lastContiguousSlot(s, round), firstSlotAfterGap(s, round)];
+  const { session, heartbeat, sentAt } = m;
+  s.send(from, { type: "heartbeatResponse", session, heartbeat, sentAt, promiseMs, held, firstAfterGap });
   return true;
 }

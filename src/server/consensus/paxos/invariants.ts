@@ -5,7 +5,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assertInvariant, BasePreviousState, checkCommon, checkCommonChange } from "../common/invariants.ts";
-import { lastHeldSlot } from "./acceptor.ts";
+import { lastContiguousSlot } from "./acceptor.ts";
 import type { PaxosState } from "./state.ts";
 
 export class PreviousState extends BasePreviousState {
@@ -19,24 +19,28 @@ export class PreviousState extends BasePreviousState {
 
 export function checkBasic(s: PaxosState): void {
   const { log, lead, ballots } = s;
-  const leads = s.role === "leader";
+  const isLeader = s.role === "leader";
   assertInvariant(ballots.lastRound <= s.round, "accepted in a round above the promised one", s);
-  assertInvariant(leads === (lead !== null), "the leader role and the leadership state disagree", s);
+  assertInvariant(isLeader === (lead !== null), "the leader role and the leadership state disagree", s);
   checkCommon(s);
   assertInvariant(
     (s.role === "candidate") === (s.candidacy !== null),
     "the candidate role and the candidacy state disagree",
     s,
   );
-  if (leads || s.role === "candidate") {
+  if (isLeader || s.role === "candidate") {
     assertInvariant(s.proposer === s.id, "proposing in a round promised to another member", s);
     assertInvariant(!s.untrusted, "proposing while untrusted", s);
   }
   if (lead === null) return;
-  assertInvariant(lead.noopIndex <= log.lastIndex + lead.waiting.length, "the leader's initial no-op is missing", s);
-  assertInvariant(lastHeldSlot(s, s.round) === log.lastIndex, "a leader has open slots that it did not propose", s);
+  assertInvariant(lead.noopIndex <= log.lastIndex + lead.queued.length, "the leader's initial no-op is missing", s);
   assertInvariant(
-    lead.waiting.length === 0 || s.memberships.activeIndex === log.lastIndex,
+    lastContiguousSlot(s, s.round) === log.lastIndex,
+    "a leader has open slots that it did not propose",
+    s,
+  );
+  assertInvariant(
+    lead.queued.length === 0 || s.memberships.activeIndex === log.lastIndex,
     "values are queued without a pending membership change",
     s,
   );

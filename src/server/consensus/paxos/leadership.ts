@@ -5,8 +5,8 @@ import { InvariantViolation } from "../../../errors.ts";
 import { entryOverheadBytes } from "../common/entry-log.ts";
 import { LeaderReads } from "../common/leader-reads.ts";
 import { type Entry, EntryKind } from "../engine.ts";
-import { allMembers, ascending } from "../membership.ts";
-import { append, replaceOpen } from "./acceptor.ts";
+import { allMembers, compareIds } from "../membership.ts";
+import { append, replaceUndecidedSlots } from "./acceptor.ts";
 import type { PromiseReport } from "./candidacy.ts";
 import { Progress } from "./progress.ts";
 import { setLeader } from "./role.ts";
@@ -14,7 +14,7 @@ import { startHeartbeatRound } from "./sending.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
 /** Returns the number of bytes that a value counts against `maxUncommittedBytes`. */
-export function costOf(data: Uint8Array): number {
+export function proposalSize(data: Uint8Array): number {
   return data.length + entryOverheadBytes;
 }
 
@@ -29,7 +29,7 @@ export function becomeLeader(
   reports: ReadonlyMap<MemberId, PromiseReport>,
 ): void {
   const { options, now, round } = s;
-  replaceOpen(
+  replaceUndecidedSlots(
     s,
     values.map((entry) => ({ entry, round })),
   );
@@ -40,19 +40,19 @@ export function becomeLeader(
     progress: new Map(),
     noopIndex: s.log.lastIndex + 1,
     acceptWrite: 0,
-    waiting: [],
-    uncommittedBytes: values.reduce((sum, { data }) => sum + costOf(data), 0),
+    queued: [],
+    uncommittedBytes: values.reduce((sum, { data }) => sum + proposalSize(data), 0),
     heartbeatRound: 0,
-    nextHeartbeat: now + options.heartbeatIntervalMs,
+    nextHeartbeatAt: now + options.heartbeatIntervalMs,
     commitAtHeartbeat: s.decided,
     transfer: null,
     leaseForfeited: false,
     reads: new LeaderReads(),
-    noticeAt: null,
+    deferredSendAt: null,
   };
   s.lead = lead;
   setLeader(s, s.id);
-  for (const id of new Set([...allMembers(s.membership), ...allMembers(s.memberships.active)].sort(ascending))) {
+  for (const id of new Set([...allMembers(s.membership), ...allMembers(s.memberships.active)].sort(compareIds))) {
     if (id === s.id) continue;
     const p = newProgress(s, id);
     lead.progress.set(id, p);
@@ -63,7 +63,7 @@ export function becomeLeader(
     p.acknowledged(report.decided);
     p.becomeReplicate(report.decided);
   }
-  proposeOwn(s, lead, EntryKind.noop, new Uint8Array(0));
+  proposeAsLeader(s, lead, EntryKind.noop, new Uint8Array(0));
   lead.acceptWrite = s.barrier;
   startHeartbeatRound(s, lead, true);
 }
@@ -73,11 +73,11 @@ export function becomeLeader(
  * While a membership change is undecided, the value is assigned its slot but queued, because its acceptors are not
  * known yet.
  */
-export function proposeOwn(s: PaxosState, lead: Leadership, kind: EntryKind, data: Uint8Array): Entry {
-  const entry: Entry = { epoch: s.round, index: s.log.lastIndex + lead.waiting.length + 1, kind, data };
-  lead.uncommittedBytes += costOf(data);
-  if (hasPendingChange(s)) lead.waiting.push(entry);
-  else acceptOwn(s, entry);
+export function proposeAsLeader(s: PaxosState, lead: Leadership, kind: EntryKind, data: Uint8Array): Entry {
+  const entry: Entry = { epoch: s.round, index: s.log.lastIndex + lead.queued.length + 1, kind, data };
+  lead.uncommittedBytes += proposalSize(data);
+  if (hasPendingChange(s)) lead.queued.push(entry);
+  else acceptLocally(s, entry);
   return entry;
 }
 
@@ -87,13 +87,13 @@ export function hasPendingChange(s: PaxosState): boolean {
 }
 
 /** Proposes the values that were queued behind a membership change, once that change is decided. */
-export function proposeWaiting(s: PaxosState, lead: Leadership): void {
-  const { waiting } = lead;
-  lead.waiting = [];
-  for (const entry of waiting) acceptOwn(s, entry);
+export function proposeQueued(s: PaxosState, lead: Leadership): void {
+  const { queued } = lead;
+  lead.queued = [];
+  for (const entry of queued) acceptLocally(s, entry);
 }
 
-function acceptOwn(s: PaxosState, entry: Entry): void {
+function acceptLocally(s: PaxosState, entry: Entry): void {
   if (entry.index !== s.log.lastIndex + 1) {
     throw new InvariantViolation(`cannot propose slot ${entry.index}: the log ends at slot ${s.log.lastIndex}`);
   }

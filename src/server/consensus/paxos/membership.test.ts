@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { createMembership } from "../membership.ts";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
 import { paxosKind } from "./kind.ts";
-import { change, command, ofType, PaxosHarness, reported } from "./testing/harness.ts";
+import { change, command, ofType, PaxosHarness, reportedSlot } from "./testing/harness.ts";
 
 function cluster(options: Partial<ClusterOptions> = {}): Cluster {
   return new Cluster(paxosKind, { seed: 7, voters: [1n, 2n, 3n], ...options });
@@ -22,7 +22,7 @@ describe("membership", () => {
     const after = c.propose(leader, text("after"));
     c.runUntil(() => c.isCommitted(call) && c.isCommitted(after), 5_000, "both are decided");
     c.runUntil(() => [4n, 5n, 6n].includes(c.leader), 5_000, "a new voter becomes leader");
-    c.runUntil(() => c.agree([4n, 5n, 6n]), 5_000, "the new voters converge");
+    c.runUntil(() => c.haveConverged([4n, 5n, 6n]), 5_000, "the new voters converge");
     assert.deepEqual(c.engine(c.leader).status.membership, createMembership([4n, 5n, 6n]));
     // The removed members know of their removal and start no elections.
     for (const id of [1n, 2n, 3n]) assert.deepEqual(c.member(id).membership, createMembership([4n, 5n, 6n]));
@@ -42,20 +42,20 @@ describe("membership", () => {
       c.crash(leader, survivors);
       c.heal();
       c.runUntil(() => c.leader !== 0n && c.engine(c.leader).status.settled, 10_000, "a leader is elected");
-      const wanted = createMembership([4n, 5n, 6n]);
+      const expected = createMembership([4n, 5n, 6n]);
       c.runUntil(
         () => [4n, 5n, 6n].every((id) => c.member(id).membership.voters.length > 0),
         5_000,
         "the new voters learn a membership",
       );
-      assert.deepEqual(c.engine(4n).status.membership, wanted);
+      assert.deepEqual(c.engine(4n).status.membership, expected);
       c.runUntil(() => [4n, 5n, 6n].includes(c.leader), 10_000, "a new voter becomes leader");
     }
   });
 
   it("values submitted during a membership change are assigned slots, but are not proposed until the change is decided", () => {
     const harness = new PaxosHarness();
-    harness.settle();
+    harness.electAndCommit();
     const reconfigured = harness.step({
       type: "reconfigure",
       id: 5,
@@ -85,11 +85,11 @@ describe("membership", () => {
   });
 
   it("a candidate that recovers an undecided change also needs promises from a quorum of the new voters", () => {
-    const others = change(1, 2, createMembership([1n, 4n, 5n]));
+    const membershipChange = change(1, 2, createMembership([1n, 4n, 5n]));
     const harness = new PaxosHarness();
     harness.campaign();
     harness.sync();
-    const effects = harness.promise(2n, { slots: [reported(others, 1), reported(command(1, 3), 1)] });
+    const effects = harness.promise(2n, { slots: [reportedSlot(membershipChange, 1), reportedSlot(command(1, 3), 1)] });
     assert.equal(harness.engine.status.role, "candidate");
     assert.deepEqual(
       ofType(effects.sent, "prepare").map(({ to }) => to),
@@ -105,12 +105,12 @@ describe("membership", () => {
   });
 
   it("a candidate that learns of a decided membership change restarts the election with the new voters", () => {
-    const others = change(1, 2, createMembership([1n, 4n, 5n]));
+    const membershipChange = change(1, 2, createMembership([1n, 4n, 5n]));
     const harness = new PaxosHarness({ slots: [[1, 1]] });
     harness.campaign();
     harness.sync();
     const { epoch } = harness.engine.status;
-    harness.promise(2n, { decided: 2, slots: [reported(others, 0)] });
+    harness.promise(2n, { decided: 2, slots: [reportedSlot(membershipChange, 0)] });
     assert.deepEqual(
       [harness.engine.status.role, harness.engine.status.membership],
       ["follower", createMembership([1n, 4n, 5n])],
@@ -126,7 +126,7 @@ describe("membership", () => {
 
   it("the leader tells a removed member that its removal is decided only after the remaining voters have decided a later slot", () => {
     const harness = new PaxosHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.step({ type: "reconfigure", id: 5, change: { set: [], remove: [3n] }, context: new Uint8Array(0) });
     harness.sync();
     const decidedSentToRemoved = (): number[] => {

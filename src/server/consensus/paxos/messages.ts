@@ -66,7 +66,7 @@ export interface Heartbeat {
   /** The receiver's incarnation as known to the leader, or 0 if it is not known yet. */
   readonly toIncarnation: number;
   /** The number of the leader's heartbeat round, echoed in the response. */
-  readonly beat: number;
+  readonly heartbeat: number;
   /** The send time on the leader's clock. The response echoes it, so that the lease is measured from the send time. */
   readonly sentAt: number;
   /** As in `Accept`. */
@@ -79,7 +79,7 @@ export interface Heartbeat {
 export interface HeartbeatResponse {
   readonly type: "heartbeatResponse";
   readonly session: number;
-  readonly beat: number;
+  readonly heartbeat: number;
   readonly sentAt: number;
   /**
    * The sender will not help elect another leader for this many ms after receiving the heartbeat. 0 means no lease
@@ -91,7 +91,7 @@ export interface HeartbeatResponse {
    */
   readonly held: number;
   /** The first slot after `held` that was accepted in this round, or 0 if there is none. It marks the end of a gap. */
-  readonly resumes: number;
+  readonly firstAfterGap: number;
 }
 
 /**

@@ -10,16 +10,16 @@ import { checkBasic, checkChange, PreviousState } from "./invariants.ts";
 import type { Message } from "./messages.ts";
 import { Paxos } from "./paxos.ts";
 import { PaxosState } from "./state.ts";
-import { change, command, noop, ofType, PaxosHarness, reported } from "./testing/harness.ts";
+import { change, command, noop, ofType, PaxosHarness, reportedSlot } from "./testing/harness.ts";
 
 const emptyStart = { state: null, snapshot: null, entries: [], untrusted: false };
 const context = new Uint8Array(0);
 
 describe("Paxos engine startup", () => {
   it("from genesis, emits slot 1 as committed and knows the membership", () => {
-    const first = genesis(createMembership([1n, 2n]), new Uint8Array([5]));
-    const engine = new Paxos({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, ...first }, 0);
-    assert.deepEqual(engine.effects().committed, first.entries);
+    const initial = genesis(createMembership([1n, 2n]), new Uint8Array([5]));
+    const engine = new Paxos({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, ...initial }, 0);
+    assert.deepEqual(engine.effects().committed, initial.entries);
     assert.deepEqual([engine.status.epoch, engine.status.membership], [1, createMembership([1n, 2n])]);
     assert.throws(() => genesis(createMembership([]), new Uint8Array()), /no voter/);
   });
@@ -65,14 +65,14 @@ describe("a Paxos engine", () => {
     assert.deepEqual(reasons({ type: "reconfigure", id: 1, change: { set, remove: [] }, context }), ["not leader"]);
     assert.deepEqual(reasons({ type: "transfer", id: 1, to: 2n }), ["not leader"]);
     assert.deepEqual(reasons({ type: "read", id: 1 }), ["no leader"]);
-    harness.lead();
+    harness.becomeLeader();
     assert.deepEqual(reasons({ type: "propose", id: 1, epoch, data: context }), ["stale epoch"]);
     assert.deepEqual(reasons({ type: "reconfigure", id: 1, change: { set, remove: [] }, context }), ["not settled"]);
     assert.deepEqual(reasons({ type: "transfer", id: 1, to: 9n }), ["bad transferee"]);
     harness.sync();
     harness.accepted(2n, 2);
-    const twice = { set, remove: [4n] };
-    assert.deepEqual(reasons({ type: "reconfigure", id: 1, change: twice, context }), ["invalid change"]);
+    const conflictingChange = { set, remove: [4n] };
+    assert.deepEqual(reasons({ type: "reconfigure", id: 1, change: conflictingChange, context }), ["invalid change"]);
     const unknown = { set: [], remove: [9n] };
     assert.deepEqual(reasons({ type: "reconfigure", id: 1, change: unknown, context }), ["unknown member"]);
     harness.step({ type: "transfer", id: 2, to: 3n });
@@ -84,7 +84,7 @@ describe("a Paxos engine", () => {
 
   it("limits undecided bytes, but admits a single value of any size", () => {
     const harness = new PaxosHarness({ options: { maxUncommittedBytes: 100 } });
-    harness.settle();
+    harness.electAndCommit();
     assert.equal(harness.propose("x".repeat(200)).accepted.length, 1);
     assert.equal(harness.propose("y").refused[0]?.reason, "too many uncommitted bytes");
     harness.sync();
@@ -94,13 +94,13 @@ describe("a Paxos engine", () => {
 
   it("promotes a learner only after it has caught up", () => {
     const harness = new PaxosHarness({ learners: [4n] });
-    harness.settle();
+    harness.electAndCommit();
     const promote = { set: [{ id: 4n, role: "voter" as const }], remove: [] };
     assert.equal(
       harness.step({ type: "reconfigure", id: 1, change: promote, context }).refused[0]?.reason,
       "learner not ready",
     );
-    const response = { session: 1, beat: 1, sentAt: 0, promiseMs: 0, held: 2, resumes: 0 };
+    const response = { session: 1, heartbeat: 1, sentAt: 0, promiseMs: 0, held: 2, firstAfterGap: 0 };
     const accepts = ofType(harness.receive(4n, { type: "heartbeatResponse", ...response }).sent, "accept");
     assert.deepEqual([accepts[0]?.to, accepts[0]?.message.entries], [4n, []]);
     harness.accepted(4n, 2);
@@ -109,14 +109,14 @@ describe("a Paxos engine", () => {
 
   it("sends a snapshot to a peer that needs compacted slots, then resumes replication at the slot after the snapshot", () => {
     const harness = new PaxosHarness();
-    harness.settle([2n]);
+    harness.electAndCommit([2n]);
     for (let i = 0; i < 4; i++) harness.propose(`${i}`);
     harness.sync();
     harness.accepted(2n, 6);
     harness.step({ type: "applied", index: 6 });
     const snapshot = { index: 5, epoch: 2, membership: createMembership([1n, 2n, 3n]) };
     harness.step({ type: "compact", snapshot, upTo: 5 });
-    const response = { session: 1, beat: 1, sentAt: 0, promiseMs: 0, held: 1, resumes: 0 };
+    const response = { session: 1, heartbeat: 1, sentAt: 0, promiseMs: 0, held: 1, firstAfterGap: 0 };
     const effects = harness.receive(3n, { type: "heartbeatResponse", ...response });
     assert.deepEqual(effects.sendSnapshot, [{ to: 3n, index: 5 }]);
     assert.equal(harness.engine.status.peers.get(3n)?.state, "snapshot");
@@ -133,14 +133,17 @@ describe("a Paxos engine", () => {
 
   it("confirms a read with a heartbeat round started after it, or with the lease", () => {
     const harness = new PaxosHarness({ options: { leaseReads: true } });
-    harness.settle();
+    harness.electAndCommit();
     const requested = harness.step({ type: "read", id: 7 });
-    const [beat] = ofType(requested.sent, "heartbeat");
+    const [heartbeat] = ofType(requested.sent, "heartbeat");
     assert.deepEqual(requested.reads, []);
-    const response = { session: 1, sentAt: harness.now, promiseMs: 1000, held: 2, resumes: 0 };
-    const beatNumber = beat?.message.beat ?? 0;
-    assert.deepEqual(harness.receive(2n, { type: "heartbeatResponse", ...response, beat: beatNumber - 1 }).reads, []);
-    const confirmed = harness.receive(3n, { type: "heartbeatResponse", ...response, beat: beatNumber });
+    const response = { session: 1, sentAt: harness.now, promiseMs: 1000, held: 2, firstAfterGap: 0 };
+    const heartbeatSeq = heartbeat?.message.heartbeat ?? 0;
+    assert.deepEqual(
+      harness.receive(2n, { type: "heartbeatResponse", ...response, heartbeat: heartbeatSeq - 1 }).reads,
+      [],
+    );
+    const confirmed = harness.receive(3n, { type: "heartbeatResponse", ...response, heartbeat: heartbeatSeq });
     assert.deepEqual(confirmed.reads, [{ id: 7, index: 2 }]);
     // The peers promised 1000 ms from the send time. With 100 ms of clock drift, the lease lasts 900 ms.
     harness.now += 899;
@@ -159,7 +162,7 @@ describe("a Paxos engine", () => {
 
   it("sends timeoutNow once the transferee has caught up, and the transferee starts phase 1", () => {
     const harness = new PaxosHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.propose();
     assert.deepEqual(ofType(harness.step({ type: "transfer", id: 1, to: 3n }).sent, "timeoutNow"), []);
     harness.sync();
@@ -181,11 +184,11 @@ describe("a Paxos engine", () => {
 
   it("steps down when its disk stalls", () => {
     const harness = new PaxosHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.propose();
-    const response = { session: 1, sentAt: 0, promiseMs: 0, held: 2, resumes: 0 };
+    const response = { session: 1, sentAt: 0, promiseMs: 0, held: 2, firstAfterGap: 0 };
     for (let i = 0; i < 90 && harness.engine.status.role === "leader"; i++) {
-      harness.receive(2n, { type: "heartbeatResponse", ...response, beat: 1 });
+      harness.receive(2n, { type: "heartbeatResponse", ...response, heartbeat: 1 });
       harness.tick(25);
     }
     assert.deepEqual([harness.engine.status.role, harness.engine.status.diskStalled], ["follower", true]);
@@ -195,7 +198,7 @@ describe("a Paxos engine", () => {
     const harness = new PaxosHarness({ slots: [[2, 2]], state: { round: 3 } });
     harness.campaign();
     harness.sync();
-    const { notices } = harness.promise(2n, { slots: [reported(command(1, 2), 2)] });
+    const { notices } = harness.promise(2n, { slots: [reportedSlot(command(1, 2), 2)] });
     assert.equal(harness.engine.status.role, "follower");
     assert.match(notices.map(({ message }) => message).join(), /slot 2 has two values of round 2/);
   });
@@ -204,7 +207,7 @@ describe("a Paxos engine", () => {
     // Slot 1 has epoch 1, so no later slot can have a chosen value of epoch 0.
     const harness = new PaxosHarness({ state: { round: 3 } });
     harness.campaign();
-    const { notices } = harness.promise(2n, { decided: 2, slots: [reported(command(0, 2), 0)] });
+    const { notices } = harness.promise(2n, { decided: 2, slots: [reportedSlot(command(0, 2), 0)] });
     assert.match(notices.map(({ message }) => message).join(), /refused decided values from .* whose epochs decrease/);
     assert.equal(harness.engine.status.commit, 1);
   });
@@ -230,10 +233,10 @@ describe("a Paxos engine", () => {
       }),
       fc.record({ session, held: number }).map((rest): Message => ({ type: "accepted", ...rest })),
       fc
-        .record({ session, beat: number, held: number, resumes: number })
+        .record({ session, heartbeat: number, held: number, firstAfterGap: number })
         .map((rest): Message => ({ type: "heartbeatResponse", sentAt: 0, promiseMs: 0, ...rest })),
       fc
-        .record({ session, beat: number, decided: number, wantsResponse: fc.boolean(), trusted: fc.boolean() })
+        .record({ session, heartbeat: number, decided: number, wantsResponse: fc.boolean(), trusted: fc.boolean() })
         .map((rest): Message => ({ type: "heartbeat", toIncarnation: 0, sentAt: 0, ...rest })),
       slot.map((first): Message => ({ type: "preVote", first })),
       fc
@@ -248,9 +251,9 @@ describe("a Paxos engine", () => {
           rounds: fc.array(number, { minLength: 4, maxLength: 4 }),
         })
         .map(({ decided, reply, values, rounds }): Message => {
-          const isOpen = (index: number): boolean => index > decided;
+          const isUndecided = (index: number): boolean => index > decided;
           const slots = values.entries.map((entry, at) =>
-            reported(entry, isOpen(entry.index) ? 1 + ((rounds[at] ?? 0) % 4) : 0),
+            reportedSlot(entry, isUndecided(entry.index) ? 1 + ((rounds[at] ?? 0) % 4) : 0),
           );
           const { first } = values;
           return { type: "promise", first, decided, reply, part: 0, parts: 1, from: first, slots };
@@ -304,8 +307,8 @@ describe("invariants", () => {
       [/the candidate role and the candidacy state disagree/, (s) => (s.role = "candidate")],
     ];
     for (const [pattern, corrupt] of broken) {
-      const first = genesis(createMembership([1n, 2n]), new Uint8Array(0));
-      const s = new PaxosState(options, { ...emptyStart, ...first }, 0);
+      const initial = genesis(createMembership([1n, 2n]), new Uint8Array(0));
+      const s = new PaxosState(options, { ...emptyStart, ...initial }, 0);
       checkBasic(s);
       corrupt(s);
       assert.throws(() => checkBasic(s), pattern);

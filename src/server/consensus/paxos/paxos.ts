@@ -25,7 +25,7 @@
 import type { MemberId } from "../../../environment.ts";
 import { BaseEngine, type Protocol, restoreState } from "../common/base-engine.ts";
 import { type Sender, sendPaced } from "../common/pacing.ts";
-import { blockedByStalledPeers, isQuorumActive } from "../common/peer-health.ts";
+import { isBlockedByStalledPeers, isQuorumActive } from "../common/peer-health.ts";
 import { readsNeedRound } from "../common/reads.ts";
 import { isOnlyVoter } from "../common/state.ts";
 import { maybeTransferToPreferred, tickTransfer } from "../common/transfer.ts";
@@ -36,7 +36,7 @@ import { onMessage } from "./dispatch.ts";
 import { onLeaderLinkLost, tickElection } from "./election.ts";
 import { scheduleEarlyElection } from "./eligibility.ts";
 import { checkBasic, checkChange, PreviousState } from "./invariants.ts";
-import { hasPendingChange, proposeOwn } from "./leadership.ts";
+import { hasPendingChange, proposeAsLeader } from "./leadership.ts";
 import { checkPaxosOptions } from "./options.ts";
 import type { Progress } from "./progress.ts";
 import { onPromiseDurable } from "./proposer.ts";
@@ -46,7 +46,7 @@ import { becomeFollower, resetElectionTimeout } from "./role.ts";
 import { decidedIndexFor, sendHeartbeat, sendValues, startHeartbeatRound } from "./sending.ts";
 import { onSnapshotReceived, onSnapshotSent } from "./snapshot.ts";
 import { type Leadership, PaxosState } from "./state.ts";
-import { resign } from "./transfer.ts";
+import { stepDownWithTransfer } from "./transfer.ts";
 
 const protocol: Protocol<PaxosState, Leadership, PreviousState> = {
   onMessage,
@@ -61,8 +61,8 @@ const protocol: Protocol<PaxosState, Leadership, PreviousState> = {
   tickElection,
   tickLeader,
   afterPause,
-  resign,
-  propose: proposeOwn,
+  resign: stepDownWithTransfer,
+  propose: proposeAsLeader,
   proposeMembership,
   afterStep,
   checkBasic,
@@ -93,13 +93,13 @@ export class Paxos extends BaseEngine<PaxosState, Leadership, PreviousState> {
  * scheduled. A candidate schedules no wake-up for an early election.
  */
 function wakeTime(s: PaxosState): number | null {
-  if (s.lead !== null) return s.lead.noticeAt;
+  if (s.lead !== null) return s.lead.deferredSendAt;
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now && s.role !== "candidate" ? s.earlyElectionAt : null;
 }
 
 function afterPause(s: PaxosState): void {
   if (s.lead === null) s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
-  else heartbeat(s, s.lead);
+  else sendPeriodicHeartbeat(s, s.lead);
 }
 
 function tickLeader(s: PaxosState, lead: Leadership): void {
@@ -107,16 +107,17 @@ function tickLeader(s: PaxosState, lead: Leadership): void {
     const { electionTimeoutMs } = s.options;
     return becomeFollower(s, s.round, 0n, `no response from a quorum for ${electionTimeoutMs} ms`);
   }
-  if (blockedByStalledPeers(s, lead)) return resign(s, lead, "too many reachable peers have stalled disks");
+  if (isBlockedByStalledPeers(s, lead))
+    return stepDownWithTransfer(s, lead, "too many reachable peers have stalled disks");
   tickTransfer(s, lead);
   dropRemovedPeers(s, lead);
-  if (s.now < lead.nextHeartbeat) return;
+  if (s.now < lead.nextHeartbeatAt) return;
   maybeTransferToPreferred(s, lead, hasPendingChange(s));
-  heartbeat(s, lead);
+  sendPeriodicHeartbeat(s, lead);
 }
 
-function heartbeat(s: PaxosState, lead: Leadership): void {
-  lead.nextHeartbeat = s.now + s.options.heartbeatIntervalMs;
+function sendPeriodicHeartbeat(s: PaxosState, lead: Leadership): void {
+  lead.nextHeartbeatAt = s.now + s.options.heartbeatIntervalMs;
   startHeartbeatRound(s, lead, true);
 }
 

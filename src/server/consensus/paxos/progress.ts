@@ -20,7 +20,7 @@ export type ProgressState = "probe" | "replicate" | "snapshot";
  * treated as lost.
  */
 export interface LossCheck {
-  readonly beat: number;
+  readonly heartbeatSeq: number;
   /** The value of `Progress.next` when the heartbeat was sent. */
   readonly next: number;
 }
@@ -28,7 +28,7 @@ export interface LossCheck {
 export class Progress extends BaseProgress {
   state: ProgressState = "probe";
   /** The last `held` slot that the peer reported in a heartbeat response. It may not be durable. */
-  heldHint = 0;
+  reportedContiguous = 0;
   lossCheck: LossCheck | null = null;
 
   /** Records that a message with values up to slot `lastIndex` was sent. */
@@ -47,9 +47,9 @@ export class Progress extends BaseProgress {
   }
 
   /** Resumes replication after slot `held`, up to which the peer has every slot. */
-  becomeReplicate(held: number): void {
+  becomeReplicate(lastContiguous: number): void {
     this.state = "replicate";
-    this.next = Math.max(held, this.match) + 1;
+    this.next = Math.max(lastContiguous, this.match) + 1;
     this.#reset();
   }
 
@@ -67,9 +67,9 @@ export class Progress extends BaseProgress {
 
   #reset(): void {
     this.snapshotIndex = 0;
-    this.heldHint = 0;
+    this.reportedContiguous = 0;
     this.lossCheck = null;
-    this.keepsUpSince = Number.POSITIVE_INFINITY;
+    this.caughtUpSince = Number.POSITIVE_INFINITY;
     this.clearWindow();
   }
 }

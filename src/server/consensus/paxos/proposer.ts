@@ -15,16 +15,16 @@ import { entryOverheadBytes } from "../common/entry-log.ts";
 import { formatId } from "../common/format-id.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry, type Membership } from "../membership.ts";
-import { accept, openSlots } from "./acceptor.ts";
+import { accept, undecidedSlots } from "./acceptor.ts";
 import { Candidacy, type PromiseReport } from "./candidacy.ts";
 import { decide } from "./decided.ts";
 import { canCampaign, electorate, isBoundToLeader, scheduleEarlyElection } from "./eligibility.ts";
 import { becomeLeader } from "./leadership.ts";
 import type { Envelope, Prepare, PromiseMessage, ReportedSlot } from "./messages.ts";
-import { hasPhase1, phase1Possible } from "./quorums.ts";
+import { hasPhase1Quorum, isPhase1QuorumPossible } from "./quorums.ts";
 import { becomeFollower, enterRound, resetElectionTimeout, setLeader } from "./role.ts";
 import type { PaxosState } from "./state.ts";
-import { ConflictingReportsError, choose, type Report } from "./value-selection.ts";
+import { ConflictingReportsError, type Report, selectProposals } from "./value-selection.ts";
 
 // The proposer's side.
 
@@ -55,7 +55,7 @@ function sendPrepare(s: PaxosState, candidacy: Candidacy, ids: Iterable<MemberId
  * Resends the prepare once per heartbeat interval, in case it or a part of a promise was lost. Skips acceptors that
  * have promised or refused, or whose promise is still arriving.
  */
-export function repeatPrepare(s: PaxosState, candidacy: Candidacy): void {
+export function resendPrepare(s: PaxosState, candidacy: Candidacy): void {
   if (s.now < candidacy.resendAt) return;
   candidacy.resendAt = s.now + s.options.heartbeatIntervalMs;
   const { contacted, reports, refused } = candidacy;
@@ -79,7 +79,7 @@ export function onPromise(s: PaxosState, from: MemberId, envelope: Envelope, m: 
   const report = candidacy.add(from, envelope.incarnation, m, s.now);
   if (report === null) return true;
   const { membership } = s;
-  if (!learn(s, from, report)) {
+  if (!learnReportedDecisions(s, from, report)) {
     candidacy.reports.delete(from);
     return false;
   }
@@ -93,7 +93,7 @@ export function onPromise(s: PaxosState, from: MemberId, envelope: Envelope, m: 
 }
 
 /** Adopts the decisions that an acceptor reported. Returns false if they contradict the local state. */
-function learn(s: PaxosState, from: MemberId, { first, decided, slots }: PromiseReport): boolean {
+function learnReportedDecisions(s: PaxosState, from: MemberId, { first, decided, slots }: PromiseReport): boolean {
   if (decided <= s.decided) return true;
   const entries: Entry[] = [];
   let epoch = s.log.epochAt(s.decided) ?? 0;
@@ -161,7 +161,7 @@ function checkPhase1(s: PaxosState, candidacy: Candidacy): void {
 /** Selects the values to propose. If the promises contradict each other, becomes a follower and returns null. */
 function selectValues(s: PaxosState, candidacy: Candidacy): Entry[] | null {
   try {
-    return choose(s.decided + 1, s.log.epochAt(s.decided) ?? 0, reportsOf(s, candidacy));
+    return selectProposals(s.decided + 1, s.log.epochAt(s.decided) ?? 0, collectReports(s, candidacy));
   } catch (error) {
     if (!(error instanceof ConflictingReportsError)) throw error;
     s.notice("warn", `cannot lead round ${s.round}: ${error.message}`, {});
@@ -175,24 +175,24 @@ function hasPromised(s: PaxosState, candidacy: Candidacy, id: MemberId): boolean
 }
 
 function hasPromiseQuorum(s: PaxosState, candidacy: Candidacy, membership: Membership): boolean {
-  return hasPhase1(membership, s.phase2, (id) => hasPromised(s, candidacy, id));
+  return hasPhase1Quorum(membership, s.phase2, (id) => hasPromised(s, candidacy, id));
 }
 
 /** Returns true if a phase 1 quorum is still possible. Otherwise becomes a follower and returns false. */
 function continueOrStepDown(s: PaxosState, { refused }: Candidacy, membership: Membership): boolean {
-  if (phase1Possible(membership, s.phase2, (id) => refused.has(id))) return true;
+  if (isPhase1QuorumPossible(membership, s.phase2, (id) => refused.has(id))) return true;
   becomeFollower(s, s.round, 0n, `refused by ${[...refused].map(formatId).join(", ")}`);
   return false;
 }
 
 /** Returns the values that this member and each promising acceptor hold in the slots that are undecided locally. */
-function reportsOf(s: PaxosState, candidacy: Candidacy): Report[] {
+function collectReports(s: PaxosState, candidacy: Candidacy): Report[] {
   const first = s.decided + 1;
-  const reports: Report[] = [openSlots(s, first)];
+  const reports: Report[] = [undecidedSlots(s, first)];
   for (const report of candidacy.reports.values()) {
     assert(report.decided <= s.decided, "a promise reports decided slots that were not learned");
-    const open = report.slots.slice(Math.max(0, first - report.first));
-    reports.push(open.map((slot) => (slot.round === 0 ? null : slot)));
+    const undecided = report.slots.slice(Math.max(0, first - report.first));
+    reports.push(undecided.map((slot) => (slot.round === 0 ? null : slot)));
   }
   return reports;
 }
@@ -212,12 +212,12 @@ export function onPrepare(s: PaxosState, from: MemberId, envelope: Envelope, m: 
   // Ignore a delayed prepare. This member has accepted the proposer's values in this round, so phase 1 is already
   // complete.
   if (s.proposer === from && s.ballots.runs.some((run) => run.round === round)) return;
-  const isFree = s.proposer === from || s.proposer === 0n;
+  const canPromise = s.proposer === from || s.proposer === 0n;
   // If the requested slots were compacted here, the proposer must first catch up from a snapshot.
   const hasRequestedSlots = m.first > s.log.base.index;
-  if (!isFree || s.leader !== 0n || s.untrusted || !hasRequestedSlots) return sendNack(s, from, round);
+  if (!canPromise || s.leader !== 0n || s.untrusted || !hasRequestedSlots) return sendNack(s, from, round);
   // Each reply resets the election timer, so unlimited replies would keep this member from ever campaigning.
-  if (s.replies >= maxReplies) return sendNack(s, from, round);
+  if (s.promisesSent >= maxReplies) return sendNack(s, from, round);
   if (s.proposer === 0n) {
     s.proposer = from;
     s.saveState();
@@ -255,7 +255,7 @@ function sendPromise(s: PaxosState, to: MemberId, first: number): void {
     part.push({ entry, round: index <= s.decided ? 0 : s.ballots.at(index) });
     bytes += size;
   }
-  const reply = ++s.replies;
+  const reply = ++s.promisesSent;
   let from = first;
   parts.forEach((slots, part) => {
     s.send(

@@ -1,7 +1,14 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { createMembership } from "../membership.ts";
-import { hasPhase1, hasPhase2, phase1Possible, phase1Size, phase2Reached, phase2Size } from "./quorums.ts";
+import {
+  hasPhase1Quorum,
+  hasPhase2Quorum,
+  isPhase1QuorumPossible,
+  phase1Size,
+  phase2QuorumReached,
+  phase2Size,
+} from "./quorums.ts";
 
 describe("quorums", () => {
   it("a phase 1 quorum intersects every phase 2 quorum and every other phase 1 quorum", () => {
@@ -27,23 +34,23 @@ describe("quorums", () => {
       (...ids: bigint[]) =>
       (id: bigint): boolean =>
         ids.includes(id);
-    assert.equal(hasPhase1(five, 2, among(1n, 2n, 3n, 6n)), false);
-    assert.equal(hasPhase1(five, 2, among(1n, 2n, 3n, 4n)), true);
-    assert.equal(hasPhase2(five, 2, among(5n, 6n)), false);
-    assert.equal(hasPhase2(five, 2, among(4n, 5n)), true);
-    assert.equal(phase1Possible(five, 2, among(1n)), true);
-    assert.equal(phase1Possible(five, 2, among(1n, 2n)), false);
+    assert.equal(hasPhase1Quorum(five, 2, among(1n, 2n, 3n, 6n)), false);
+    assert.equal(hasPhase1Quorum(five, 2, among(1n, 2n, 3n, 4n)), true);
+    assert.equal(hasPhase2Quorum(five, 2, among(5n, 6n)), false);
+    assert.equal(hasPhase2Quorum(five, 2, among(4n, 5n)), true);
+    assert.equal(isPhase1QuorumPossible(five, 2, among(1n)), true);
+    assert.equal(isPhase1QuorumPossible(five, 2, among(1n, 2n)), false);
     const reached = new Map([1n, 2n, 3n, 4n, 5n].map((id) => [id, Number(id) * 10]));
     assert.equal(
-      phase2Reached(five, 0, (id) => reached.get(id) ?? 0),
+      phase2QuorumReached(five, 0, (id) => reached.get(id) ?? 0),
       30,
     );
     assert.equal(
-      phase2Reached(five, 2, (id) => reached.get(id) ?? 0),
+      phase2QuorumReached(five, 2, (id) => reached.get(id) ?? 0),
       40,
     );
     assert.equal(
-      phase2Reached(createMembership([1n]), 4, () => 7),
+      phase2QuorumReached(createMembership([1n]), 4, () => 7),
       7,
     );
   });

@@ -35,34 +35,42 @@ export function phase1Size(voters: number, configured: Phase2Size): number {
   return size;
 }
 
-function count(membership: Membership, agrees: (id: MemberId) => boolean): number {
+function countVoters(membership: Membership, agrees: (id: MemberId) => boolean): number {
   let total = 0;
   for (const id of membership.voters) if (agrees(id)) total++;
   return total;
 }
 
-export function hasPhase1(membership: Membership, configured: Phase2Size, agrees: (id: MemberId) => boolean): boolean {
-  return count(membership, agrees) >= phase1Size(membership.voters.length, configured);
+export function hasPhase1Quorum(
+  membership: Membership,
+  configured: Phase2Size,
+  agrees: (id: MemberId) => boolean,
+): boolean {
+  return countVoters(membership, agrees) >= phase1Size(membership.voters.length, configured);
 }
 
-export function hasPhase2(membership: Membership, configured: Phase2Size, agrees: (id: MemberId) => boolean): boolean {
-  return count(membership, agrees) >= phase2Size(membership.voters.length, configured);
+export function hasPhase2Quorum(
+  membership: Membership,
+  configured: Phase2Size,
+  agrees: (id: MemberId) => boolean,
+): boolean {
+  return countVoters(membership, agrees) >= phase2Size(membership.voters.length, configured);
 }
 
 /** Returns true if a phase 1 quorum is still possible without the members for which `refused` returns true. */
-export function phase1Possible(
+export function isPhase1QuorumPossible(
   membership: Membership,
   configured: Phase2Size,
   refused: (id: MemberId) => boolean,
 ): boolean {
-  return hasPhase1(membership, configured, (id) => !refused(id));
+  return hasPhase1Quorum(membership, configured, (id) => !refused(id));
 }
 
 /**
  * Returns the highest value that a phase 2 quorum has reached, given each voter's `reached(id)`, or 0 if there are no
  * voters. The result is recomputed on every call, like that of `quorumReached` in membership.ts.
  */
-export function phase2Reached(
+export function phase2QuorumReached(
   membership: Membership,
   configured: Phase2Size,
   reached: (id: MemberId) => number,

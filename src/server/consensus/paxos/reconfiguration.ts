@@ -16,13 +16,13 @@ import type { MemberId } from "../../../environment.ts";
 import { updateProgress, type ValidChange } from "../common/reconfiguration.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { describeMembership, encodeMembershipEntry } from "../membership.ts";
-import { newProgress, proposeOwn } from "./leadership.ts";
+import { newProgress, proposeAsLeader } from "./leadership.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
 export function proposeMembership(s: PaxosState, lead: Leadership, change: ValidChange, context: Uint8Array): Entry {
   const next = change.kind === "joint" ? change.target : change.next;
-  const entry = proposeOwn(s, lead, EntryKind.membership, encodeMembershipEntry({ membership: next, context }));
-  proposeOwn(s, lead, EntryKind.noop, new Uint8Array(0));
+  const entry = proposeAsLeader(s, lead, EntryKind.membership, encodeMembershipEntry({ membership: next, context }));
+  proposeAsLeader(s, lead, EntryKind.noop, new Uint8Array(0));
   s.notice("info", `new membership at slot ${entry.index}: ${describeMembership(next)}`, { index: entry.index });
   updateProgress(s, lead, next, entry.index, addPeer);
   return entry;

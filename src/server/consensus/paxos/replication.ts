@@ -8,11 +8,11 @@
 import type { MemberId } from "../../../environment.ts";
 import { formatId } from "../common/format-id.ts";
 import { acceptResponse } from "../common/peer-health.ts";
-import { accept, lastHeldSlot, learnDecided } from "./acceptor.ts";
+import { accept, lastContiguousSlot, learnDecided } from "./acceptor.ts";
 import { decide } from "./decided.ts";
 import { hasPendingChange } from "./leadership.ts";
 import type { Accept, AcceptedMessage } from "./messages.ts";
-import { phase2Reached } from "./quorums.ts";
+import { phase2QuorumReached } from "./quorums.ts";
 import { onLeaderMessage } from "./role.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
@@ -31,7 +31,7 @@ export function onAccepted(
   if (lead === null || p === undefined || held > s.log.lastIndex) return false;
   if (!acceptResponse(s, lead, p, incarnation, session, untrusted)) return true;
   const advanced = p.acknowledged(held);
-  if (p.lostData && p.match >= p.matchBefore) {
+  if (p.lostData && p.match >= p.matchBeforeRestart) {
     p.lostData = false;
     s.notice("info", `${formatId(p.id)} has recovered all entries it had acknowledged`, {
       peer: formatId(p.id),
@@ -49,7 +49,7 @@ export function onAccepted(
  * this round, because they were proposed again in this round.
  */
 export function maybeDecide(s: PaxosState, lead: Leadership): void {
-  const reached = phase2Reached(s.membership, s.phase2, (id) => {
+  const reached = phase2QuorumReached(s.membership, s.phase2, (id) => {
     if (id === s.id) return s.writes.durable >= lead.acceptWrite ? s.writes.durableIndex : 0;
     const p = lead.progress.get(id);
     return p === undefined || p.untrusted ? 0 : p.match;
@@ -80,5 +80,5 @@ export function sendAcknowledgement(s: PaxosState): void {
   if (ack === null) return;
   s.ack = null;
   if (ack.round !== s.round) return;
-  s.send(ack.to, { type: "accepted", session: ack.session, held: lastHeldSlot(s, ack.round) }, s.barrier);
+  s.send(ack.to, { type: "accepted", session: ack.session, held: lastContiguousSlot(s, ack.round) }, s.barrier);
 }

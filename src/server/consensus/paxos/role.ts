@@ -17,7 +17,7 @@ export function enterRound(s: PaxosState, round: number, proposer: MemberId): vo
   s.epoch = round;
   s.proposer = proposer;
   s.leaderDecided = 0;
-  s.replies = 0;
+  s.promisesSent = 0;
   s.saveState();
 }
 
@@ -94,7 +94,7 @@ function rankByPriority(s: PaxosState): { readonly above: number; readonly below
  * has a different leader.
  */
 export function onLeaderMessage(s: PaxosState, from: MemberId, round: number): boolean {
-  const wasLost = s.leaderLinkLost && round === s.round;
+  const wasLinkLost = s.leaderLinkLost && round === s.round;
   if (round > s.round) {
     becomeFollower(s, round, from, `${formatId(from)} leads round ${round}`);
   } else if (s.role === "leader" || (s.leader !== 0n && s.leader !== from)) {
@@ -116,7 +116,7 @@ export function onLeaderMessage(s: PaxosState, from: MemberId, round: number): b
   s.leaderLinkLost = false;
   // A crashed leader's last message may arrive after the link loss is reported, so only a second message cancels the
   // early election.
-  s.earlyElectionAt = wasLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
+  s.earlyElectionAt = wasLinkLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
   s.earlyAttempts = 0;
   s.electionDeadline = s.now + s.electionTimeoutMs;
   return true;

@@ -13,7 +13,7 @@ import { decodeHardState } from "./hard-state.ts";
 import { paxosKind } from "./kind.ts";
 import type { Message } from "./messages.ts";
 import type { Paxos } from "./paxos.ts";
-import { change, command, noop, ofType, PaxosHarness, reported } from "./testing/harness.ts";
+import { change, command, noop, ofType, PaxosHarness, reportedSlot } from "./testing/harness.ts";
 
 function cluster(options: Partial<ClusterOptions> = {}): Cluster {
   return new Cluster(paxosKind, { seed: 7, voters: [1n, 2n, 3n], ...options });
@@ -23,7 +23,7 @@ function put(c: Cluster, id: MemberId, text: string): number {
   return c.propose(id, new TextEncoder().encode(text));
 }
 
-const text = (c: Cluster, id: MemberId, index: number): string => {
+const commandAt = (c: Cluster, id: MemberId, index: number): string => {
   const entry = c.engine(id).entryAt(index);
   return entry?.kind === EntryKind.command ? new TextDecoder().decode(entry.data) : "";
 };
@@ -66,7 +66,7 @@ describe("phase 1 (scenario 54)", () => {
       part: number,
       parts: 2,
       from,
-      slots: [reported(command(1, from), 1)],
+      slots: [reportedSlot(command(1, from), 1)],
     });
     // Parts may arrive in any order, but parts of different replies are not combined.
     harness.receive(2n, part(1, 1, 3));
@@ -86,29 +86,29 @@ describe("phase 1 (scenario 54)", () => {
 
   it("elects a leader that recovers the last accepted value despite 40% message loss and multi-part promises", () => {
     const c = cluster({ engine: { maxMessageBytes: 64 } });
-    const old = c.elect();
+    const oldLeader = c.elect();
     c.network.filter = (_from, _to, { type }) => type !== "accepted";
-    for (let i = 0; i < 6; i++) put(c, old, `value number ${i} of six`);
+    for (let i = 0; i < 6; i++) put(c, oldLeader, `value number ${i} of six`);
     c.run(50);
     c.network.filter = () => true;
-    c.crash(old);
+    c.crash(oldLeader);
     c.network.lossRate = 0.4;
     const leader = c.elect(60_000);
     c.network.lossRate = 0;
-    c.runUntil(() => c.agree([...c.members.keys()].filter((id) => id !== old)), 5_000, "all agree");
-    assert.equal(text(c, leader, c.committed - 1), "value number 5 of six");
+    c.runUntil(() => c.haveConverged([...c.members.keys()].filter((id) => id !== oldLeader)), 5_000, "all agree");
+    assert.equal(commandAt(c, leader, c.committed - 1), "value number 5 of six");
   });
 
   it("another member is elected if the promises to a lagging candidate exceed the link's capacity", () => {
     const c = cluster();
-    const old = c.elect();
-    const [lagging = 0n] = [...c.members.keys()].filter((id) => id !== old);
+    const oldLeader = c.elect();
+    const [lagging = 0n] = [...c.members.keys()].filter((id) => id !== oldLeader);
     c.crash(lagging);
     for (let i = 0; i < 80; i++) {
-      c.propose(old, new Uint8Array(900));
+      c.propose(oldLeader, new Uint8Array(900));
       c.run(5);
     }
-    c.crash(old);
+    c.crash(oldLeader);
     c.start(lagging);
     // For the first 10 s, drop the lagging member's pre-vote responses, so that the other member cannot win. Each link
     // carries at most 32 KiB per burst.
@@ -127,14 +127,14 @@ describe("phase 1 (scenario 54)", () => {
 
   it("a lagging member is eventually elected if it is the only one that can reach a quorum", () => {
     const c = cluster({ voters: [1n, 2n, 3n, 4n, 5n] });
-    const old = c.elect();
-    const [lagging = 0n, left = 0n, right = 0n, dead = 0n] = [...c.members.keys()].filter((id) => id !== old);
+    const oldLeader = c.elect();
+    const [lagging = 0n, left = 0n, right = 0n, dead = 0n] = [...c.members.keys()].filter((id) => id !== oldLeader);
     c.crash(lagging);
     for (let i = 0; i < 10; i++) {
-      c.propose(old, new Uint8Array(900));
+      c.propose(oldLeader, new Uint8Array(900));
       c.run(20);
     }
-    c.crash(old);
+    c.crash(oldLeader);
     c.crash(dead);
     c.cutBetween(left, right);
     // Drop the first pre-vote to `right`, so that the two voters' rejection counts differ.
@@ -153,7 +153,7 @@ describe("phase 1 (scenario 54)", () => {
     const effects = harness.promise(2n, {
       first: 2,
       decided: 3,
-      slots: [reported(command(1, 2), 0), reported(command(1, 3), 0), reported(command(1, 4), 1)],
+      slots: [reportedSlot(command(1, 2), 0), reportedSlot(command(1, 3), 0), reportedSlot(command(1, 4), 1)],
     });
     assert.deepEqual(harness.slots, ["1/2", "1/3", "1/4", "=2/5"]);
     assert.deepEqual(
@@ -166,7 +166,7 @@ describe("phase 1 (scenario 54)", () => {
     const harness = new PaxosHarness({ slots: [[2, 2], null, [3, 3]], state: { round: 4 } });
     harness.campaign();
     harness.sync();
-    harness.promise(3n, { slots: [reported(command(2, 2, "newer"), 4)] });
+    harness.promise(3n, { slots: [reportedSlot(command(2, 2, "newer"), 4)] });
     assert.deepEqual(harness.slots, ["2/2", "=2/3", "3/4", "=5/5"]);
     assert.equal(new TextDecoder().decode(harness.engine.entryAt(2)?.data), "newer");
   });
@@ -185,7 +185,7 @@ describe("phase 1 (scenario 54)", () => {
       state: { decided: 4 },
       start: { untrusted: true },
     });
-    assert.deepEqual([harness.engine.status.commit, harness.take().committed], [0, []]);
+    assert.deepEqual([harness.engine.status.commit, harness.takeEffects().committed], [0, []]);
     // The member ignores its saved decided index, and takes the values and the decided index from the leader.
     harness.accept(2n, 2, [change(1, 1, createMembership([1n, 2n, 3n])), command(1, 2), command(2, 3)], 3);
     assert.deepEqual(harness.slots.slice(0, 2), ["1/2", "2/3"]);
@@ -302,7 +302,7 @@ describe("slots", () => {
     // The leader and the other follower decide the slots. The follower that missed a message has a hole.
     assert.equal(c.engine(lossyPeer).entryAt(before + 1)?.kind, EntryKind.hole);
     assert.equal(c.engine(lossyPeer).status.commit, before);
-    c.runUntil(() => c.agree([lossyPeer]), 500, "the hole is filled");
+    c.runUntil(() => c.haveConverged([lossyPeer]), 500, "the hole is filled");
     assert.deepEqual(sent, [before + 1, before + 2, before + 3, before + 1]);
   });
 
@@ -329,9 +329,16 @@ describe("slots", () => {
   it("the leader's decided index does not commit a value accepted in an earlier ballot", () => {
     // This member accepted a value in slot 2 in round 2. The leader of round 3 decides a different value there.
     const harness = new PaxosHarness({ slots: [[2, 2]] });
-    harness.take();
-    const beat = { session: 1, toIncarnation: 0, beat: 1, sentAt: 0, wantsResponse: false, trusted: false } as const;
-    assert.deepEqual(harness.receive(2n, { type: "heartbeat", decided: 2, ...beat }, { round: 3 }).committed, []);
+    harness.takeEffects();
+    const heartbeat = {
+      session: 1,
+      toIncarnation: 0,
+      heartbeat: 1,
+      sentAt: 0,
+      wantsResponse: false,
+      trusted: false,
+    } as const;
+    assert.deepEqual(harness.receive(2n, { type: "heartbeat", decided: 2, ...heartbeat }, { round: 3 }).committed, []);
     const committed = harness.accept(2n, 3, [noop(3, 2)], 2).committed;
     assert.deepEqual(committed, [noop(3, 2)]);
   });
@@ -368,7 +375,7 @@ describe("slots", () => {
         [2, 2],
       ],
     });
-    harness.take();
+    harness.takeEffects();
     const committed = harness.accept(2n, 3, [noop(3, 2)], 2).committed;
     assert.deepEqual([harness.slots, committed.map(({ epoch }) => epoch)], [["=3/2"], [3]]);
   });
@@ -382,7 +389,7 @@ describe("slots", () => {
         [2, 2],
       ],
     });
-    harness.take();
+    harness.takeEffects();
     const membership = createMembership([1n, 2n, 3n]);
     const effects = harness.step({ type: "snapshotReceived", from: 2n, snapshot: { index: 3, epoch: 2, membership } });
     assert.deepEqual([harness.slots, harness.engine.status.commit], [["2/4", "2/5"], 3]);
@@ -399,26 +406,26 @@ describe("slots", () => {
 describe("reads", () => {
   it("a new leader serves no reads until a value of its round is decided, and the old leader's unreplicated value never appears", () => {
     const c = cluster();
-    const old = c.elect();
+    const oldLeader = c.elect();
     // Only the old leader has "ghost". It must not be committed after a read on the new leader has missed it.
-    c.isolate(old);
-    put(c, old, "ghost");
+    c.isolate(oldLeader);
+    put(c, oldLeader, "ghost");
     c.run(5);
-    c.crash(old);
+    c.crash(oldLeader);
     c.network.filter = (_from, _to, { type }) => type !== "accepted";
     c.runUntil(() => c.leader !== 0n, 10_000, "a new leader");
     const call = c.read(c.leader);
     c.run(300);
     assert.equal(
-      c.readsDone.some(({ id }) => id === call),
+      c.completedReads.some(({ id }) => id === call),
       false,
     );
     c.network.filter = () => true;
     c.heal();
-    c.start(old);
-    c.runUntil(() => c.readsDone.some(({ id }) => id === call), 2_000, "the read completes");
-    c.runUntil(() => c.agree([1n, 2n, 3n]), 5_000, "all agree");
-    for (let index = 1; index <= c.committed; index++) assert.notEqual(text(c, c.leader, index), "ghost");
+    c.start(oldLeader);
+    c.runUntil(() => c.completedReads.some(({ id }) => id === call), 2_000, "the read completes");
+    c.runUntil(() => c.haveConverged([1n, 2n, 3n]), 5_000, "all agree");
+    for (let index = 1; index <= c.committed; index++) assert.notEqual(commandAt(c, c.leader, index), "ghost");
   });
 });
 
@@ -444,7 +451,7 @@ describe("flexible quorums", () => {
     assert.equal(c.leader, 0n);
     c.start(b);
     c.elect();
-    assert.equal(text(c, c.leader, c.proposals.get(call)?.index ?? 0), "alone");
+    assert.equal(commandAt(c, c.leader, c.proposals.get(call)?.index ?? 0), "alone");
   });
 
   it("a member drops messages from a peer with a different phase 2 size, and refuses to restart with a changed size", () => {

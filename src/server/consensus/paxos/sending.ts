@@ -12,11 +12,11 @@ import type { Leadership, PaxosState } from "./state.ts";
  */
 export function sendValues(s: PaxosState, p: Progress): void {
   const last = lastSlotFor(s, p);
-  const burstEnd = p.burstEnd(s.options.maxMessageBytes);
+  const burstEnd = p.burstLimit(s.options.maxMessageBytes);
   while (p.state === "replicate" && p.inflightBytes < burstEnd && p.next <= last && !p.windowFull) {
     if (p.next <= s.log.base.index) return requestSnapshot(s, p);
-    const bytes = sendAccept(s, p, p.next, last);
-    p.sent(Math.min(p.next + bytes.count - 1, last), bytes.bytes);
+    const batch = sendAccept(s, p, p.next, last);
+    p.sent(Math.min(p.next + batch.count - 1, last), batch.bytes);
   }
 }
 
@@ -26,7 +26,7 @@ export function sendValues(s: PaxosState, p: Progress): void {
  */
 export function retransmit(s: PaxosState, p: Progress, from: number, to: number): void {
   const last = Math.min(to, lastSlotFor(s, p));
-  for (let left = s.options.maxInflightMessages; left > 0 && from <= last; left--) {
+  for (let remaining = s.options.maxInflightMessages; remaining > 0 && from <= last; remaining--) {
     if (from <= s.log.base.index) return requestSnapshot(s, p);
     from += sendAccept(s, p, from, last).count;
   }
@@ -40,8 +40,8 @@ export function sendEmptyAccept(s: PaxosState, p: Progress): void {
 }
 
 function sendAccept(s: PaxosState, p: Progress, first: number, last: number): { count: number; bytes: number } {
-  const found = s.log.sliceBytes(first, s.options.maxMessageBytes);
-  const entries = first + found.length - 1 > last ? found.slice(0, last - first + 1) : found;
+  const available = s.log.sliceBytes(first, s.options.maxMessageBytes);
+  const entries = first + available.length - 1 > last ? available.slice(0, last - first + 1) : available;
   const decided = decidedIndexFor(s, p);
   s.send(p.id, { type: "accept", session: p.session, first, decided, entries });
   p.sentCommit = decided;
@@ -97,7 +97,7 @@ export function startHeartbeatRound(s: PaxosState, lead: Leadership, periodic: b
   lead.reads.batch(lead.heartbeatRound, s.decided);
   for (const p of lead.progress.values()) {
     if (periodic && p.lossCheck === null && p.state === "replicate" && p.next > p.match + 1) {
-      p.lossCheck = { beat: lead.heartbeatRound, next: p.next };
+      p.lossCheck = { heartbeatSeq: lead.heartbeatRound, next: p.next };
     }
     sendHeartbeat(s, lead, p, true);
   }
@@ -110,7 +110,7 @@ export function sendHeartbeat(s: PaxosState, lead: Leadership, p: Progress, want
     type: "heartbeat",
     session: p.session,
     toIncarnation: p.incarnation,
-    beat: lead.heartbeatRound,
+    heartbeat: lead.heartbeatRound,
     sentAt: s.now,
     decided,
     wantsResponse,

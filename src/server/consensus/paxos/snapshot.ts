@@ -5,7 +5,7 @@ import { assert } from "../../../errors.ts";
 import { formatId } from "../common/format-id.ts";
 import { installSnapshot } from "../common/log-updates.ts";
 import type { SnapshotMeta } from "../engine.ts";
-import { lastHeldSlot, openSlots, replaceOpen } from "./acceptor.ts";
+import { lastContiguousSlot, replaceUndecidedSlots, undecidedSlots } from "./acceptor.ts";
 import { dropDecreasingEpochs } from "./monotonic-epochs.ts";
 import { becomeFollower } from "./role.ts";
 import type { PaxosState } from "./state.ts";
@@ -42,13 +42,13 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
   // that started without the snapshot's membership must be restarted.
   if (epoch > s.round) becomeFollower(s, epoch, 0n, `a snapshot of epoch ${epoch} arrived`);
   else if (s.role !== "follower") becomeFollower(s, s.round, 0n, "a snapshot arrived");
-  const suffix = dropDecreasingEpochs(openSlots(s, index + 1), epoch);
+  const suffix = dropDecreasingEpochs(undecidedSlots(s, index + 1), epoch);
   assert(suffix !== null, "the epochs of accepted values decrease within one round");
   installSnapshot(s, from, snapshot);
   s.ballots.reset();
-  s.writes.restarted(snapshot, true);
+  s.writes.resetToSnapshot(snapshot, true);
   s.saveState();
-  replaceOpen(s, suffix);
+  replaceUndecidedSlots(s, suffix);
   acknowledgeSnapshot(s, from);
 }
 
@@ -60,5 +60,5 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
 function acknowledgeSnapshot(s: PaxosState, from: MemberId): void {
   const to = s.leader === 0n ? from : s.leader;
   if (to === s.id || to === 0n) return;
-  s.send(to, { type: "accepted", session: 0, held: lastHeldSlot(s, s.round) }, s.barrier);
+  s.send(to, { type: "accepted", session: 0, held: lastContiguousSlot(s, s.round) }, s.barrier);
 }

@@ -15,7 +15,7 @@ import { encodeMessage } from "./codec.ts";
 import { decodeHardState, encodeHardState, noHardState } from "./hard-state.ts";
 import type { Message } from "./messages.ts";
 import type { Progress } from "./progress.ts";
-import { hasPhase1, hasPhase2, phase2Reached } from "./quorums.ts";
+import { hasPhase1Quorum, hasPhase2Quorum, phase2QuorumReached } from "./quorums.ts";
 
 /** State that exists only while this member is the leader. */
 export interface Leadership extends BaseLeadership<Progress> {
@@ -27,7 +27,7 @@ export interface Leadership extends BaseLeadership<Progress> {
    */
   acceptWrite: number;
   /** Values queued for the slots after a pending membership change. They are proposed once the change is decided. */
-  waiting: Entry[];
+  queued: Entry[];
 }
 
 export class PaxosState extends EngineState<Leadership> {
@@ -65,7 +65,7 @@ export class PaxosState extends EngineState<Leadership> {
   /** Responses to the current pre-vote, by member. True means granted. */
   readonly preVotes: Map<MemberId, boolean> = new Map();
   /** The number of promise replies sent in this incarnation and round. */
-  replies = 0;
+  promisesSent = 0;
 
   /** The acknowledgement to send at the end of the event-loop iteration. */
   ack: { readonly to: MemberId; readonly round: number; readonly session: number } | null = null;
@@ -128,15 +128,15 @@ export class PaxosState extends EngineState<Leadership> {
   }
 
   override hasCommitQuorum(agrees: (id: MemberId) => boolean): boolean {
-    return hasPhase2(this.membership, this.phase2, agrees);
+    return hasPhase2Quorum(this.membership, this.phase2, agrees);
   }
 
   override hasElectionQuorum(agrees: (id: MemberId) => boolean): boolean {
-    return hasPhase1(this.membership, this.phase2, agrees);
+    return hasPhase1Quorum(this.membership, this.phase2, agrees);
   }
 
-  override commitQuorumReached(reached: (id: MemberId) => number): number {
-    return phase2Reached(this.membership, this.phase2, reached);
+  override commitQuorumValue(reached: (id: MemberId) => number): number {
+    return phase2QuorumReached(this.membership, this.phase2, reached);
   }
 
   /** The membership that decides the next slot, as set by the latest decided change. */
@@ -154,7 +154,7 @@ export class PaxosState extends EngineState<Leadership> {
    * The highest slot that may be emitted as committed. A removed member withholds its own removal until a later slot is
    * decided, because the replica then shuts it down. Until then it may be needed to bring the new members up to date.
    */
-  override get emittable(): number {
+  override get maxEmittableIndex(): number {
     const { decided, membership } = this;
     const isRemoved = membership.voters.length > 0 && !isMember(membership, this.id);
     return isRemoved && decided === this.changedAt ? decided - 1 : decided;

@@ -1,14 +1,14 @@
 /** Randomized cluster simulations, as in ../swarm.test.ts. Set `QUORATE_SEEDS=start:count` to run more seeds. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { drawPlan, runSwarm } from "../testing/swarm.ts";
+import { generatePlan, runSwarm } from "../testing/swarm.ts";
 import { paxosKind } from "./kind.ts";
 
 const [first = 1, count = 100] = (process.env.QUORATE_SEEDS ?? "1:100").split(":").map(Number);
 
 describe("paxos swarm", () => {
   it("the same seed produces the same run", () => {
-    assert.deepEqual(runSwarm(paxosKind, drawPlan(7)), runSwarm(paxosKind, drawPlan(7)));
+    assert.deepEqual(runSwarm(paxosKind, generatePlan(7)), runSwarm(paxosKind, generatePlan(7)));
   });
 
   it(`paxos passes seeds ${first} to ${first + count - 1}`, () => {
@@ -19,7 +19,7 @@ describe("paxos swarm", () => {
     let committed = 0;
     let reads = 0;
     for (let seed = first; seed < first + count; seed++) {
-      const result = runSwarm(paxosKind, drawPlan(seed));
+      const result = runSwarm(paxosKind, generatePlan(seed));
       committed += result.committed;
       reads += result.reads;
     }

@@ -14,7 +14,7 @@ import type { Leadership, PaxosState } from "./state.ts";
 /**
  * Steps down and hands leadership to the best successor, if there is one. First sends the decided index to all peers.
  */
-export function resign(s: PaxosState, lead: Leadership, reason: string): void {
+export function stepDownWithTransfer(s: PaxosState, lead: Leadership, reason: string): void {
   for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, false);
   becomeFollower(s, s.round, 0n, nominateSuccessor(s, lead, reason));
 }

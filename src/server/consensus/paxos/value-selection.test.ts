@@ -6,10 +6,10 @@ import { createMembership } from "../membership.ts";
 import { SeededRandom } from "../random.ts";
 import { type Accepted, dropDecreasingEpochs } from "./monotonic-epochs.ts";
 import { change, command, noop } from "./testing/harness.ts";
-import { choose, type Report, sameValue } from "./value-selection.ts";
+import { type Report, sameValue, selectProposals } from "./value-selection.ts";
 
 const accepted = (entry: Entry, round: number): Accepted => ({ entry, round });
-const names = (entries: readonly Entry[]): string[] =>
+const formatEntries = (entries: readonly Entry[]): string[] =>
   entries.map(({ epoch, index, kind }) => `${kind === EntryKind.noop ? "=" : ""}${epoch}/${index}`);
 
 describe("a new leader's values", () => {
@@ -18,36 +18,48 @@ describe("a new leader's values", () => {
       [accepted(command(2, 5), 4), accepted(command(3, 6), 3)],
       [accepted(command(1, 5), 3), accepted(command(3, 6), 5), accepted(command(4, 7), 4)],
     ];
-    assert.deepEqual(names(choose(5, 1, reports)), ["2/5", "3/6", "4/7"]);
-    assert.deepEqual(choose(5, 1, []), []);
+    assert.deepEqual(formatEntries(selectProposals(5, 1, reports)), ["2/5", "3/6", "4/7"]);
+    assert.deepEqual(selectProposals(5, 1, []), []);
   });
 
   it("fill gaps with no-ops of the preceding epoch", () => {
     const reports: Report[] = [[null, null, accepted(command(4, 7), 4)], [accepted(command(2, 5), 2)]];
-    assert.deepEqual(names(choose(5, 1, reports)), ["2/5", "=2/6", "4/7"]);
-    assert.deepEqual(names(choose(5, 1, [[null, accepted(command(3, 6), 3), null]])), ["=1/5", "3/6"]);
+    assert.deepEqual(formatEntries(selectProposals(5, 1, reports)), ["2/5", "=2/6", "4/7"]);
+    assert.deepEqual(formatEntries(selectProposals(5, 1, [[null, accepted(command(3, 6), 3), null]])), ["=1/5", "3/6"]);
   });
 
   it("have non-decreasing epochs: if two values would break that order, the one accepted in the lower round is dropped", () => {
     // Slot 5 was proposed in round 6 and slot 6 in round 4, so the leader of round 6 cannot have had slot 6's value.
-    assert.deepEqual(names(choose(5, 1, [[accepted(command(6, 5), 6)], [null, accepted(command(4, 6), 4)]])), ["6/5"]);
+    assert.deepEqual(
+      formatEntries(selectProposals(5, 1, [[accepted(command(6, 5), 6)], [null, accepted(command(4, 6), 4)]])),
+      ["6/5"],
+    );
     // Slot 6 was accepted again in round 7, whose leader had nothing of epoch 6 in slot 5.
-    assert.deepEqual(names(choose(5, 1, [[accepted(command(6, 5), 6), accepted(command(4, 6), 7)]])), ["=1/5", "4/6"]);
+    assert.deepEqual(formatEntries(selectProposals(5, 1, [[accepted(command(6, 5), 6), accepted(command(4, 6), 7)]])), [
+      "=1/5",
+      "4/6",
+    ]);
     // A value cannot have a lower epoch than the last decided entry.
-    assert.deepEqual(names(choose(5, 3, [[accepted(command(2, 5), 8), accepted(command(3, 6), 4)]])), ["=3/5", "3/6"]);
+    assert.deepEqual(formatEntries(selectProposals(5, 3, [[accepted(command(2, 5), 8), accepted(command(3, 6), 4)]])), [
+      "=3/5",
+      "3/6",
+    ]);
   });
 
   it("exclude all slots after the first membership change", () => {
-    const three = change(4, 6, createMembership([1n, 2n, 3n]));
-    const reports: Report[] = [[accepted(command(4, 5), 4), accepted(three, 4), accepted(command(4, 7), 4)]];
-    assert.deepEqual(names(choose(5, 1, reports)), ["4/5", "4/6"]);
+    const membershipEntry = change(4, 6, createMembership([1n, 2n, 3n]));
+    const reports: Report[] = [[accepted(command(4, 5), 4), accepted(membershipEntry, 4), accepted(command(4, 7), 4)]];
+    assert.deepEqual(formatEntries(selectProposals(5, 1, reports)), ["4/5", "4/6"]);
   });
 
   it("are rejected if one round has two values in a slot, or decreasing epochs", () => {
     const expected = /slot 5 has two values of round 4/;
-    assert.throws(() => choose(5, 1, [[accepted(command(2, 5), 4)], [accepted(command(3, 5), 4)]]), expected);
+    assert.throws(() => selectProposals(5, 1, [[accepted(command(2, 5), 4)], [accepted(command(3, 5), 4)]]), expected);
     const decreasing = [accepted(command(4, 5), 4), accepted(command(3, 6), 4)];
-    assert.throws(() => choose(5, 1, [decreasing]), /epochs decrease among one leader's values: 4\/5 of 4, 3\/6 of 4/);
+    assert.throws(
+      () => selectProposals(5, 1, [decreasing]),
+      /epochs decrease among one leader's values: 4\/5 of 4, 3\/6 of 4/,
+    );
     assert.equal(dropDecreasingEpochs(decreasing, 0), null);
   });
 
@@ -80,7 +92,7 @@ class Synod {
   readonly #promised: number[];
   readonly #slots: (Accepted | null)[][];
   /** The values that each round's leader has proposed so far. */
-  readonly #lists = new Map<number, Entry[]>();
+  readonly #proposalsByRound = new Map<number, Entry[]>();
   readonly #chosen: (Entry | undefined)[] = [];
   #round = 0;
 
@@ -95,19 +107,19 @@ class Synod {
   run(steps: number): void {
     for (let step = 0; step < steps; step++) {
       const draw = this.#random.below(10);
-      if (draw === 0) this.#lead();
+      if (draw === 0) this.#electLeader();
       else if (draw <= 3) this.#propose();
       else this.#accept();
     }
   }
 
   /** A new leader runs phase 1 with a random quorum of acceptors. */
-  #lead(): void {
+  #electLeader(): void {
     const round = ++this.#round;
     const acceptors = this.#promised.map((_, id) => id).sort(() => this.#random.fraction() - 0.5);
     const quorum = acceptors.slice(0, this.#phase1Size);
     for (const id of quorum) this.#promised[id] = round;
-    const list = choose(
+    const list = selectProposals(
       1,
       0,
       quorum.map((id) => this.#slots[id] as Report),
@@ -120,25 +132,25 @@ class Synod {
       assert.ok(entry.epoch >= epoch, `the epochs of round ${round} decrease at slot ${entry.index}`);
       return entry.epoch;
     }, 0);
-    this.#lists.set(round, [...list, noop(round, list.length + 1)]);
+    this.#proposalsByRound.set(round, [...list, noop(round, list.length + 1)]);
   }
 
   /** A random leader proposes a value. It may be a deposed leader that is unaware of later rounds. */
   #propose(): void {
     const round = 1 + this.#random.below(Math.max(1, this.#round));
-    const list = this.#lists.get(round);
+    const list = this.#proposalsByRound.get(round);
     if (list !== undefined && list.length < 12) list.push(command(round, list.length + 1));
   }
 
   /** Delivers one accept message, possibly a delayed one, to a random acceptor. */
   #accept(): void {
-    const rounds = [...this.#lists.keys()];
+    const rounds = [...this.#proposalsByRound.keys()];
     if (rounds.length === 0) return;
     const round = rounds[Math.max(0, rounds.length - 1 - this.#random.below(3))] as number;
     const id = this.#random.below(this.#promised.length);
     if (round < (this.#promised[id] as number)) return;
     this.#promised[id] = round;
-    const list = this.#lists.get(round) as Entry[];
+    const list = this.#proposalsByRound.get(round) as Entry[];
     const from = this.#random.below(list.length);
     const to = Math.min(list.length, from + 1 + this.#random.below(3));
     const slots = [...(this.#slots[id] as (Accepted | null)[])];

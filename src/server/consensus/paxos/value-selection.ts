@@ -28,7 +28,7 @@ const emptyData = new Uint8Array(0);
  * @param reports the reports of a phase 1 quorum, each starting at `first`.
  * @throws ConflictingReportsError if a round has two values in a slot, or its values' epochs decrease.
  */
-export function choose(first: number, minEpoch: number, reports: readonly Report[]): Entry[] {
+export function selectProposals(first: number, minEpoch: number, reports: readonly Report[]): Entry[] {
   const length = Math.max(0, ...reports.map((report) => report.length));
   const highest: (Accepted | null)[] = [];
   for (let at = 0; at < length; at++) {

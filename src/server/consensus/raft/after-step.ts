@@ -2,13 +2,13 @@
  * Runs the leader's follow-up work after every step: reacts to a new commit index and continues a leadership transfer.
  */
 
-import { continueChange } from "../common/joint-consensus.ts";
+import { leaveJointMembership } from "../common/joint-consensus.ts";
 import { releaseParkedReads } from "../common/reads.ts";
 import { continueTransfer } from "../common/transfer.ts";
 import { isJoint, isVoter } from "../membership.ts";
 import { addPeer } from "./leadership.ts";
 import type { Leadership, RaftState } from "./state.ts";
-import { resign } from "./transfer.ts";
+import { stepDownWithTransfer } from "./transfer.ts";
 
 /** @param commitBefore the commit index before the step. */
 export function afterStep(s: RaftState, commitBefore: number): void {
@@ -22,6 +22,6 @@ function afterCommit(s: RaftState, lead: Leadership, before: number): void {
     releaseParkedReads(s, lead);
   }
   if (s.memberships.activeIndex > s.commit) return;
-  if (isJoint(s.memberships.active)) continueChange(s, lead, addPeer);
-  else if (!isVoter(s.memberships.active, s.id)) resign(s, lead, "it is no longer a voter");
+  if (isJoint(s.memberships.active)) leaveJointMembership(s, lead, addPeer);
+  else if (!isVoter(s.memberships.active, s.id)) stepDownWithTransfer(s, lead, "it is no longer a voter");
 }

@@ -5,9 +5,9 @@ import { type HarnessEffects, ofType, RaftHarness } from "../testing/raft-harnes
 /**
  * Elects a leader, then commits its no-op and one more entry. Returns the effects of the step that commits the latter.
  */
-function committed(commitNoticeMs: number): { harness: RaftHarness; index: number; effects: HarnessEffects } {
+function electAndCommitEntry(commitNoticeMs: number): { harness: RaftHarness; index: number; effects: HarnessEffects } {
   const harness = new RaftHarness({ options: { commitNoticeMs } });
-  harness.settle();
+  harness.electAndCommit();
   harness.tick(20);
   harness.propose();
   const index = harness.engine.status.lastIndex;
@@ -19,7 +19,7 @@ const notifiedPeers = (effects: HarnessEffects): bigint[] => ofType(effects.sent
 
 describe("commit index propagation", () => {
   it("sends the commit index immediately if commitNoticeMs is 0", () => {
-    const { effects, index } = committed(0);
+    const { effects, index } = electAndCommitEntry(0);
     assert.deepEqual(notifiedPeers(effects), [2n, 3n]);
     assert.deepEqual(
       ofType(effects.sent, "heartbeat").map(({ message }) => message.commitIndex),
@@ -29,7 +29,7 @@ describe("commit index propagation", () => {
   });
 
   it("requests a wake-up and sends the commit index after commitNoticeMs", () => {
-    const { harness, effects } = committed(5);
+    const { harness, effects } = electAndCommitEntry(5);
     assert.deepEqual([notifiedPeers(effects), effects.wakeAt], [[], harness.now + 5]);
     assert.deepEqual(notifiedPeers(harness.tick(4)), []);
     const late = harness.tick(1);
@@ -38,7 +38,7 @@ describe("commit index propagation", () => {
   });
 
   it("piggybacks the commit index on the next append and does not send it again", () => {
-    const { harness, index } = committed(5);
+    const { harness, index } = electAndCommitEntry(5);
     const next = harness.propose("y");
     assert.deepEqual(
       ofType(next.sent, "append").map(({ to, message }) => [to, message.commit]),
@@ -52,7 +52,7 @@ describe("commit index propagation", () => {
 
   it("sends the commit index immediately to a peer that waits for it, and later to the others", () => {
     const harness = new RaftHarness({ options: { commitNoticeMs: 5 } });
-    harness.settle();
+    harness.electAndCommit();
     harness.tick(20);
     harness.step({ type: "awaited", peer: 3n });
     harness.propose();
@@ -64,7 +64,7 @@ describe("commit index propagation", () => {
 
   it("sends the commit index immediately to a peer that has requested a read index", () => {
     const harness = new RaftHarness({ options: { commitNoticeMs: 5 } });
-    harness.settle();
+    harness.electAndCommit();
     harness.tick(20);
     harness.receive(2n, { type: "readRequest", token: 1 });
     harness.propose();

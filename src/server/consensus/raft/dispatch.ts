@@ -36,14 +36,14 @@ export function onMessage(s: RaftState, from: MemberId, bytes: Uint8Array): void
     return dropMessage(s, from, error.message);
   }
   if (from === s.id || from === 0n) {
-    s.dropped++;
+    s.droppedMessages++;
     return;
   }
-  notePeer(s, from, envelope);
-  if (!dispatch(s, from, envelope, message)) s.dropped++;
+  recordPeerState(s, from, envelope);
+  if (!dispatch(s, from, envelope, message)) s.droppedMessages++;
 }
 
-function notePeer(s: RaftState, from: MemberId, envelope: Envelope): void {
+function recordPeerState(s: RaftState, from: MemberId, envelope: Envelope): void {
   const { priority } = envelope;
   if (s.priorities.get(from) !== priority && isMember(s.memberships.active, from)) s.priorities.set(from, priority);
   const p = s.lead?.progress.get(from);

@@ -7,7 +7,7 @@ import { raftProtocol } from "../testing/raft-protocol.ts";
 const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
   new Cluster(raftProtocol, { seed: 5, voters: [1n, 2n, 3n], ...options });
 
-const voteFor = (lastIndex = 9, lastEpoch = 9, transfer = false) => ({
+const voteRequest = (lastIndex = 9, lastEpoch = 9, transfer = false) => ({
   type: "vote" as const,
   lastIndex,
   lastEpoch,
@@ -26,10 +26,10 @@ describe("votes", () => {
 
   it("rejects a candidate with a shorter log, and grants the vote to one with an equally long log", () => {
     const harness = new RaftHarness({ epochs: [2, 2] });
-    const refused = harness.receive(2n, voteFor(2, 2), { epoch: 5 });
+    const refused = harness.receive(2n, voteRequest(2, 2), { epoch: 5 });
     assert.deepEqual(refused.sent[0]?.message, { type: "voteResponse", granted: false });
     assert.equal(harness.engine.status.epoch, 5);
-    assert.deepEqual(harness.receive(3n, voteFor(3, 2), { epoch: 5 }).sent[0]?.message, {
+    assert.deepEqual(harness.receive(3n, voteRequest(3, 2), { epoch: 5 }).sent[0]?.message, {
       type: "voteResponse",
       granted: true,
     });
@@ -41,7 +41,7 @@ describe("pre-votes", () => {
   // could win.
   it("are rejected while the disk is stalled, because the vote could not be persisted", () => {
     const harness = new RaftHarness();
-    const requestPreVote = () => harness.receive(3n, { ...voteFor(), type: "preVote" }, { epoch: 2 });
+    const requestPreVote = () => harness.receive(3n, { ...voteRequest(), type: "preVote" }, { epoch: 2 });
     const granted = () => ofType(requestPreVote().sent, "preVoteResponse")[0]?.message.granted;
     harness.append(2n, 2, { index: 1, epoch: 1 }, [command(2, 2)]);
     for (let i = 0; i < 6; i++) harness.tick(500);
@@ -91,7 +91,7 @@ describe("elections", () => {
 describe("late ticks", () => {
   it("a leader skips the quorum check on the first tick after a pause, and steps down on the next if no peer has responded", () => {
     const harness = new RaftHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.tick(5000);
     assert.equal(harness.engine.status.role, "leader");
     harness.tick(25);
@@ -140,10 +140,10 @@ describe("link loss", () => {
     const harness = new RaftHarness();
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
     harness.step({ type: "linkLost", peer: 2n });
-    const granted = harness.receive(3n, { ...voteFor(), type: "preVote" }, { epoch: 2 });
+    const granted = harness.receive(3n, { ...voteRequest(), type: "preVote" }, { epoch: 2 });
     assert.equal(ofType(granted.sent, "preVoteResponse")[0]?.message.granted, true);
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
-    const refused = harness.receive(3n, { ...voteFor(), type: "preVote" }, { epoch: 2 });
+    const refused = harness.receive(3n, { ...voteRequest(), type: "preVote" }, { epoch: 2 });
     assert.equal(ofType(refused.sent, "preVoteResponse")[0]?.message.granted, false);
     assert.equal(harness.tick(1).wakeAt, harness.now - 1 + 200);
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
@@ -163,16 +163,16 @@ describe("link loss", () => {
     }
     assert.equal(attempts, 3);
     harness.step({ type: "linkLost", peer: 2n });
-    assert.equal(harness.take().wakeAt, null);
+    assert.equal(harness.takeEffects().wakeAt, null);
   });
 });
 
 describe("priorities", () => {
-  const preferring = (priorities: Record<string, number>) =>
+  const clusterWithPriorities = (priorities: Record<string, number>) =>
     cluster({ seed: 3, perMember: (id) => ({ priority: priorities[String(id)] ?? 0 }) });
 
   it("move leadership to the highest-priority member once it has caught up, and again after it restarts", () => {
-    const c = preferring({ 3: 5 });
+    const c = clusterWithPriorities({ 3: 5 });
     c.elect();
     c.runUntil(() => c.leader === 3n && c.engine(3n).status.settled, 20_000, "leadership at member 3");
     c.crash(3n);
@@ -186,7 +186,7 @@ describe("priorities", () => {
   });
 
   it("do not move leadership to a partitioned member", () => {
-    const c = preferring({ 3: 5 });
+    const c = clusterWithPriorities({ 3: 5 });
     c.cutBetween(3n, 1n);
     c.cutBetween(3n, 2n);
     c.elect();

@@ -61,7 +61,7 @@ function isBoundToLeader(s: RaftState, candidate: MemberId): boolean {
   if (s.lead !== null) return isQuorumActive(s, s.lead);
   // Do not reject the current leader itself: if it is campaigning, it has already stepped down.
   if (s.leader === 0n || s.leader === candidate) return false;
-  return !s.leaderLinkLost && s.now < s.leaderContact + s.options.electionTimeoutMs;
+  return !s.leaderLinkLost && s.now < s.lastLeaderContactAt + s.options.electionTimeoutMs;
 }
 
 /**
@@ -82,9 +82,12 @@ export function tickElection(s: RaftState): void {
     return;
   }
   if (early) {
-    s.earlyAttempts++;
-    const pause = s.options.heartbeatIntervalMs;
-    s.earlyElectionAt = s.earlyAttempts < maxEarlyAttempts ? s.now + s.random.between(0.5 * pause, pause) : null;
+    s.earlyElectionAttempts++;
+    const retryIntervalMs = s.options.heartbeatIntervalMs;
+    s.earlyElectionAt =
+      s.earlyElectionAttempts < maxEarlyAttempts
+        ? s.now + s.random.between(0.5 * retryIntervalMs, retryIntervalMs)
+        : null;
   }
   startPreVote(s);
 }
@@ -108,13 +111,13 @@ export function onLeaderLinkLost(s: RaftState): void {
  * votes. Does nothing if one is already scheduled, `maxEarlyAttempts` is reached, or this member may not campaign.
  */
 export function scheduleEarlyElection(s: RaftState, delayMs: number): void {
-  if (s.earlyElectionAt !== null || s.earlyAttempts >= maxEarlyAttempts || !canCampaign(s)) return;
+  if (s.earlyElectionAt !== null || s.earlyElectionAttempts >= maxEarlyAttempts || !canCampaign(s)) return;
   const rivals = allVoters(s.memberships.active).filter((id) => id !== s.leader && id !== s.id);
   const rank = rivals.filter((id) => hasPrecedence(s, id)).length;
-  const slot = s.options.heartbeatIntervalMs / 5;
+  const staggerMs = s.options.heartbeatIntervalMs / 5;
   // Wait for the lease promise to expire, with a margin because the other members' promises may expire slightly later.
-  const earliest = isBlockedByLease(s, s.id) ? s.promiseUntil + slot / 2 : s.now;
-  s.earlyElectionAt = Math.max(s.now + delayMs, earliest) + slot * rank + s.random.between(0, slot / 4);
+  const earliest = isBlockedByLease(s, s.id) ? s.promiseUntil + staggerMs / 2 : s.now;
+  s.earlyElectionAt = Math.max(s.now + delayMs, earliest) + staggerMs * rank + s.random.between(0, staggerMs / 4);
 }
 
 /**
@@ -261,12 +264,12 @@ function becomeLeader(s: RaftState): void {
     noopIndex: log.lastIndex + 1,
     uncommittedBytes: log.bytesFrom(s.commit + 1) + pending * entryOverheadBytes,
     heartbeatRound: 0,
-    nextHeartbeat: now + options.heartbeatIntervalMs,
+    nextHeartbeatAt: now + options.heartbeatIntervalMs,
     commitAtHeartbeat: s.commit,
     transfer: null,
     leaseForfeited: false,
     reads: new LeaderReads(),
-    noticeAt: null,
+    deferredSendAt: null,
   };
   setLeader(s, s.id);
   for (const id of allMembers(s.memberships.active)) {

@@ -40,8 +40,9 @@ export function encodeHardState(state: HardState): Uint8Array {
 /** @throws DecodeError if the bytes are not a valid encoding of a hard state. */
 export function decodeHardState(bytes: Uint8Array): HardState {
   const reader = new ByteReader(bytes);
-  const found = reader.u8();
-  if (found !== version) throw new DecodeError(`engine state version ${found} is not supported, expected ${version}`);
+  const actualVersion = reader.u8();
+  if (actualVersion !== version)
+    throw new DecodeError(`engine state version ${actualVersion} is not supported, expected ${version}`);
   const flags = reader.u8();
   if (flags > 1) throw new DecodeError(`engine state has unknown flags ${flags}`);
   const epoch = reader.u53();

@@ -74,7 +74,7 @@ export function onHeartbeat(s: RaftState, from: MemberId, epoch: number, m: Hear
     s.notice("info", `${formatId(from)} has brought this member up to date: it can vote again`, {});
   }
   if (!m.wantsResponse) return true;
-  const promiseMs = s.givenPromiseMs;
+  const promiseMs = s.grantablePromiseMs;
   if (promiseMs > 0) {
     s.promiseUntil = Math.max(s.promiseUntil, s.now + promiseMs);
     s.promisee = from;

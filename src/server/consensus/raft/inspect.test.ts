@@ -8,7 +8,7 @@ import { raftInspector } from "./inspect.ts";
 import { encodeMessage, type Message } from "./messages.ts";
 
 const epoch = 2 ** 40 + 3;
-const head = (message: Message): Uint8Array =>
+const encodeFirstBuffer = (message: Message): Uint8Array =>
   encodeMessage({ epoch, incarnation: 9, priority: -1, untrusted: true, stalled: false }, message)[0] as Uint8Array;
 const defaults = { vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 } as const;
 const largeIndex = 2 ** 45 + 7;
@@ -47,7 +47,12 @@ describe("raftInspector", () => {
       [{ type: "timeoutNow" }, {}],
     ];
     for (const [message, expected] of cases) {
-      assert.deepEqual(raftInspector.message(head(message)), { ...defaults, type: message.type, epoch, ...expected });
+      assert.deepEqual(raftInspector.message(encodeFirstBuffer(message)), {
+        ...defaults,
+        type: message.type,
+        epoch,
+        ...expected,
+      });
     }
   });
 
@@ -60,11 +65,11 @@ describe("raftInspector", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
         raftInspector.state(bytes);
-        const found = raftInspector.message(bytes);
-        assert.ok(found === null || bytes.length >= 20);
+        const inspected = raftInspector.message(bytes);
+        assert.ok(inspected === null || bytes.length >= 20);
       }),
     );
-    const vote = head({ type: "vote", lastIndex: 1, lastEpoch: 1, transfer: false });
+    const vote = encodeFirstBuffer({ type: "vote", lastIndex: 1, lastEpoch: 1, transfer: false });
     assert.equal(raftInspector.message(vote.subarray(0, vote.length - 1)), null);
     assert.equal(raftInspector.state(new Uint8Array(3)), null);
   });

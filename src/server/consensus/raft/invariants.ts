@@ -15,10 +15,10 @@ export class PreviousState extends BasePreviousState {
 
 export function checkBasic(s: RaftState): void {
   const { log, lead } = s;
-  const leads = s.role === "leader";
-  assertInvariant(leads === (lead !== null), "the leader role and the leadership state disagree", s);
+  const isLeader = s.role === "leader";
+  assertInvariant(isLeader === (lead !== null), "the leader role and the leadership state disagree", s);
   checkCommon(s);
-  if (leads || s.role === "candidate") {
+  if (isLeader || s.role === "candidate") {
     assertInvariant(s.vote === s.id, "candidate or leader did not vote for itself", s);
     assertInvariant(!s.untrusted, "candidate or leader is untrusted", s);
   }

@@ -10,7 +10,7 @@ import { decodeMessage, type Envelope, encodeMessage, type Message } from "./mes
 
 const nat = fc.nat({ max: 2 ** 40 });
 const u32 = fc.nat({ max: 0xffffffff });
-const envelope: fc.Arbitrary<Envelope> = plain({
+const envelope: fc.Arbitrary<Envelope> = plainRecord({
   epoch: fc.integer({ min: 10, max: 2 ** 50 }),
   incarnation: fc.integer({ min: 1, max: 0xffffffff }),
   priority: fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 }),
@@ -30,7 +30,7 @@ const append = fc
   });
 const message: fc.Arbitrary<Message> = fc.oneof(
   append,
-  plain({
+  plainRecord({
     type: fc.constant("appendResponse" as const),
     session: u32,
     ok: fc.boolean(),
@@ -39,7 +39,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     hintEpoch: nat,
     lastIndex: nat,
   }),
-  plain({
+  plainRecord({
     type: fc.constant("heartbeat" as const),
     session: u32,
     toIncarnation: u32,
@@ -50,24 +50,24 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     wantsResponse: fc.boolean(),
     trusted: fc.boolean(),
   }),
-  plain({
+  plainRecord({
     type: fc.constant("heartbeatResponse" as const),
     session: u32,
     round: nat,
     sentAt: fc.double({ noNaN: true, noDefaultInfinity: true }),
     promiseMs: u32,
   }),
-  plain({
+  plainRecord({
     type: fc.constantFrom("preVote" as const, "vote" as const),
     lastIndex: nat,
     lastEpoch: nat,
     transfer: fc.boolean(),
   }),
-  plain({ type: fc.constant("preVoteResponse" as const), proposedEpoch: nat, granted: fc.boolean() }),
-  plain({ type: fc.constant("voteResponse" as const), granted: fc.boolean() }),
-  plain({ type: fc.constant("timeoutNow" as const) }),
-  plain({ type: fc.constant("readRequest" as const), token: nat }),
-  plain({ type: fc.constant("readResponse" as const), token: nat, index: nat, ok: fc.boolean() }),
+  plainRecord({ type: fc.constant("preVoteResponse" as const), proposedEpoch: nat, granted: fc.boolean() }),
+  plainRecord({ type: fc.constant("voteResponse" as const), granted: fc.boolean() }),
+  plainRecord({ type: fc.constant("timeoutNow" as const) }),
+  plainRecord({ type: fc.constant("readRequest" as const), token: nat }),
+  plainRecord({ type: fc.constant("readResponse" as const), token: nat, index: nat, ok: fc.boolean() }),
 );
 
 const sampleEnvelope: Envelope = { epoch: 9, incarnation: 1, priority: 0, untrusted: false, stalled: false };
@@ -76,7 +76,7 @@ const sampleEnvelope: Envelope = { epoch: 9, incarnation: 1, priority: 0, untrus
  * Generates records with the normal object prototype, like decoded objects. By default, fast-check's records may have
  * none.
  */
-function plain<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
+function plainRecord<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
   return fc.record(model, { noNullPrototype: true }) as fc.Arbitrary<T>;
 }
 
@@ -108,8 +108,8 @@ describe("messages", () => {
     assert.equal(pieces[1], entries[0]?.data);
     assert.equal(pieces[2], entries[2]?.data);
     const bytes = concatBytes(pieces);
-    const { message: read } = decodeMessage(bytes);
-    assert.ok(read.type === "append" && read.entries[0]?.data.buffer === bytes.buffer);
+    const { message: decoded } = decodeMessage(bytes);
+    assert.ok(decoded.type === "append" && decoded.entries[0]?.data.buffer === bytes.buffer);
   });
 
   it("are rejected with DecodeError if truncated or followed by extra bytes", () => {
@@ -137,38 +137,38 @@ describe("messages", () => {
     );
   });
 
-  const appendOf = (entries: readonly Entry[], prevEpoch = 2): Uint8Array =>
+  const encodedAppend = (entries: readonly Entry[], prevEpoch = 2): Uint8Array =>
     concatBytes(
       encodeMessage(sampleEnvelope, { type: "append", session: 1, prevIndex: 4, prevEpoch, commit: 0, entries }),
     );
 
   it("are rejected if their entries have impossible epochs or an invalid membership", () => {
     assert.throws(
-      () => decodeMessage(appendOf([command(10, 5)])),
+      () => decodeMessage(encodedAppend([command(10, 5)])),
       /an entry of epoch 10 after 2, in a message of epoch 9/,
     );
-    assert.throws(() => decodeMessage(appendOf([command(5, 5), command(4, 6)])), /an entry of epoch 4 after 5/);
-    assert.throws(() => decodeMessage(appendOf([], 10)), /previous entry of epoch 10/);
+    assert.throws(() => decodeMessage(encodedAppend([command(5, 5), command(4, 6)])), /an entry of epoch 4 after 5/);
+    assert.throws(() => decodeMessage(encodedAppend([], 10)), /previous entry of epoch 10/);
     const garbage = { ...command(5, 5), kind: EntryKind.membership };
-    assert.throws(() => decodeMessage(appendOf([garbage])), DecodeError);
+    assert.throws(() => decodeMessage(encodedAppend([garbage])), DecodeError);
     const data = encodeMembershipEntry({ membership: createMembership([1n]), context: new Uint8Array(0) });
-    decodeMessage(appendOf([{ ...garbage, data }]));
+    decodeMessage(encodedAppend([{ ...garbage, data }]));
   });
 
   it("are rejected before allocation if the entry count exceeds the message size", () => {
-    const bytes = appendOf([command(5, 5)]);
+    const bytes = encodedAppend([command(5, 5)]);
     new DataView(bytes.buffer).setUint32(20 + 28, 0xffffffff, true);
     assert.throws(() => decodeMessage(bytes), /4294967295 entries do not fit/);
   });
 
   it("are rejected for an unknown version, type or flag, a zero incarnation, or an epoch out of range", () => {
     const bytes = concatBytes(encodeMessage(sampleEnvelope, { type: "timeoutNow" }));
-    const changed = (at: number, value: number): Uint8Array => bytes.map((byte, i) => (i === at ? value : byte));
-    assert.throws(() => decodeMessage(changed(0, 2)), /version 2/);
-    assert.throws(() => decodeMessage(changed(1, 99)), /message type 99/);
-    assert.throws(() => decodeMessage(changed(2, 2)), /unknown flags 2/);
-    assert.throws(() => decodeMessage(changed(3, 4)), /unknown sender flags 4/);
-    assert.throws(() => decodeMessage(changed(8, 0)), /incarnation 0/);
-    assert.throws(() => decodeMessage(changed(18, 0x11)), /out of range/);
+    const withByte = (at: number, value: number): Uint8Array => bytes.map((byte, i) => (i === at ? value : byte));
+    assert.throws(() => decodeMessage(withByte(0, 2)), /version 2/);
+    assert.throws(() => decodeMessage(withByte(1, 99)), /message type 99/);
+    assert.throws(() => decodeMessage(withByte(2, 2)), /unknown flags 2/);
+    assert.throws(() => decodeMessage(withByte(3, 4)), /unknown sender flags 4/);
+    assert.throws(() => decodeMessage(withByte(8, 0)), /incarnation 0/);
+    assert.throws(() => decodeMessage(withByte(18, 0x11)), /out of range/);
   });
 });

@@ -233,8 +233,9 @@ function encodeAppend(envelope: Envelope, message: AppendMessage): Uint8Array[] 
  */
 export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope; readonly message: Message } {
   const reader = new ByteReader(bytes);
-  const found = reader.u8();
-  if (found !== version) throw new DecodeError(`message version ${found} is not supported, expected ${version}`);
+  const actualVersion = reader.u8();
+  if (actualVersion !== version)
+    throw new DecodeError(`message version ${actualVersion} is not supported, expected ${version}`);
   const type = reader.u8();
   const flags = reader.u8();
   const senderFlags = reader.u8();

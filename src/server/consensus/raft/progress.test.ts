@@ -2,13 +2,14 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Progress } from "./progress.ts";
 
-const progress = (): Progress => new Progress(2n, { learner: false, next: 5, now: 0, maxMessages: 2, maxBytes: 100 });
+const createProgress = (): Progress =>
+  new Progress(2n, { learner: false, next: 5, now: 0, maxMessages: 2, maxBytes: 100 });
 
 describe("Progress", () => {
   it("probes with one message at a time", () => {
-    const p = progress();
+    const p = createProgress();
     assert.equal(p.canSend, true);
-    p.sent(6, 10);
+    p.recordSent(6, 10);
     assert.deepEqual([p.canSend, p.next, p.inflightMessages], [false, 5, 0]);
     p.acknowledged(6);
     p.becomeReplicate();
@@ -16,16 +17,16 @@ describe("Progress", () => {
   });
 
   it("limits both the number and the total size of in-flight messages while replicating", () => {
-    const p = progress();
+    const p = createProgress();
     p.acknowledged(4);
     p.becomeReplicate();
-    p.sent(5, 10);
+    p.recordSent(5, 10);
     assert.deepEqual([p.canSend, p.next], [true, 6]);
-    p.sent(6, 10);
+    p.recordSent(6, 10);
     assert.deepEqual([p.canSend, p.inflightMessages, p.inflightBytes], [false, 2, 20]);
     assert.equal(p.acknowledged(5), true);
     assert.deepEqual([p.canSend, p.inflightMessages, p.inflightBytes], [true, 1, 10]);
-    p.sent(7, 200);
+    p.recordSent(7, 200);
     p.acknowledged(6);
     assert.equal(p.canSend, false, "one large message reaches the limit on in-flight bytes");
     p.acknowledged(7);
@@ -33,38 +34,38 @@ describe("Progress", () => {
   });
 
   it("ignores a stale acknowledgement", () => {
-    const p = progress();
+    const p = createProgress();
     p.acknowledged(9);
     assert.equal(p.acknowledged(4), false);
     assert.deepEqual([p.match, p.next], [9, 10]);
   });
 
   it("becomeProbe clears the window and keeps next above match", () => {
-    const p = progress();
+    const p = createProgress();
     p.acknowledged(4);
     p.becomeReplicate();
-    p.sent(8, 10);
+    p.recordSent(8, 10);
     p.becomeProbe(2);
     assert.deepEqual([p.state, p.next, p.inflightMessages, p.inflightBytes], ["probe", 5, 0, 0]);
   });
 
   it("sends nothing while a snapshot is in flight", () => {
-    const p = progress();
+    const p = createProgress();
     p.becomeSnapshot(4);
     assert.equal(p.canSend, false);
-    assert.throws(() => p.sent(5, 1), /while a snapshot is in flight/);
+    assert.throws(() => p.recordSent(5, 1), /while a snapshot is in flight/);
   });
 
   it("a peer's restart resets its match index to 0, and probing resumes just after the previous match index", () => {
-    const p = progress();
+    const p = createProgress();
     p.incarnation = 3;
     p.promisedUntil = 99;
     p.acknowledged(8);
     p.becomeReplicate();
     p.restarted();
-    assert.deepEqual([p.match, p.matchBefore, p.next, p.state], [0, 8, 9, "probe"]);
+    assert.deepEqual([p.match, p.matchBeforeRestart, p.next, p.state], [0, 8, 9, "probe"]);
     assert.deepEqual([p.incarnation, p.session, p.promisedUntil], [0, 2, Number.NEGATIVE_INFINITY]);
     p.restarted();
-    assert.deepEqual([p.matchBefore, p.session], [8, 3]);
+    assert.deepEqual([p.matchBeforeRestart, p.session], [8, 3]);
   });
 });

@@ -36,7 +36,7 @@ export class Progress extends BaseProgress {
   }
 
   /** Records that a message with entries up to `lastIndex` was sent. */
-  sent(lastIndex: number, bytes: number): void {
+  recordSent(lastIndex: number, bytes: number): void {
     if (this.state === "probe") {
       this.paused = true;
       return;
@@ -51,7 +51,7 @@ export class Progress extends BaseProgress {
     this.next = Math.max(next, this.match + 1);
     this.paused = false;
     this.snapshotIndex = 0;
-    this.keepsUpSince = Number.POSITIVE_INFINITY;
+    this.caughtUpSince = Number.POSITIVE_INFINITY;
     this.clearWindow();
   }
 
@@ -66,7 +66,7 @@ export class Progress extends BaseProgress {
   becomeSnapshot(index: number): void {
     this.state = "snapshot";
     this.snapshotIndex = index;
-    this.keepsUpSince = Number.POSITIVE_INFINITY;
+    this.caughtUpSince = Number.POSITIVE_INFINITY;
     this.clearWindow();
   }
 
@@ -74,6 +74,6 @@ export class Progress extends BaseProgress {
   override restarted(): void {
     super.restarted();
     this.session++;
-    this.becomeProbe(this.matchBefore + 1);
+    this.becomeProbe(this.matchBeforeRestart + 1);
   }
 }

@@ -33,13 +33,13 @@ describe("Raft engine startup", () => {
   it("immediately emits the entries up to the saved commit index", () => {
     const harness = new RaftHarness({ epochs: [1, 1, 1], state: { commit: 3 } });
     assert.deepEqual(
-      harness.take().committed.map(({ index }) => index),
+      harness.takeEffects().committed.map(({ index }) => index),
       [1, 2, 3],
     );
   });
 
   it("rejects invalid options and names them in the error", () => {
-    const wrong: [Partial<EngineOptions>, RegExp][] = [
+    const invalidCases: [Partial<EngineOptions>, RegExp][] = [
       [{ id: 0n }, /member id 0/],
       [{ electionTimeoutMs: 150 }, /electionTimeoutMs is 150: it must be at least twice heartbeatIntervalMs \(100\)/],
       [{ electionTimeoutMs: Number.NaN }, /electionTimeoutMs is NaN/],
@@ -48,7 +48,7 @@ describe("Raft engine startup", () => {
       [{ clockDriftMs: -1 }, /clockDriftMs is -1/],
       [{ priority: 0.5 }, /priority is 0.5/],
     ];
-    for (const [options, pattern] of wrong) {
+    for (const [options, pattern] of invalidCases) {
       const make = (): Raft => new Raft({ ...defaultEngine, id: 1n, seed: 1, ...options }, emptyStart, 0);
       assert.throws(
         make,
@@ -67,7 +67,7 @@ describe("Raft engine startup", () => {
 describe("a Raft engine's effects", () => {
   it("are empty when there is nothing to do", () => {
     const harness = new RaftHarness();
-    harness.take();
+    harness.takeEffects();
     const {
       write,
       messages,
@@ -80,7 +80,7 @@ describe("a Raft engine's effects", () => {
       notices,
       statusChanged,
       wakeAt,
-    } = harness.take();
+    } = harness.takeEffects();
     assert.deepEqual(
       [
         write,
@@ -101,7 +101,7 @@ describe("a Raft engine's effects", () => {
 
   it("report each status change once", () => {
     const harness = new RaftHarness();
-    harness.take();
+    harness.takeEffects();
     assert.equal(harness.append(2n, 2, { index: 1, epoch: 1 }, []).statusChanged, true);
     assert.equal(harness.append(2n, 2, { index: 1, epoch: 1 }, [command(2, 2)], 2).statusChanged, false);
     assert.equal(harness.append(3n, 3, { index: 1, epoch: 1 }, []).statusChanged, true);
@@ -110,7 +110,7 @@ describe("a Raft engine's effects", () => {
   it("are the same for the same inputs and seed", () => {
     const run = (): unknown => {
       const harness = new RaftHarness();
-      return [harness.settle(), harness.propose(), harness.tick(100), harness.step({ type: "read", id: 1 })];
+      return [harness.electAndCommit(), harness.propose(), harness.tick(100), harness.step({ type: "read", id: 1 })];
     };
     assert.deepEqual(run(), run());
   });
@@ -118,11 +118,11 @@ describe("a Raft engine's effects", () => {
 
 describe("a Raft engine's assertions", () => {
   it("detect invalid durable and applied inputs from the caller", () => {
-    const wrong: [Input, RegExp][] = [
+    const invalidCases: [Input, RegExp][] = [
       [{ type: "durable", write: 5 }, /write 5 cannot be durable/],
       [{ type: "applied", index: 9 }, /applied 9, but only/],
     ];
-    for (const [input, pattern] of wrong) {
+    for (const [input, pattern] of invalidCases) {
       assert.throws(
         () => new RaftHarness().step(input),
         (error) => error instanceof InvariantViolation && pattern.test(error.message),
@@ -130,7 +130,7 @@ describe("a Raft engine's assertions", () => {
     }
   });
 
-  const state = (): RaftState =>
+  const createState = (): RaftState =>
     new RaftState(
       { ...defaultEngine, id: 1n, seed: 1 },
       { ...emptyStart, entries: [membershipEntry(1, 1, createMembership([1n, 2n, 3n])), command(1, 2)] },
@@ -147,9 +147,9 @@ describe("a Raft engine's assertions", () => {
       [(s) => (s.leader = 1n), /the role and the known leader disagree/],
       [(s) => (s.role = "candidate"), /did not vote for itself: candidate 1 .* vote 0/],
     ];
-    checkBasic(state());
+    checkBasic(createState());
     for (const [corrupt, pattern] of broken) {
-      const s = state();
+      const s = createState();
       corrupt(s);
       assert.throws(() => checkBasic(s), pattern);
     }
@@ -164,7 +164,7 @@ describe("a Raft engine's assertions", () => {
       [(s) => s.emitted--, /the emitted index decreased/],
     ];
     for (const [corrupt, pattern] of broken) {
-      const s = state();
+      const s = createState();
       Object.assign(s, { commit: 2, emitted: 1, vote: 2n, leader: 2n });
       const before = new PreviousState();
       before.capture(s);
@@ -269,8 +269,8 @@ describe("a Raft engine that receives messages", () => {
           else if (each.kind !== "message") harness.step({ type: each.kind, peer: each.from });
           else {
             const { message: m } = each;
-            const newest = m.type === "append" ? Math.max(m.prevEpoch, m.entries.at(-1)?.epoch ?? 0) : 0;
-            harness.receive(each.from, m, { epoch: Math.max(each.epoch, newest), incarnation: each.incarnation });
+            const highestEpoch = m.type === "append" ? Math.max(m.prevEpoch, m.entries.at(-1)?.epoch ?? 0) : 0;
+            harness.receive(each.from, m, { epoch: Math.max(each.epoch, highestEpoch), incarnation: each.incarnation });
           }
         }
       }),
@@ -280,7 +280,7 @@ describe("a Raft engine that receives messages", () => {
 
   it("steps down on a response with a higher epoch only if the sender is a member", () => {
     const harness = new RaftHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.receive(9n, { type: "voteResponse", granted: false }, { epoch: 30 });
     assert.equal(harness.engine.status.role, "leader");
     const { notices } = harness.receive(2n, { type: "voteResponse", granted: false }, { epoch: 30 });

@@ -23,7 +23,7 @@ import { appendMembership, dropRemovedPeers } from "../common/joint-consensus.ts
 import { appendAsLeader } from "../common/log-updates.ts";
 import { checkOptions } from "../common/options.ts";
 import { type Sender, sendPaced } from "../common/pacing.ts";
-import { blockedByStalledPeers, isQuorumActive } from "../common/peer-health.ts";
+import { isBlockedByStalledPeers, isQuorumActive } from "../common/peer-health.ts";
 import { readsNeedRound } from "../common/reads.ts";
 import { isOnlyVoter } from "../common/state.ts";
 import { maybeTransferToPreferred, tickTransfer } from "../common/transfer.ts";
@@ -40,7 +40,7 @@ import { becomeFollower, resetElectionTimeout } from "./role.ts";
 import { sendAppends, sendHeartbeat, startHeartbeatRound } from "./sending.ts";
 import { onSnapshotReceived, onSnapshotSent } from "./snapshot.ts";
 import { type Leadership, RaftState } from "./state.ts";
-import { resign } from "./transfer.ts";
+import { stepDownWithTransfer } from "./transfer.ts";
 
 const protocol: Protocol<RaftState, Leadership, PreviousState> = {
   onMessage,
@@ -52,7 +52,7 @@ const protocol: Protocol<RaftState, Leadership, PreviousState> = {
   tickElection,
   tickLeader,
   afterPause,
-  resign,
+  resign: stepDownWithTransfer,
   propose: appendAsLeader,
   proposeMembership: (s, lead, change, context) => appendMembership(s, lead, change.next, context, addPeer),
   afterStep,
@@ -84,13 +84,13 @@ export class Raft extends BaseEngine<RaftState, Leadership, PreviousState> {
  * A candidate schedules no wake-up for an early election.
  */
 function wakeTime(s: RaftState): number | null {
-  if (s.lead !== null) return s.lead.noticeAt;
+  if (s.lead !== null) return s.lead.deferredSendAt;
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now && s.role !== "candidate" ? s.earlyElectionAt : null;
 }
 
 function afterPause(s: RaftState): void {
   if (s.lead === null) s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
-  else heartbeat(s, s.lead);
+  else broadcastHeartbeat(s, s.lead);
 }
 
 function tickLeader(s: RaftState, lead: Leadership): void {
@@ -98,16 +98,17 @@ function tickLeader(s: RaftState, lead: Leadership): void {
     const { electionTimeoutMs } = s.options;
     return becomeFollower(s, s.epoch, 0n, `no response from a quorum for ${electionTimeoutMs} ms`);
   }
-  if (blockedByStalledPeers(s, lead)) return resign(s, lead, "too many reachable peers have stalled disks");
+  if (isBlockedByStalledPeers(s, lead))
+    return stepDownWithTransfer(s, lead, "too many reachable peers have stalled disks");
   tickTransfer(s, lead);
   dropRemovedPeers(s, lead);
-  if (s.now < lead.nextHeartbeat) return;
+  if (s.now < lead.nextHeartbeatAt) return;
   maybeTransferToPreferred(s, lead, isJoint(s.membership));
-  heartbeat(s, lead);
+  broadcastHeartbeat(s, lead);
 }
 
-function heartbeat(s: RaftState, lead: Leadership): void {
-  lead.nextHeartbeat = s.now + s.options.heartbeatIntervalMs;
+function broadcastHeartbeat(s: RaftState, lead: Leadership): void {
+  lead.nextHeartbeatAt = s.now + s.options.heartbeatIntervalMs;
   startHeartbeatRound(s, lead);
 }
 

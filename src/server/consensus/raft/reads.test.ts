@@ -6,7 +6,7 @@ import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
 import { type HarnessEffects, ofType, RaftHarness } from "../testing/raft-harness.ts";
 import { raftProtocol } from "../testing/raft-protocol.ts";
 
-const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
+const createCluster = (options: Partial<ClusterOptions> = {}): Cluster =>
   new Cluster(raftProtocol, { seed: 5, voters: [1n, 2n, 3n], ...options });
 const read = (harness: RaftHarness, id = 1): HarnessEffects => harness.step({ type: "read", id });
 const respondToHeartbeat = (
@@ -22,16 +22,16 @@ const respondToHeartbeat = (
   const { session, round, sentAt } = heartbeat.message;
   return harness.receive(from, { type: "heartbeatResponse", session, round, sentAt, promiseMs });
 };
-const leased = { leaseReads: true, electionTimeoutMs: 1000, clockDriftMs: 100 };
+const leaseOptions = { leaseReads: true, electionTimeoutMs: 1000, clockDriftMs: 100 };
 
 describe("read index", () => {
   it("requires a heartbeat round started after the read, shared by all reads of one event-loop iteration", () => {
     const harness = new RaftHarness();
-    harness.settle();
+    harness.electAndCommit();
     const old = harness.tick(100);
     harness.engine.step({ type: "read", id: 1 }, harness.now);
     harness.engine.step({ type: "read", id: 2 }, harness.now);
-    const effects = harness.take();
+    const effects = harness.takeEffects();
     assert.equal(
       ofType(effects.sent, "heartbeat").length,
       2,
@@ -51,7 +51,7 @@ describe("read index", () => {
 
   it("the next heartbeat confirms a read whose round was lost", () => {
     const harness = new RaftHarness();
-    harness.settle();
+    harness.electAndCommit();
     read(harness);
     assert.equal(respondToHeartbeat(harness, 3n, harness.tick(100)).reads.length, 1);
   });
@@ -66,7 +66,7 @@ describe("read index", () => {
 
   it("responses from learners and untrusted members do not confirm reads", () => {
     const harness = new RaftHarness({ learners: [4n] });
-    harness.settle();
+    harness.electAndCommit();
     const effects = read(harness);
     assert.equal(respondToHeartbeat(harness, 4n, effects).reads.length, 0);
     const [heartbeat] = ofType(effects.sent, "heartbeat");
@@ -84,7 +84,7 @@ describe("reads on a follower", () => {
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
     harness.engine.step({ type: "read", id: 1 }, harness.now);
     harness.engine.step({ type: "read", id: 2 }, harness.now);
-    const requests = ofType(harness.take().sent, "readRequest");
+    const requests = ofType(harness.takeEffects().sent, "readRequest");
     assert.deepEqual(
       requests.map(({ to }) => to),
       [2n],
@@ -96,14 +96,14 @@ describe("reads on a follower", () => {
     ]);
     assert.equal(harness.receive(2n, response).reads.length, 0);
 
-    const c = cluster();
+    const c = createCluster();
     const leader = c.elect();
     c.run(300);
     c.propose(leader, new Uint8Array([1]));
     c.run(20);
     c.read(leader === 3n ? 2n : 3n);
     c.run(50);
-    assert.equal(c.readsDone.at(-1)?.index, c.committed);
+    assert.equal(c.completedReads.at(-1)?.index, c.committed);
   });
 
   it("are refused if no leader is known, if the leader changes, or if it does not respond", () => {
@@ -152,7 +152,7 @@ describe("reads on a follower", () => {
     const follower = new RaftHarness();
     follower.append(2n, 2, { index: 1, epoch: 1 }, []);
     for (let id = 0; id <= maxForwardedReads; id++) follower.engine.step({ type: "read", id }, follower.now);
-    const { refused, sent } = follower.take();
+    const { refused, sent } = follower.takeEffects();
     assert.deepEqual(
       refused.map(({ id, reason }) => [id, reason]),
       [[maxForwardedReads, "no leader"]],
@@ -160,7 +160,7 @@ describe("reads on a follower", () => {
     assert.equal(ofType(sent, "readRequest").length, 1);
 
     const leader = new RaftHarness();
-    leader.lead();
+    leader.becomeLeader();
     for (let token = 1; token <= maxPeerReads; token++) leader.receive(2n, { type: "readRequest", token });
     const rejected = leader.receive(2n, { type: "readRequest", token: maxPeerReads + 1 });
     assert.equal(ofType(rejected.sent, "readResponse")[0]?.message.ok, false);
@@ -179,14 +179,14 @@ describe("reads on a follower", () => {
 });
 
 describe("lease reads", () => {
-  const leader = (options = {}): RaftHarness => {
-    const harness = new RaftHarness({ options: { ...leased, ...options } });
-    harness.settle();
+  const createLeader = (options = {}): RaftHarness => {
+    const harness = new RaftHarness({ options: { ...leaseOptions, ...options } });
+    harness.electAndCommit();
     return harness;
   };
 
   it("require lease promises from a quorum, which a follower gives only once the promise duration is durable", () => {
-    const harness = leader();
+    const harness = createLeader();
     respondToHeartbeat(harness, 2n, harness.tick(100), 0);
     assert.equal(read(harness).reads.length, 0, "the response carried no lease promise");
     respondToHeartbeat(harness, 2n, harness.tick(100), 1000);
@@ -206,7 +206,7 @@ describe("lease reads", () => {
         follower.receive(2n, { ...heartbeat, wantsResponse: true, trusted: false }, { epoch: 2 }).sent,
         "heartbeatResponse",
       )[0]?.message.promiseMs;
-    const follower = new RaftHarness({ options: leased });
+    const follower = new RaftHarness({ options: leaseOptions });
     assert.equal(promisedMs(follower), 0, "the follower makes no lease promise until the promise duration is durable");
     follower.sync();
     assert.equal(promisedMs(follower), 1000);
@@ -214,11 +214,11 @@ describe("lease reads", () => {
   });
 
   it("an election waits for the lease promises to expire, even if the link to the leader is lost", () => {
-    const c = cluster({ engine: leased, reportLinks: true });
-    const old = c.elect();
+    const c = createCluster({ engine: leaseOptions, reportLinks: true });
+    const oldLeader = c.elect();
     c.run(2000);
     const before = c.time;
-    c.crash(old);
+    c.crash(oldLeader);
     c.elect();
     assert.ok(c.time - before > 850, `elected after ${c.time - before} ms, while the lease may still have been valid`);
     assert.ok(c.time - before < 1300, `elected after ${c.time - before} ms, too long after the promise expired`);

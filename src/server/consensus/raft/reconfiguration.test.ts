@@ -6,23 +6,26 @@ import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
 import { type HarnessEffects, ofType, RaftHarness } from "../testing/raft-harness.ts";
 import { raftProtocol } from "../testing/raft-protocol.ts";
 
-const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
+const createCluster = (options: Partial<ClusterOptions> = {}): Cluster =>
   new Cluster(raftProtocol, { seed: 5, voters: [1n, 2n, 3n], ...options });
-const add = (...ids: bigint[]): MembershipChange => ({ set: ids.map((id) => ({ id, role: "voter" })), remove: [] });
+const addVoters = (...ids: bigint[]): MembershipChange => ({
+  set: ids.map((id) => ({ id, role: "voter" })),
+  remove: [],
+});
 const addLearners = (...ids: bigint[]): MembershipChange => ({
   set: ids.map((id) => ({ id, role: "learner" })),
   remove: [],
 });
 const remove = (...ids: bigint[]): MembershipChange => ({ set: [], remove: ids });
-const change = (harness: RaftHarness, request: MembershipChange, context = new Uint8Array([7])): HarnessEffects =>
+const reconfigure = (harness: RaftHarness, request: MembershipChange, context = new Uint8Array([7])): HarnessEffects =>
   harness.step({ type: "reconfigure", id: 3, change: request, context });
 const voters = (c: Cluster, id: bigint): readonly bigint[] => c.engine(id).status.membership.voters;
 
 describe("membership changes", () => {
   it("take effect when appended, and their entry carries the context and is emitted on commit", () => {
     const harness = new RaftHarness();
-    harness.settle();
-    const { write, accepted, sent } = change(harness, add(4n));
+    harness.electAndCommit();
+    const { write, accepted, sent } = reconfigure(harness, addVoters(4n));
     assert.deepEqual(harness.engine.status.membership, createMembership([1n, 2n, 3n, 4n]));
     const [entry] = write?.entries ?? [];
     assert.equal(entry?.kind, EntryKind.membership);
@@ -40,42 +43,42 @@ describe("membership changes", () => {
 
   it("append an entry even if the membership is unchanged", () => {
     const harness = new RaftHarness();
-    harness.settle();
-    assert.equal(change(harness, add(1n)).write?.entries.length, 1);
+    harness.electAndCommit();
+    assert.equal(reconfigure(harness, addVoters(1n)).write?.entries.length, 1);
   });
 
   it("are refused with a specific reason if they remove an unknown member or every voter", () => {
     const harness = new RaftHarness();
-    harness.settle();
-    const unknown = change(harness, remove(9n)).refused[0];
+    harness.electAndCommit();
+    const unknown = reconfigure(harness, remove(9n)).refused[0];
     assert.deepEqual([unknown?.reason, unknown?.detail], ["unknown member", "9 is not a member: voters 1,2,3"]);
-    const noVoters = change(harness, remove(1n, 2n, 3n)).refused[0];
+    const noVoters = reconfigure(harness, remove(1n, 2n, 3n)).refused[0];
     assert.equal(noVoters?.reason, "invalid change");
     assert.match(noVoters?.detail ?? "", /no voter would be left/);
   });
 
   it("a learner is promoted only when it has caught up", () => {
-    const c = cluster({ joiners: [4n] });
+    const c = createCluster({ joiners: [4n] });
     const leader = c.elect();
     c.isolate(4n);
     c.reconfigure(leader, addLearners(4n));
     c.run(500);
-    c.reconfigure(leader, add(4n));
+    c.reconfigure(leader, addVoters(4n));
     assert.equal(c.refusals.at(-1)?.reason, "learner not ready");
     c.heal();
     c.run(500);
-    c.reconfigure(leader, add(4n));
+    c.reconfigure(leader, addVoters(4n));
     c.run(500);
     assert.deepEqual(voters(c, 4n), [1n, 2n, 3n, 4n]);
   });
 
   it("a cluster grows from one voter to three, and then survives the loss of the first", () => {
-    const c = cluster({ voters: [1n], joiners: [2n, 3n] });
+    const c = createCluster({ voters: [1n], joiners: [2n, 3n] });
     c.elect();
     for (const id of [2n, 3n]) {
       c.reconfigure(c.elect(), addLearners(id));
       c.run(500);
-      c.reconfigure(c.elect(), add(id));
+      c.reconfigure(c.elect(), addVoters(id));
       c.run(500);
     }
     assert.deepEqual(voters(c, 3n), [1n, 2n, 3n]);
@@ -84,7 +87,7 @@ describe("membership changes", () => {
   });
 
   it("changing several voters enters a joint membership and leaves it automatically", () => {
-    const c = cluster({ joiners: [4n, 5n] });
+    const c = createCluster({ joiners: [4n, 5n] });
     const leader = c.elect();
     const removed = leader === 3n ? 2n : 3n;
     c.reconfigure(leader, addLearners(4n, 5n));

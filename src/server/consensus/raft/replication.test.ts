@@ -4,14 +4,14 @@ import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
 import { command, ofType, RaftHarness } from "../testing/raft-harness.ts";
 import { raftProtocol } from "../testing/raft-protocol.ts";
 
-const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
+const createCluster = (options: Partial<ClusterOptions> = {}): Cluster =>
   new Cluster(raftProtocol, { seed: 5, voters: [1n, 2n, 3n], ...options });
-const first = { index: 1, epoch: 1 };
+const firstPosition = { index: 1, epoch: 1 };
 
 describe("commit", () => {
   it("a leader counts its own log only as far as it is durable, but can commit before its own write completes", () => {
     const harness = new RaftHarness();
-    harness.settle();
+    harness.electAndCommit();
     const { lastIndex } = harness.engine.status;
     harness.propose();
     assert.equal(
@@ -27,7 +27,7 @@ describe("commit", () => {
 
   it("the leader sends a new commit index to its peers immediately, and again in the next heartbeat", () => {
     const harness = new RaftHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.propose();
     harness.sync();
     const { sent } = harness.ack(2n, 3);
@@ -63,7 +63,7 @@ describe("commit", () => {
 
   it("an append advances the commit index only up to its last entry, not over older unverified entries", () => {
     const harness = new RaftHarness({ epochs: [2, 2, 2] });
-    harness.append(2n, 3, first, [command(2, 2)], 4);
+    harness.append(2n, 3, firstPosition, [command(2, 2)], 4);
     assert.equal(harness.engine.status.commit, 2);
   });
 });
@@ -86,15 +86,15 @@ describe("a follower", () => {
 
   it("rejects an append from a stale leader and responds with the current epoch", () => {
     const harness = new RaftHarness({ state: { epoch: 6 } });
-    const { sent } = harness.append(2n, 4, first, [command(4, 2)]);
+    const { sent } = harness.append(2n, 4, firstPosition, [command(4, 2)]);
     assert.deepEqual([sent[0]?.envelope.epoch, ofType(sent, "appendResponse")[0]?.message.ok], [6, false]);
     assert.equal(harness.engine.status.leader, 0n);
   });
 
   it("ignores an append from a second leader of the same epoch", () => {
     const harness = new RaftHarness();
-    harness.append(2n, 4, first, [command(4, 2)]);
-    const { notices } = harness.append(3n, 4, first, [command(4, 2, "other")]);
+    harness.append(2n, 4, firstPosition, [command(4, 2)]);
+    const { notices } = harness.append(3n, 4, firstPosition, [command(4, 2, "other")]);
     assert.ok(notices.some(({ message }) => message.includes("claims to lead epoch 4")));
     assert.deepEqual([harness.engine.status.leader, harness.engine.entryAt(2)?.data], [2n, command(4, 2).data]);
   });
@@ -105,13 +105,13 @@ describe("flow control", () => {
     const harness = new RaftHarness({
       options: { maxInflightMessages: 3, maxMessageBytes: 50, maxInflightBytes: 100_000 },
     });
-    const won = harness.lead([2n, 3n]);
-    assert.equal(ofType(won.sent, "append").filter(({ to }) => to === 2n).length, 1);
+    const electionEffects = harness.becomeLeader([2n, 3n]);
+    assert.equal(ofType(electionEffects.sent, "append").filter(({ to }) => to === 2n).length, 1);
     harness.propose("a".repeat(40));
     assert.equal(ofType(harness.propose("b".repeat(40)).sent, "append").length, 0, "the probe is still in flight");
-    const opened = ofType(harness.ack(2n, 2).sent, "append");
+    const pipelined = ofType(harness.ack(2n, 2).sent, "append");
     assert.deepEqual(
-      opened.map(({ message }) => message.entries.length),
+      pipelined.map(({ message }) => message.entries.length),
       [1, 1],
     );
     for (let i = 0; i < 5; i++) harness.propose("c".repeat(40));
@@ -123,22 +123,25 @@ describe("flow control", () => {
       "acknowledging one message lets the leader send exactly one more",
     );
 
-    const narrow = new RaftHarness({ options: { maxInflightBytes: 100, maxMessageBytes: 60 } });
-    narrow.settle();
-    for (let i = 0; i < 5; i++) narrow.propose("d".repeat(40));
+    const byteLimited = new RaftHarness({ options: { maxInflightBytes: 100, maxMessageBytes: 60 } });
+    byteLimited.electAndCommit();
+    for (let i = 0; i < 5; i++) byteLimited.propose("d".repeat(40));
     assert.deepEqual(
-      [narrow.engine.status.peers.get(2n)?.inflightBytes, narrow.engine.status.peers.get(2n)?.inflightMessages],
+      [
+        byteLimited.engine.status.peers.get(2n)?.inflightBytes,
+        byteLimited.engine.status.peers.get(2n)?.inflightMessages,
+      ],
       [112, 2],
     );
   });
 
   it("the leader batches the proposals of one event-loop iteration into one message per peer, marked as bulk", () => {
     const harness = new RaftHarness();
-    harness.settle();
+    harness.electAndCommit();
     const { epoch } = harness.engine.status;
     for (let i = 0; i < 3; i++)
       harness.engine.step({ type: "propose", id: i, epoch, data: new Uint8Array([i]) }, harness.now);
-    const { sent, messages, write, accepted } = harness.take();
+    const { sent, messages, write, accepted } = harness.takeEffects();
     assert.deepEqual(
       ofType(sent, "append").map(({ message }) => message.entries.length),
       [3, 3],
@@ -153,7 +156,7 @@ describe("flow control", () => {
 
   it("the leader drops a response that acknowledges an index beyond its log or an unknown heartbeat round", () => {
     const harness = new RaftHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.ack(2n, 99);
     harness.receive(2n, { type: "heartbeatResponse", session: 1, round: 99, sentAt: 0, promiseMs: 0 });
     assert.deepEqual([harness.engine.status.peers.get(2n)?.match, harness.engine.status.droppedMessages], [2, 2]);
@@ -162,7 +165,7 @@ describe("flow control", () => {
   it("a proposal is refused, with the reason, if the member is not the leader or the proposal's epoch is stale", () => {
     const harness = new RaftHarness();
     assert.equal(harness.propose().refused[0]?.reason, "not leader");
-    harness.settle();
+    harness.electAndCommit();
     const stale = harness.step({ type: "propose", id: 4, epoch: 1, data: new Uint8Array(1) });
     assert.deepEqual(
       stale.refused.map(({ id, reason }) => [id, reason]),
@@ -173,7 +176,7 @@ describe("flow control", () => {
 
 describe("a peer that restarts", () => {
   it("resumes replication without a data loss warning if its disk is intact", () => {
-    const c = cluster();
+    const c = createCluster();
     const leader = c.elect();
     for (let i = 0; i < 10; i++) c.propose(leader, new Uint8Array([i]));
     c.run(300);
@@ -191,14 +194,14 @@ describe("a peer that restarts", () => {
 
 describe("an untrusted member (one that may have lost acknowledged entries)", () => {
   it("counts towards commits and elections only after the other members have formed a quorum and it has caught up", () => {
-    const c = cluster({ checkDurable: false, voters: [1n, 2n, 3n] });
+    const c = createCluster({ checkDurable: false, voters: [1n, 2n, 3n] });
     const leader = c.elect();
     for (let i = 0; i < 10; i++) c.propose(leader, new Uint8Array([i]));
     c.run(300);
     const [damaged = 0n, other = 0n] = [1n, 2n, 3n].filter((id) => id !== leader);
     c.crash(damaged);
     c.member(damaged).disk.entries.splice(5);
-    c.properties.lost(damaged);
+    c.properties.recordDataLoss(damaged);
     c.member(damaged).disk.untrusted = true;
     c.crash(other);
     c.start(damaged);
@@ -210,7 +213,7 @@ describe("an untrusted member (one that may have lost acknowledged entries)", ()
     c.start(other);
     c.runUntil(() => !c.engine(damaged).status.untrusted, 10_000, "trusted again");
     c.run(300);
-    assert.ok(c.agree([1n, 2n, 3n]));
+    assert.ok(c.haveConverged([1n, 2n, 3n]));
     // The member stays trusted after a restart.
     c.member(damaged).disk.untrusted = false;
     c.restart(damaged);
@@ -222,7 +225,7 @@ describe("an untrusted member (one that may have lost acknowledged entries)", ()
   // Simulator seed 200596 (with Paxos): a damaged log ended before a write that had replaced entries.
   it("ignores the saved commit index if the log lost its last writes", () => {
     const harness = new RaftHarness({ epochs: [1, 1, 1], state: { epoch: 2, commit: 4 }, start: { untrusted: true } });
-    assert.deepEqual([harness.engine.status.commit, harness.take().committed], [0, []]);
+    assert.deepEqual([harness.engine.status.commit, harness.takeEffects().committed], [0, []]);
     const prev = { prevIndex: 1, prevEpoch: 1 };
     const entries = [command(1, 2), command(2, 3), command(2, 4)];
     const { committed } = harness.receive(
@@ -243,7 +246,7 @@ describe("an untrusted member (one that may have lost acknowledged entries)", ()
 
   it("stays untrusted after another restart, even if storage reports no damage", () => {
     const harness = new RaftHarness({ start: { untrusted: true } });
-    const { write } = harness.take();
+    const { write } = harness.takeEffects();
     const restarted = new RaftHarness({ start: { state: write?.state ?? null } });
     assert.equal(restarted.engine.status.untrusted, true);
     for (let i = 0; i < 200; i++) restarted.tick(25);

@@ -12,7 +12,7 @@ import { formatId } from "../common/format-id.ts";
 import { advanceCommit } from "../common/log-updates.ts";
 import { acceptResponse } from "../common/peer-health.ts";
 import { type Entry, EntryKind } from "../engine.ts";
-import { decodeMembershipEntry, quorumReached } from "../membership.ts";
+import { decodeMembershipEntry, quorumValue } from "../membership.ts";
 import type { AppendMessage, AppendResponse } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { onLeaderMessage } from "./role.ts";
@@ -43,7 +43,7 @@ export function onAppendResponse(
 
 function onAcknowledged(s: RaftState, lead: Leadership, p: Progress, index: number): void {
   const advanced = p.acknowledged(index);
-  if (p.lostData && p.match >= p.matchBefore) {
+  if (p.lostData && p.match >= p.matchBeforeRestart) {
     p.lostData = false;
     s.notice("info", `${formatId(p.id)} has recovered all entries it had acknowledged`, {
       peer: formatId(p.id),
@@ -60,14 +60,20 @@ function onRejected(s: RaftState, p: Progress, m: AppendResponse): void {
   // only `next - 1` is.
   if (p.state === "replicate" && (m.index <= p.match || m.index >= p.next)) return;
   if (p.state === "probe" && m.index !== p.next - 1) return;
-  if (p.state === "probe" && p.match === 0 && p.matchBefore > 0 && m.index <= p.matchBefore && !p.lostData) {
+  if (
+    p.state === "probe" &&
+    p.match === 0 &&
+    p.matchBeforeRestart > 0 &&
+    m.index <= p.matchBeforeRestart &&
+    !p.lostData
+  ) {
     p.lostData = true;
     s.notice(
       "warn",
       `${formatId(p.id)} restarted without entries it had acknowledged: its disk was wiped or rolled back`,
       {
         peer: formatId(p.id),
-        acknowledged: p.matchBefore,
+        acknowledged: p.matchBeforeRestart,
         lastIndex: m.lastIndex,
       },
     );
@@ -88,7 +94,7 @@ function onRejected(s: RaftState, p: Progress, m: AppendResponse): void {
  * figure 8).
  */
 export function maybeCommit(s: RaftState, lead: Leadership): void {
-  const index = quorumReached(s.memberships.active, (id) => {
+  const index = quorumValue(s.memberships.active, (id) => {
     if (id === s.id) return s.writes.durableIndex;
     const p = lead.progress.get(id);
     return p === undefined || p.untrusted ? 0 : p.match;
@@ -104,7 +110,7 @@ export function onAppend(s: RaftState, from: MemberId, epoch: number, m: AppendM
     return true;
   }
   if (!onLeaderMessage(s, from, epoch)) return false;
-  if (m.prevIndex < s.commit) return onOverlap(s, from, m);
+  if (m.prevIndex < s.commit) return onAppendBelowCommit(s, from, m);
   if (s.log.epochAt(m.prevIndex) !== m.prevEpoch) {
     rejectAppend(s, from, m);
     return true;
@@ -117,13 +123,13 @@ export function onAppend(s: RaftState, from: MemberId, epoch: number, m: AppendM
  * Handles an append that starts before the local commit index: either a duplicate, or the leader does not yet know this
  * member's position. Committed entries are never modified.
  */
-function onOverlap(s: RaftState, from: MemberId, m: AppendMessage): boolean {
-  const covered = s.commit - m.prevIndex;
-  if (m.entries.length < covered) {
+function onAppendBelowCommit(s: RaftState, from: MemberId, m: AppendMessage): boolean {
+  const committedCount = s.commit - m.prevIndex;
+  if (m.entries.length < committedCount) {
     acknowledge(s, from, m.session, s.commit);
     return true;
   }
-  const entry = m.entries[covered - 1] as Entry;
+  const entry = m.entries[committedCount - 1] as Entry;
   if (s.log.epochAt(s.commit) !== entry.epoch) {
     s.notice(
       "warn",
@@ -136,7 +142,7 @@ function onOverlap(s: RaftState, from: MemberId, m: AppendMessage): boolean {
     );
     return false;
   }
-  appendEntries(s, from, m, m.entries.slice(covered));
+  appendEntries(s, from, m, m.entries.slice(committedCount));
   return true;
 }
 
@@ -162,7 +168,7 @@ function truncateConflict(s: RaftState, index: number): void {
   s.notice("info", `truncating ${s.log.lastIndex - index + 1} uncommitted entries from index ${index}`, { index });
   s.log.truncateFrom(index);
   s.memberships.truncateFrom(index);
-  s.writes.truncated(index);
+  s.writes.recordTruncation(index);
 }
 
 /**

@@ -44,7 +44,7 @@ export function setLeader(s: RaftState, leader: MemberId): void {
   if (leader !== 0n) {
     s.leaderLinkLost = false;
     s.earlyElectionAt = null;
-    s.earlyAttempts = 0;
+    s.earlyElectionAttempts = 0;
     if (leader !== s.id)
       s.notice("info", `following ${formatId(leader)} in epoch ${s.epoch}`, { leader: formatId(leader) });
   }
@@ -83,7 +83,7 @@ export function rankByPriority(s: RaftState): { readonly above: number; readonly
  * has a different leader.
  */
 export function onLeaderMessage(s: RaftState, from: MemberId, epoch: number): boolean {
-  const wasLost = s.leaderLinkLost && epoch === s.epoch;
+  const wasLinkLost = s.leaderLinkLost && epoch === s.epoch;
   if (epoch > s.epoch) {
     becomeFollower(s, epoch, from, `${formatId(from)} leads epoch ${epoch}`);
   } else if (s.role === "leader" || (s.leader !== 0n && s.leader !== from)) {
@@ -96,12 +96,12 @@ export function onLeaderMessage(s: RaftState, from: MemberId, epoch: number): bo
   } else {
     setLeader(s, from);
   }
-  s.leaderContact = s.now;
+  s.lastLeaderContactAt = s.now;
   s.leaderLinkLost = false;
   // A crashed leader's last message may arrive after the link loss is reported, so only a second message cancels the
   // early election.
-  s.earlyElectionAt = wasLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
-  s.earlyAttempts = 0;
+  s.earlyElectionAt = wasLinkLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
+  s.earlyElectionAttempts = 0;
   s.electionDeadline = s.now + s.electionTimeoutMs;
   return true;
 }

@@ -11,7 +11,7 @@ import type { Leadership, RaftState } from "./state.ts";
  * state gets one message at a time. Requests a snapshot instead if the peer needs compacted entries.
  */
 export function sendAppends(s: RaftState, p: Progress): void {
-  const burstEnd = p.burstEnd(s.options.maxMessageBytes);
+  const burstEnd = p.burstLimit(s.options.maxMessageBytes);
   while (p.canSend && p.inflightBytes < burstEnd && p.next <= s.log.lastIndex) {
     if (!sendAppend(s, p)) return;
   }
@@ -36,7 +36,7 @@ export function sendAppend(s: RaftState, p: Progress): boolean {
   if (last !== undefined) {
     let bytes = 0;
     for (const entry of entries) bytes += entry.data.length + entryOverheadBytes;
-    p.sent(last.index, bytes);
+    p.recordSent(last.index, bytes);
   } else if (p.state === "probe") {
     p.paused = true;
   }

@@ -6,20 +6,20 @@ import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
 import { command, type HarnessEffects, ofType, RaftHarness } from "../testing/raft-harness.ts";
 import { raftProtocol } from "../testing/raft-protocol.ts";
 
-const cluster = (options: Partial<ClusterOptions> = {}): Cluster =>
+const createCluster = (options: Partial<ClusterOptions> = {}): Cluster =>
   new Cluster(raftProtocol, { seed: 5, voters: [1n, 2n, 3n], snapshotEvery: 10, keepEntries: 3, ...options });
-const three = createMembership([1n, 2n, 3n]);
-const meta = (epoch: number, index: number, membership = three): SnapshotMeta => ({ epoch, index, membership });
-const received = (harness: RaftHarness, snapshot: SnapshotMeta): HarnessEffects =>
+const threeVoters = createMembership([1n, 2n, 3n]);
+const meta = (epoch: number, index: number, membership = threeVoters): SnapshotMeta => ({ epoch, index, membership });
+const receiveSnapshot = (harness: RaftHarness, snapshot: SnapshotMeta): HarnessEffects =>
   harness.step({ type: "snapshotReceived", from: 2n, snapshot });
 
 /**
  * Creates a leader that has committed up to index 10 and compacted up to 8. Member 2 is up to date, and member 3 has
  * acknowledged nothing.
  */
-function compacted(): RaftHarness {
+function createCompactedLeader(): RaftHarness {
   const harness = new RaftHarness({ epochs: [1, 1, 1, 1, 1, 1, 1, 1] });
-  harness.settle([2n]);
+  harness.electAndCommit([2n]);
   harness.step({ type: "applied", index: 10 });
   harness.step({ type: "compact", snapshot: meta(1, 9), upTo: 8 });
   return harness;
@@ -27,7 +27,7 @@ function compacted(): RaftHarness {
 
 describe("sending a snapshot", () => {
   it("sends one snapshot to a peer that needs compacted entries, then resumes replication after it", () => {
-    const harness = compacted();
+    const harness = createCompactedLeader();
     const refusal = {
       type: "appendResponse" as const,
       ok: false,
@@ -53,7 +53,7 @@ describe("sending a snapshot", () => {
   });
 
   it("retries a failed snapshot only after the next heartbeat response", () => {
-    const harness = compacted();
+    const harness = createCompactedLeader();
     const refusal = {
       type: "appendResponse" as const,
       ok: false,
@@ -71,7 +71,7 @@ describe("sending a snapshot", () => {
   });
 
   it("resumes replication if the peer catches up while a snapshot is in flight, and ignores the snapshot's failure", () => {
-    const harness = compacted();
+    const harness = createCompactedLeader();
     const refusal = {
       type: "appendResponse" as const,
       ok: false,
@@ -89,7 +89,7 @@ describe("sending a snapshot", () => {
   });
 
   it("a wiped member that restarts during a stream of writes catches up from a snapshot", () => {
-    const c = cluster({ checkDurable: false });
+    const c = createCluster({ checkDurable: false });
     const leader = c.elect();
     for (let i = 0; i < 40; i++) {
       c.propose(leader, new Uint8Array([i]));
@@ -98,13 +98,13 @@ describe("sending a snapshot", () => {
     const wiped = leader === 3n ? 2n : 3n;
     c.crash(wiped);
     Object.assign(c.member(wiped).disk, { entries: [], state: null, snapshot: null });
-    c.properties.lost(wiped);
+    c.properties.recordDataLoss(wiped);
     c.start(wiped);
     for (let i = 0; i < 100; i++) {
       c.propose(leader, new Uint8Array([i]));
       c.run(5);
     }
-    c.runUntil(() => c.agree([wiped]), 1000, "the wiped member catches up");
+    c.runUntil(() => c.haveConverged([wiped]), 1000, "the wiped member catches up");
   });
 });
 
@@ -112,7 +112,7 @@ describe("receiving a snapshot", () => {
   it("restarts the log after the snapshot, and acknowledges only once the write is durable", () => {
     const harness = new RaftHarness({ epochs: [1, 1], state: { epoch: 3 } });
     harness.append(2n, 3, { index: 3, epoch: 1 }, []);
-    const effects = received(harness, meta(3, 20));
+    const effects = receiveSnapshot(harness, meta(3, 20));
     assert.deepEqual(
       [effects.installSnapshot, effects.write?.snapshot, effects.committed],
       [meta(3, 20), meta(3, 20), []],
@@ -130,8 +130,8 @@ describe("receiving a snapshot", () => {
 
   it("advances the commit index without installing the snapshot if the log already contains its entries", () => {
     const harness = new RaftHarness({ epochs: [1, 1, 1] });
-    harness.take();
-    const effects = received(harness, meta(1, 3));
+    harness.takeEffects();
+    const effects = receiveSnapshot(harness, meta(1, 3));
     assert.deepEqual([effects.installSnapshot, effects.write, effects.committed.length], [null, null, 2]);
     assert.equal(harness.engine.status.lastIndex, 4);
   });
@@ -139,7 +139,7 @@ describe("receiving a snapshot", () => {
   // Scenario 39 [etcd#10219].
   it("scenario 39: persists the new log start and the epoch atomically, in one write", () => {
     const harness = new RaftHarness();
-    const { write } = received(harness, meta(5, 20));
+    const { write } = receiveSnapshot(harness, meta(5, 20));
     assert.ok(write !== null && write.snapshot !== null && write.state !== null);
     assert.equal(harness.engine.status.epoch, 5);
   });
@@ -154,7 +154,7 @@ describe("receiving a snapshot", () => {
       for (const index of order) {
         harness.engine.step({ type: "snapshotReceived", from: 2n, snapshot: meta(3, index) }, harness.now);
       }
-      const { installSnapshot, write } = harness.take();
+      const { installSnapshot, write } = harness.takeEffects();
       assert.deepEqual([installSnapshot?.index, write?.snapshot?.index, harness.engine.status.commit], [30, 30, 30]);
     }
   });
@@ -162,14 +162,14 @@ describe("receiving a snapshot", () => {
   it("responds to a stale snapshot with the commit index and does not install it", () => {
     const harness = new RaftHarness();
     harness.append(2n, 3, { index: 1, epoch: 1 }, [command(3, 2), command(3, 3)], 3);
-    const { sent, installSnapshot } = received(harness, meta(3, 2));
+    const { sent, installSnapshot } = receiveSnapshot(harness, meta(3, 2));
     assert.deepEqual([ofType(sent, "appendResponse")[0]?.message.index, installSnapshot], [3, null]);
   });
 });
 
 describe("compaction", () => {
   it("discards entries up to the given index and keeps the rest for slightly lagging peers", () => {
-    const harness = compacted();
+    const harness = createCompactedLeader();
     assert.deepEqual(
       [harness.engine.status.firstIndex, harness.engine.entryAt(8), harness.engine.entryAt(9)?.index],
       [9, null, 9],
@@ -177,19 +177,19 @@ describe("compaction", () => {
   });
 
   it("throws if the snapshot covers entries that were never emitted, has the wrong epoch or membership, or ends before the compaction index", () => {
-    const at = (snapshot: SnapshotMeta, upTo = 1): (() => unknown) => {
+    const compactAt = (snapshot: SnapshotMeta, upTo = 1): (() => unknown) => {
       const harness = new RaftHarness({ epochs: [1, 1] });
-      harness.settle();
+      harness.electAndCommit();
       return () => harness.step({ type: "compact", snapshot, upTo });
     };
-    assert.throws(at(meta(1, 9)), /covers entries that were never emitted/);
-    assert.throws(at(meta(7, 2)), /is of epoch 7, the entry of 1/);
-    assert.throws(at(meta(1, 2, createMembership([9n]))), /wrong membership/);
-    assert.throws(at(meta(1, 2), 3), /cannot discard entries up to 3/);
+    assert.throws(compactAt(meta(1, 9)), /covers entries that were never emitted/);
+    assert.throws(compactAt(meta(7, 2)), /is of epoch 7, the entry of 1/);
+    assert.throws(compactAt(meta(1, 2, createMembership([9n]))), /wrong membership/);
+    assert.throws(compactAt(meta(1, 2), 3), /cannot discard entries up to 3/);
   });
 
   it("after a restart, the log starts after the snapshot and all members converge", () => {
-    const c = cluster();
+    const c = createCluster();
     const leader = c.elect();
     for (let i = 0; i < 25; i++) {
       c.propose(leader, new Uint8Array([i]));
@@ -198,7 +198,7 @@ describe("compaction", () => {
     for (const id of [1n, 2n, 3n]) c.restart(id);
     c.elect();
     c.run(500);
-    assert.ok(c.agree([1n, 2n, 3n]));
+    assert.ok(c.haveConverged([1n, 2n, 3n]));
     assert.ok(c.engine(1n).status.firstIndex > 10);
   });
 });

@@ -15,8 +15,8 @@ import type { RaftState } from "./state.ts";
 export function onSnapshotSent(s: RaftState, to: MemberId, index: number, ok: boolean): void {
   const p = s.lead?.progress.get(to);
   if (p === undefined || p.state !== "snapshot") return;
-  const reached = Math.min(Math.max(index, p.snapshotIndex), s.log.lastIndex);
-  p.becomeProbe(ok ? reached + 1 : p.match + 1);
+  const sentIndex = Math.min(Math.max(index, p.snapshotIndex), s.log.lastIndex);
+  p.becomeProbe(ok ? sentIndex + 1 : p.match + 1);
   p.paused = true;
   if (!ok) s.notice("warn", `a snapshot did not reach ${formatId(to)}: retrying`, { peer: formatId(to), index });
 }
@@ -49,7 +49,7 @@ export function onSnapshotReceived(s: RaftState, from: MemberId, snapshot: Snaps
   }
   if (snapshot.epoch > s.epoch) becomeFollower(s, snapshot.epoch, 0n, `a snapshot of epoch ${snapshot.epoch} arrived`);
   installSnapshot(s, from, snapshot);
-  s.writes.restarted(snapshot);
+  s.writes.resetToSnapshot(snapshot);
   // A pending acknowledgement refers to the log that was just discarded.
   s.ack = null;
   acknowledgeSnapshot(s, from);

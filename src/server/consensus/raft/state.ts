@@ -26,9 +26,9 @@ export class RaftState extends EngineState<Leadership> {
    * there is none.
    */
   earlyElectionAt: number | null = null;
-  earlyAttempts = 0;
+  earlyElectionAttempts = 0;
   /** The time of the last message from the leader. */
-  leaderContact: number = Number.NEGATIVE_INFINITY;
+  lastLeaderContactAt: number = Number.NEGATIVE_INFINITY;
   leaderLinkLost = false;
   /**
    * Responses in the current pre-vote or election. In an election, the candidate's own vote is added only once it is

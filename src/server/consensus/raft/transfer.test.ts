@@ -9,7 +9,7 @@ const transfer = (harness: RaftHarness, to: bigint): HarnessEffects => harness.s
 describe("leadership transfer (scenario 17)", () => {
   it("skips a peer with a stalled disk when choosing the transferee", () => {
     const harness = new RaftHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.ack(2n, 2, { stalled: true });
     const { sent } = transfer(harness, 0n);
     assert.deepEqual([harness.engine.status.transferee, ofType(sent, "timeoutNow").length], [3n, 1]);
@@ -18,19 +18,19 @@ describe("leadership transfer (scenario 17)", () => {
   it("is refused on a non-leader or a single voter, or if the target is a learner, a non-member or untrusted", () => {
     const harness = new RaftHarness({ learners: [4n] });
     assert.equal(transfer(harness, 2n).refused[0]?.reason, "not leader");
-    harness.settle();
+    harness.electAndCommit();
     for (const to of [4n, 77n]) assert.equal(transfer(harness, to).refused[0]?.reason, "bad transferee");
     harness.ack(2n, 2, { untrusted: true });
     assert.equal(transfer(harness, 2n).refused[0]?.reason, "bad transferee");
-    const alone = new RaftHarness({ voters: [1n] });
-    alone.tick(1);
-    alone.sync();
-    assert.equal(transfer(alone, 0n).refused[0]?.reason, "bad transferee");
+    const singleVoter = new RaftHarness({ voters: [1n] });
+    singleVoter.tick(1);
+    singleVoter.sync();
+    assert.equal(transfer(singleVoter, 0n).refused[0]?.reason, "bad transferee");
   });
 
   it("sends timeoutNow only once the target has caught up, and the target's vote request bypasses leader stickiness", () => {
     const harness = new RaftHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.propose();
     assert.equal(ofType(transfer(harness, 2n).sent, "timeoutNow").length, 0);
     assert.equal(ofType(harness.ack(2n, 3).sent, "timeoutNow")[0]?.to, 2n);
@@ -50,17 +50,17 @@ describe("leadership transfer (scenario 17)", () => {
   // Seed 1000423 and others: the target's responses to older messages arrive before its vote request.
   it("the old leader starts no early election if it sees the target's epoch before the vote request", () => {
     const response = { type: "heartbeatResponse" as const, session: 1, round: 0, sentAt: 0, promiseMs: 0 };
-    const after = (isTransferring: boolean): HarnessEffects => {
+    const observeHigherEpoch = (isTransferring: boolean): HarnessEffects => {
       const harness = new RaftHarness();
-      harness.settle();
+      harness.electAndCommit();
       harness.ack(2n, 2);
       if (isTransferring) transfer(harness, 2n);
       const effects = harness.receive(2n, response, { epoch: 3 });
       assert.equal(harness.engine.status.role, "follower");
       return effects;
     };
-    assert.equal(after(true).wakeAt, null);
-    assert.notEqual(after(false).wakeAt, null);
+    assert.equal(observeHigherEpoch(true).wakeAt, null);
+    assert.notEqual(observeHigherEpoch(false).wakeAt, null);
   });
 
   it("only a voter obeys timeoutNow, and only from the leader of the current epoch", () => {

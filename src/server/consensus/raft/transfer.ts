@@ -13,7 +13,7 @@ import type { Leadership, RaftState } from "./state.ts";
 /**
  * Steps down and hands leadership to the best successor, if there is one. First sends the commit index to all peers.
  */
-export function resign(s: RaftState, lead: Leadership, reason: string): void {
+export function stepDownWithTransfer(s: RaftState, lead: Leadership, reason: string): void {
   for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, false);
   becomeFollower(s, s.epoch, 0n, nominateSuccessor(s, lead, reason));
 }

@@ -29,7 +29,7 @@ export class Cluster {
   /** The log position assigned to each proposal, by ID, or null if it was refused. */
   readonly proposals: Map<number, { epoch: number; index: number } | null> = new Map();
   readonly refusals: { member: MemberId; id: number; reason: string }[] = [];
-  readonly readsDone: { member: MemberId; id: number; index: number }[] = [];
+  readonly completedReads: { member: MemberId; id: number; index: number }[] = [];
   readonly notices: { time: number; member: MemberId; notice: Notice }[] = [];
   readonly #options: ClusterOptions;
   readonly #kind: EngineKind;
@@ -46,12 +46,12 @@ export class Cluster {
       this.properties.diskProbe = (id, { index, epoch }) => this.members.get(id)?.disk.contains(index, epoch) === true;
     }
     const membership = createMembership(options.voters, options.learners ?? []);
-    const first = kind.genesis(membership, new Uint8Array(0));
+    const initialState = kind.genesis(membership, new Uint8Array(0));
     for (const id of [...options.voters, ...(options.learners ?? []), ...(options.joiners ?? [])]) {
       const member = new SimMember(id);
       if (!(options.joiners ?? []).includes(id)) {
-        member.disk.state = first.state;
-        member.disk.entries = [...first.entries];
+        member.disk.state = initialState.state;
+        member.disk.entries = [...initialState.entries];
       }
       this.members.set(id, member);
     }
@@ -76,7 +76,7 @@ export class Cluster {
   /** Runs all events due within the next `ms`. */
   run(ms: number): void {
     const end = this.time + ms;
-    while (this.#queue.nextAt <= end) this.#next();
+    while (this.#queue.nextAt <= end) this.#runNextEvent();
     this.time = end;
   }
 
@@ -92,14 +92,14 @@ export class Cluster {
   /** Runs the next event that is due by `until`. If there is none, advances the clock to `until` and returns false. */
   advance(until: number): boolean {
     if (this.#queue.nextAt <= until) {
-      this.#next();
+      this.#runNextEvent();
       return true;
     }
     this.time = until;
     return false;
   }
 
-  #next(): void {
+  #runNextEvent(): void {
     const event = this.#queue.take();
     if (event === null) return;
     this.time = Math.max(this.time, event.at);
@@ -173,8 +173,8 @@ export class Cluster {
   resume(id: MemberId): void {
     const member = this.member(id);
     member.paused = false;
-    const inputs = member.waiting;
-    member.waiting = [];
+    const inputs = member.queuedInputs;
+    member.queuedInputs = [];
     for (const input of inputs) this.feed(id, input);
   }
 
@@ -186,7 +186,7 @@ export class Cluster {
 
   /** Delivers a forged message that `from` never sent. */
   forge(from: MemberId, to: MemberId, bytes: Uint8Array): void {
-    this.properties.forged(bytes);
+    this.properties.markForged(bytes);
     this.feed(to, { type: "message", from, bytes });
   }
 
@@ -263,7 +263,7 @@ export class Cluster {
   }
 
   /** Returns true if all given members have applied every entry that any member has committed. */
-  agree(ids: Iterable<MemberId>): boolean {
+  haveConverged(ids: Iterable<MemberId>): boolean {
     for (const id of ids) if (this.member(id).applied < this.committed) return false;
     return true;
   }
@@ -277,7 +277,7 @@ export class Cluster {
 
   /** The highest index that any member has committed. */
   get committed(): number {
-    return this.properties.committed.last;
+    return this.properties.committed.lastIndex;
   }
 
   describe(): string {
@@ -318,7 +318,7 @@ export class Cluster {
       this.proposals.set(call, null);
       this.refusals.push({ member: id, id: call, reason });
     }
-    for (const { id: call, index } of effects.reads) this.readsDone.push({ member: id, id: call, index });
+    for (const { id: call, index } of effects.reads) this.completedReads.push({ member: id, id: call, index });
     for (const notice of effects.notices) this.notices.push({ time: this.time, member: id, notice });
     if (this.notices.length > 2000) this.notices.splice(0, 1000);
     for (const { to, index } of effects.sendSnapshot) this.#sendSnapshot(member, to, index);
@@ -350,7 +350,7 @@ export class Cluster {
     const { index, epoch, kind, data } = entry;
     // The simulated state machine's only state is a running hash of the applied entries.
     const hash = (Math.imul(member.hash, 0x01000193) ^ fingerprint(entry)) >>> 0;
-    member.noteApplied(index, epoch, kind, data, hash);
+    member.recordApplied(index, epoch, kind, data, hash);
     this.properties.applied(member.id, index, hash);
   }
 
@@ -389,7 +389,7 @@ export class Cluster {
         !target.up || target.paused || this.network.isCut(id, to) || this.random.chance(this.network.lossRate);
       if (!lost) {
         target.disk.publish(file);
-        target.received.set(file.meta.index, file.hash);
+        target.receivedSnapshotHashes.set(file.meta.index, file.hash);
         this.feed(to, { type: "snapshotReceived", from: id, snapshot: file.meta });
       }
       report(!lost);

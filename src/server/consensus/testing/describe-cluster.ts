@@ -4,7 +4,7 @@ import type { Notice } from "../engine.ts";
 import type { SimMember } from "./sim-member.ts";
 import type { SimNetwork } from "./sim-network.ts";
 
-export interface Description {
+export interface ClusterView {
   readonly time: number;
   readonly committed: number;
   readonly network: SimNetwork;
@@ -12,7 +12,7 @@ export interface Description {
   readonly notices: readonly { readonly time: number; readonly member: MemberId; readonly notice: Notice }[];
 }
 
-export function describeCluster({ time, committed, network, members, notices }: Description): string {
+export function describeCluster({ time, committed, network, members, notices }: ClusterView): string {
   const lines = [`time ${time.toFixed(1)}, committed ${committed}, cut ${[...network.cut].join(" ")}`];
   for (const member of members.values()) {
     const s = member.engine?.status;

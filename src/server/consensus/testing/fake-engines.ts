@@ -148,7 +148,7 @@ export class FakeCluster {
   }
 
   /** Makes the member the leader of `epoch`. Each of `voters` whose durable epoch is lower votes for it first. */
-  lead(id: MemberId, epoch: number, voters: readonly MemberId[] = [...this.engines.keys()]): void {
+  becomeLeader(id: MemberId, epoch: number, voters: readonly MemberId[] = [...this.engines.keys()]): void {
     for (const voter of voters) if (this.#durableEpoch(voter) < epoch) this.vote(voter, epoch, id);
     this.step(id, { role: "leader", epoch, leader: id });
     this.drain(id, {});

@@ -104,12 +104,12 @@ export class LivenessCheck {
     const status = (id: MemberId) => this.#cluster.engine(id).status;
     const committed = this.#cluster.properties.committed;
     const memberships: Membership[] = this.#ids.flatMap((id) => knownMemberships(this.#cluster.engine(id)));
-    const current = committed.membershipAt(committed.last);
+    const current = committed.membershipAt(committed.lastIndex);
     if (current !== null) memberships.push(current);
     // In Paxos, the new voters may have empty logs just after a membership change, so the set must include a member
     // with an up-to-date log.
     const isSufficient = (ids: readonly MemberId[]): boolean =>
-      ids.some((id) => status(id).lastIndex >= committed.last) &&
+      ids.some((id) => status(id).lastIndex >= committed.lastIndex) &&
       memberships.every((membership) => canMakeProgress(membership, this.#cluster.quorums, (id) => ids.includes(id)));
     let chosen = this.#ids.filter((id) => !status(id).untrusted);
     if (!isSufficient(chosen)) return null;
@@ -153,12 +153,12 @@ export class LivenessCheck {
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       const leader = this.#elect();
       const call = cluster.propose(leader, new Uint8Array([1, 2, 3]));
-      const before = cluster.readsDone.length;
+      const before = cluster.completedReads.length;
       cluster.read(leader);
       cluster.run(500);
       const isStable = !isJoint(cluster.engine(leader).status.membership);
-      const completed = cluster.isCommitted(call) && cluster.readsDone.length > before;
-      if (isStable && completed && cluster.agree(this.#currentMembers())) return;
+      const completed = cluster.isCommitted(call) && cluster.completedReads.length > before;
+      if (isStable && completed && cluster.haveConverged(this.#currentMembers())) return;
     }
     throw new SafetyViolation(
       "all members converge",

@@ -7,7 +7,7 @@ import { decodeMessage, type Envelope, encodeMessage, type Message } from "../ra
 import { Raft } from "../raft/raft.ts";
 import { concatBytes, defaultEngine } from "./cluster.ts";
 
-export interface Sent {
+export interface SentMessage {
   readonly to: MemberId;
   readonly after: number;
   readonly envelope: Envelope;
@@ -15,7 +15,7 @@ export interface Sent {
 }
 
 export interface HarnessEffects extends Effects {
-  readonly sent: readonly Sent[];
+  readonly sent: readonly SentMessage[];
 }
 
 export interface HarnessSetup {
@@ -48,7 +48,7 @@ export function membershipEntry(epoch: number, index: number, membership: Member
 export class RaftHarness {
   readonly engine: Raft;
   now = 1000;
-  #write = 0;
+  #lastWriteNumber = 0;
 
   constructor(setup: HarnessSetup = {}) {
     const { voters = [1n, 2n, 3n], learners = [], epochs = [] } = setup;
@@ -65,12 +65,12 @@ export class RaftHarness {
   /** Steps the engine with `input` and returns its effects. */
   step(input: Input): HarnessEffects {
     this.engine.step(input, this.now);
-    return this.take();
+    return this.takeEffects();
   }
 
-  take(): HarnessEffects {
+  takeEffects(): HarnessEffects {
     const effects = this.engine.effects();
-    if (effects.write !== null) this.#write = effects.write.number;
+    if (effects.write !== null) this.#lastWriteNumber = effects.write.number;
     const sent = effects.messages.map(({ to, after, pieces }) => ({
       to,
       after,
@@ -87,7 +87,7 @@ export class RaftHarness {
 
   /** Reports all writes so far as durable. */
   sync(): HarnessEffects {
-    return this.step({ type: "durable", write: this.#write });
+    return this.step({ type: "durable", write: this.#lastWriteNumber });
   }
 
   tick(ms: number): HarnessEffects {
@@ -118,14 +118,14 @@ export class RaftHarness {
   }
 
   /** Becomes leader with the votes of `supporters`. Returns the effects of the winning step. */
-  lead(supporters: readonly MemberId[] = [2n, 3n]): HarnessEffects {
+  becomeLeader(supporters: readonly MemberId[] = [2n, 3n]): HarnessEffects {
     this.campaign(supporters);
     this.sync();
     for (const from of supporters) {
       const effects = this.receive(from, { type: "voteResponse", granted: true });
       if (this.engine.status.role === "leader") return effects;
     }
-    if (this.engine.status.role === "leader") return this.take();
+    if (this.engine.status.role === "leader") return this.takeEffects();
     throw new Error(`${this.engine.status.role} after all votes`);
   }
 
@@ -136,11 +136,11 @@ export class RaftHarness {
   }
 
   /** Becomes leader and commits an entry of the new epoch. */
-  settle(supporters: readonly MemberId[] = [2n, 3n]): HarnessEffects {
-    this.lead(supporters);
+  electAndCommit(supporters: readonly MemberId[] = [2n, 3n]): HarnessEffects {
+    this.becomeLeader(supporters);
     const { lastIndex } = this.engine.status;
     this.sync();
-    let effects = this.take();
+    let effects = this.takeEffects();
     for (const from of supporters) effects = this.ack(from, lastIndex);
     return effects;
   }
@@ -174,11 +174,11 @@ export class RaftHarness {
 
 /** Filters sent messages by type, and narrows their TypeScript type. */
 export function ofType<T extends Message["type"]>(
-  sent: readonly Sent[],
+  sent: readonly SentMessage[],
   type: T,
-): (Sent & { readonly message: Extract<Message, { type: T }> })[] {
+): (SentMessage & { readonly message: Extract<Message, { type: T }> })[] {
   return sent.filter(
-    (each): each is Sent & { readonly message: Extract<Message, { type: T }> } => each.message.type === type,
+    (each): each is SentMessage & { readonly message: Extract<Message, { type: T }> } => each.message.type === type,
   );
 }
 

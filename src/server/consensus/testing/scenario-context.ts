@@ -67,7 +67,7 @@ export class ScenarioContext {
   }
 
   /** Runs for `totalMs` in random steps that average `stepMs`, and calls `act` before each step. */
-  inSteps(totalMs: number, stepMs: number, act: () => void): void {
+  runInSteps(totalMs: number, stepMs: number, act: () => void): void {
     const end = this.cluster.time + totalMs;
     while (this.cluster.time < end) {
       act();
@@ -125,13 +125,13 @@ export class ScenarioContext {
     if (disk.beforeTruncation !== null && lost % 3 === 0) disk.entries = [...disk.beforeTruncation];
     else disk.entries.splice(disk.entries.length - lost, lost);
     disk.untrusted = true;
-    cluster.properties.lost(id);
+    cluster.properties.recordDataLoss(id);
     this.#damaged = id;
     cluster.start(id);
   }
 
   /** Allows another member to be damaged, once the damaged member is trusted again and has persisted that. */
-  endDamage(): void {
+  clearDamageIfRecovered(): void {
     if (this.#damaged === null) return;
     const { engine, disk } = this.cluster.member(this.#damaged);
     if (engine === null || engine.status.untrusted || disk.inFlight.length > 0) return;

@@ -7,11 +7,11 @@ import { SimDisk } from "./sim-disk.ts";
 describe("a simulated disk", () => {
   it("after release(), keeps the entries that a snapshot covers until an in-flight write that overwrites the log's tail has completed", () => {
     const disk = new SimDisk();
-    const wrong = [1, 2, 3].map((index) => command(1, index));
-    disk.begin({ number: 1, snapshot: null, truncateFrom: null, entries: wrong, state: null });
+    const staleEntries = [1, 2, 3].map((index) => command(1, index));
+    disk.begin({ number: 1, snapshot: null, truncateFrom: null, entries: staleEntries, state: null });
     disk.complete(1);
-    const right = [command(2, 2), command(2, 3)];
-    disk.begin({ number: 2, snapshot: null, truncateFrom: 2, entries: right, state: null });
+    const replacementEntries = [command(2, 2), command(2, 3)];
+    disk.begin({ number: 2, snapshot: null, truncateFrom: 2, entries: replacementEntries, state: null });
     disk.publish({ meta: { index: 2, epoch: 2, membership: createMembership([1n]) }, hash: 7 });
     disk.release(2);
     const crashed = Object.assign(new SimDisk(), { entries: [...disk.entries], snapshot: disk.snapshot });

@@ -23,7 +23,7 @@ export class SimDisk {
   untrusted = false;
   /** The log as it was before the last truncation, or null if it was never truncated. */
   beforeTruncation: readonly Entry[] | null = null;
-  #release: { readonly index: number; readonly after: number } | null = null;
+  #pendingRelease: { readonly index: number; readonly after: number } | null = null;
 
   begin(write: Write): void {
     this.inFlight.push(write);
@@ -32,12 +32,12 @@ export class SimDisk {
   /** Completes all writes up to and including write `number`. */
   complete(number: number): void {
     while (this.inFlight.length > 0 && (this.inFlight[0] as Write).number <= number) {
-      this.#perform(this.inFlight.shift() as Write);
+      this.#applyWrite(this.inFlight.shift() as Write);
     }
     this.#releaseIfDue();
   }
 
-  #perform(write: Write): void {
+  #applyWrite(write: Write): void {
     if (write.snapshot !== null) {
       const { index, epoch } = write.snapshot;
       const matches = this.entries.some((entry) => entry.index === index && entry.epoch === epoch);
@@ -59,9 +59,9 @@ export class SimDisk {
 
   /** Simulates a power failure in which only the first `survivors` in-flight writes reach the disk. */
   crash(survivors: number): void {
-    for (const write of this.inFlight.slice(0, survivors)) this.#perform(write);
+    for (const write of this.inFlight.slice(0, survivors)) this.#applyWrite(write);
     this.inFlight = [];
-    this.#release = null;
+    this.#pendingRelease = null;
   }
 
   /** Stores a snapshot durably, unless the current one is at least as recent. */
@@ -75,16 +75,16 @@ export class SimDisk {
    * look like a valid continuation of the snapshot.
    */
   release(index: number): void {
-    this.#release = { index, after: this.inFlight.at(-1)?.number ?? 0 };
+    this.#pendingRelease = { index, after: this.inFlight.at(-1)?.number ?? 0 };
     this.#releaseIfDue();
   }
 
   #releaseIfDue(): void {
-    if (this.#release === null) return;
-    const { index, after } = this.#release;
+    if (this.#pendingRelease === null) return;
+    const { index, after } = this.#pendingRelease;
     const [oldest] = this.inFlight;
     if (oldest !== undefined && oldest.number <= after) return;
-    this.#release = null;
+    this.#pendingRelease = null;
     let drop = 0;
     while (drop < this.entries.length && (this.entries[drop] as Entry).index <= index) drop++;
     this.entries.splice(0, drop);

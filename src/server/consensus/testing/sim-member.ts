@@ -26,18 +26,18 @@ export class SimMember {
   offset = 0;
   /** While the process is paused, its inputs other than ticks are queued in `waiting`. */
   paused = false;
-  waiting: Input[] = [];
+  queuedInputs: Input[] = [];
   /** The index of the last applied entry. */
   applied = 0;
   appliedEpoch = 0;
   hash = 0;
   membership: Membership = emptyMembership;
   /** The state hash of each received snapshot, by index. */
-  readonly received: Map<number, number> = new Map();
+  readonly receivedSnapshotHashes: Map<number, number> = new Map();
   /** Write latency in ms of true time. Infinity simulates a stalled disk. */
   diskDelayMs = 1;
-  #held: Outbound[] = [];
-  #durable = 0;
+  #heldMessages: Outbound[] = [];
+  #lastDurableWrite = 0;
 
   constructor(id: MemberId) {
     this.id = id;
@@ -60,11 +60,11 @@ export class SimMember {
   start(factory: EngineFactory, options: EngineOptions, trueTime: number): void {
     const start = this.disk.open();
     this.incarnation++;
-    this.#held = [];
-    this.#durable = 0;
-    this.waiting = [];
+    this.#heldMessages = [];
+    this.#lastDurableWrite = 0;
+    this.queuedInputs = [];
     this.paused = false;
-    this.received.clear();
+    this.receivedSnapshotHashes.clear();
     this.applied = start.snapshot?.index ?? 0;
     this.appliedEpoch = start.snapshot?.epoch ?? 0;
     this.membership = start.snapshot?.membership ?? emptyMembership;
@@ -84,16 +84,16 @@ export class SimMember {
   feed(input: Input, trueTime: number, events: MemberEvents): void {
     if (this.engine === null) return;
     if (this.paused) {
-      if (input.type !== "tick") this.waiting.push(input);
+      if (input.type !== "tick") this.queuedInputs.push(input);
       return;
     }
     const now = this.clock(trueTime);
     if (input.type === "durable") {
       this.disk.complete(input.write);
-      this.#durable = Math.max(this.#durable, input.write);
+      this.#lastDurableWrite = Math.max(this.#lastDurableWrite, input.write);
     }
     this.engine.step(input, now);
-    if (input.type === "durable") this.#release(events);
+    if (input.type === "durable") this.#sendHeldMessages(events);
     this.drain(events);
   }
 
@@ -103,23 +103,23 @@ export class SimMember {
     const effects = this.engine.effects();
     if (effects.write !== null) this.disk.begin(effects.write);
     for (const message of effects.messages) {
-      if (message.after <= this.#durable) events.send(this, message);
-      else this.#held.push(message);
+      if (message.after <= this.#lastDurableWrite) events.send(this, message);
+      else this.#heldMessages.push(message);
     }
     events.effects(this, effects);
   }
 
-  #release(events: MemberEvents): void {
-    const held = this.#held;
-    this.#held = [];
+  #sendHeldMessages(events: MemberEvents): void {
+    const held = this.#heldMessages;
+    this.#heldMessages = [];
     for (const message of held) {
-      if (message.after <= this.#durable) events.send(this, message);
-      else this.#held.push(message);
+      if (message.after <= this.#lastDurableWrite) events.send(this, message);
+      else this.#heldMessages.push(message);
     }
   }
 
   /** Records an applied entry. Tracks the membership too, because snapshot metadata needs it. */
-  noteApplied(index: number, epoch: number, kind: EntryKind, data: Uint8Array, hash: number): void {
+  recordApplied(index: number, epoch: number, kind: EntryKind, data: Uint8Array, hash: number): void {
     this.applied = index;
     this.appliedEpoch = epoch;
     this.hash = hash;
@@ -130,7 +130,7 @@ export class SimMember {
   install({ index, epoch, membership }: SnapshotMeta): void {
     this.applied = index;
     this.appliedEpoch = epoch;
-    this.hash = this.received.get(index) ?? 0;
+    this.hash = this.receivedSnapshotHashes.get(index) ?? 0;
     this.membership = membership;
   }
 

@@ -50,7 +50,7 @@ export class SimNetwork implements NetworkFaults {
   }
 
   /** Sends a message. It is lost if the link is cut when it is due to arrive. */
-  send(from: MemberId, to: MemberId, message: InspectedMessage | null, bytes: Uint8Array, arrive: () => void): void {
+  send(from: MemberId, to: MemberId, message: InspectedMessage | null, bytes: Uint8Array, deliver: () => void): void {
     if (message !== null && !this.filter(from, to, message, bytes)) return;
     const extraMs = message === null ? 0 : this.extraDelayMs(from, to, message);
     const random = this.#random;
@@ -58,7 +58,7 @@ export class SimNetwork implements NetworkFaults {
     for (let i = 0; i < copies; i++) {
       if (random.chance(this.lossRate)) continue;
       this.#after(random.between(this.minDelayMs, this.maxDelayMs) + extraMs, () => {
-        if (!this.isCut(from, to)) arrive();
+        if (!this.isCut(from, to)) deliver();
       });
     }
   }

@@ -37,7 +37,7 @@ export interface SwarmPlan {
 
 const leaseScenarios: readonly TargetedScenarioName[] = ["leaseAfterRestart", "delayedHeartbeats", "delayedTransfer"];
 
-export function drawPlan(seed: number): SwarmPlan {
+export function generatePlan(seed: number): SwarmPlan {
   const random = new SeededRandom(seed ^ 0x5eed);
   const withProbability = (probability: number): boolean => random.chance(probability);
   const members = 1 + random.below(5);
@@ -69,7 +69,7 @@ export function drawPlan(seed: number): SwarmPlan {
     steps: 150,
     targetedScenarios: targetedScenarioNames.filter(isEnabled),
     targetedRate: random.between(0.01, 0.06),
-    phase2: drawPhase2(seed, members, damage),
+    phase2: choosePhase2Quorum(seed, members, damage),
   };
 }
 
@@ -77,7 +77,7 @@ export function drawPlan(seed: number): SwarmPlan {
  * Picks the phase 2 quorum size, or null for a majority. Uses a separate random stream, so that the choice does not
  * affect the rest of the plan.
  */
-function drawPhase2(seed: number, members: number, damage: boolean): number | null {
+function choosePhase2Quorum(seed: number, members: number, damage: boolean): number | null {
   const random = new SeededRandom(seed ^ 0x71756f72);
   if (!random.chance(0.3)) return null;
   const size = 1 + random.below(members);

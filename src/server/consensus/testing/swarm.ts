@@ -13,7 +13,7 @@ import { ScenarioContext } from "./scenario-context.ts";
 import type { SwarmPlan } from "./swarm-plan.ts";
 import { runTargetedScenario } from "./targeted.ts";
 
-export { drawPlan } from "./swarm-plan.ts";
+export { generatePlan } from "./swarm-plan.ts";
 
 /** Summary statistics of a run. */
 export interface SwarmResult {
@@ -56,7 +56,7 @@ export function runSwarm(protocol: EngineKind, plan: SwarmPlan): SwarmResult {
     });
   }
   const epoch = Math.max(...ids.map((id) => cluster.member(id).engine?.status.epoch ?? 0));
-  return { plan, committed: cluster.committed, reads: cluster.readsDone.length, epoch };
+  return { plan, committed: cluster.committed, reads: cluster.completedReads.length, epoch };
 }
 
 class Swarm {
@@ -101,7 +101,7 @@ class Swarm {
     for (let i = 0; i < requests; i++) this.#sendRequest();
     if (random.chance(0.5)) this.#injectFault();
     this.#cluster.run(random.chance(0.2) ? random.between(200, 2500) : random.between(0, 60));
-    this.#context.endDamage();
+    this.#context.clearDamageIfRecovered();
   }
 
   #sendRequest(): void {

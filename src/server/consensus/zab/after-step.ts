@@ -3,7 +3,7 @@
  * leadership transfer and ends an exhausted epoch.
  */
 
-import { continueChange } from "../common/joint-consensus.ts";
+import { leaveJointMembership } from "../common/joint-consensus.ts";
 import { releaseParkedReads } from "../common/reads.ts";
 import { continueTransfer } from "../common/transfer.ts";
 import { isJoint, isVoter } from "../membership.ts";
@@ -12,7 +12,7 @@ import { epochToPrepare } from "./election.ts";
 import { describeHistory } from "./history.ts";
 import { addPeer } from "./leadership.ts";
 import type { Leadership, ZabState } from "./state.ts";
-import { resign } from "./transfer.ts";
+import { stepDownWithTransfer } from "./transfer.ts";
 
 /** @param commitBefore the commit index before the step. */
 export function afterStep(s: ZabState, commitBefore: number): void {
@@ -30,8 +30,8 @@ function afterCommit(s: ZabState, lead: Leadership, before: number): void {
     releaseParkedReads(s, lead);
   }
   if (s.memberships.activeIndex > s.commit) return;
-  if (isJoint(s.memberships.active)) continueChange(s, lead, addPeer);
-  else if (!isVoter(s.memberships.active, s.id)) resign(s, lead, "it is no longer a voter");
+  if (isJoint(s.memberships.active)) leaveJointMembership(s, lead, addPeer);
+  else if (!isVoter(s.memberships.active, s.id)) stepDownWithTransfer(s, lead, "it is no longer a voter");
 }
 
 /**

@@ -4,7 +4,7 @@ import { createMembership } from "../membership.ts";
 import type { Ping } from "./messages.ts";
 import { command, type HarnessEffects, membershipEntry, ofType, ZabHarness } from "./testing/harness.ts";
 
-const indexes = (effects: HarnessEffects): number[] => effects.committed.map(({ index }) => index);
+const committedIndexes = (effects: HarnessEffects): number[] => effects.committed.map(({ index }) => index);
 const ping = (harness: ZabHarness, rest: Partial<Ping>): Ping => ({
   type: "ping",
   session: 1,
@@ -20,10 +20,10 @@ const ping = (harness: ZabHarness, rest: Partial<Ping>): Ping => ({
 });
 
 /** Returns member 1 as a follower of member 2 in epoch 2, with an adopted history of one entry. */
-function follower(): ZabHarness {
+function syncedFollower(): ZabHarness {
   const harness = new ZabHarness();
-  harness.invite(2n, 2, { leads: true });
-  harness.stream(2n, 2, { counter: 0, prevIndex: 1, prevEpoch: 1, newLeader: true, leads: true });
+  harness.receiveLeaderInfo(2n, 2, { isEstablishedLeader: true });
+  harness.receivePropose(2n, 2, { counter: 0, prevIndex: 1, prevEpoch: 1, newLeader: true, isEstablishedLeader: true });
   harness.sync();
   return harness;
 }
@@ -32,37 +32,37 @@ describe("a leader", () => {
   it("commits its history once a quorum has adopted it, before committing its own first entry", () => {
     const harness = new ZabHarness({ epochs: [1, 1] });
     harness.take();
-    const effects = harness.lead();
-    assert.deepEqual(indexes(effects), [2, 3]);
+    const effects = harness.becomeLeader();
+    assert.deepEqual(committedIndexes(effects), [2, 3]);
     assert.deepEqual([harness.engine.status.role, harness.engine.status.settled], ["leader", false]);
     assert.deepEqual(harness.engine.entryAt(4)?.epoch, 2);
   });
 
   it("commits entries in order once they are durable on a quorum, counting itself only after its own sync", () => {
     const harness = new ZabHarness({ voters: [1n, 2n, 3n] });
-    harness.settle();
+    harness.electAndCommit();
     harness.propose("a");
     harness.propose("b");
-    assert.deepEqual(indexes(harness.ack(2n, 4)), []);
-    assert.deepEqual(indexes(harness.sync()), [3, 4]);
+    assert.deepEqual(committedIndexes(harness.ack(2n, 4)), []);
+    assert.deepEqual(committedIndexes(harness.sync()), [3, 4]);
   });
 
   it("does not count acknowledgements from a follower that has not adopted the epoch", () => {
     const harness = new ZabHarness({ voters: [1n, 2n, 3n, 4n, 5n] });
-    harness.settle([2n, 3n]);
+    harness.electAndCommit([2n, 3n]);
     const late = { epoch: 1, last: { epoch: 1, index: 1 } };
-    harness.accept(4n, late, { counts: false });
+    harness.receiveAckEpoch(4n, late, { countsTowardQuorum: false });
     harness.propose();
     harness.sync();
     harness.ack(2n, 3);
-    assert.deepEqual(indexes(harness.ack(4n, 3, { adopted: false })), []);
-    assert.deepEqual(indexes(harness.ack(4n, 3)), [3]);
+    assert.deepEqual(committedIndexes(harness.ack(4n, 3, { adopted: false })), []);
+    assert.deepEqual(committedIndexes(harness.ack(4n, 3)), [3]);
   });
 
   it("sends proposals to followers that acknowledged the epoch, but the commit index only to those that adopted it", () => {
     const harness = new ZabHarness();
-    harness.settle([2n]);
-    harness.accept(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { counts: false });
+    harness.electAndCommit([2n]);
+    harness.receiveAckEpoch(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { countsTowardQuorum: false });
     const { sent } = harness.propose();
     const stream = ofType([...sent], "propose").map(({ to, message }) => [to, message.commit]);
     assert.deepEqual(stream, [
@@ -79,8 +79,8 @@ describe("a leader", () => {
 
   it("sends only committed entries to learners", () => {
     const harness = new ZabHarness({ voters: [1n, 2n], learners: [4n] });
-    harness.settle();
-    harness.accept(4n, { epoch: 1, last: { epoch: 1, index: 1 } }, { counts: false });
+    harness.electAndCommit();
+    harness.receiveAckEpoch(4n, { epoch: 1, last: { epoch: 1, index: 1 } }, { countsTowardQuorum: false });
     harness.ack(4n, 2);
     const first = harness.propose();
     assert.equal(ofType(first.sent, "propose").filter(({ to }) => to === 4n).length, 0);
@@ -91,7 +91,7 @@ describe("a leader", () => {
 
   it("starts a new session from the follower's last entry when the follower reports a gap", () => {
     const harness = new ZabHarness();
-    harness.settle();
+    harness.electAndCommit();
     const session = harness.session(2n);
     for (const text of ["a", "b", "c"]) harness.propose(text);
     const { sent } = harness.reportGap(2n, { index: 3, epoch: 2 });
@@ -104,7 +104,7 @@ describe("a leader", () => {
 
   it("drops an acknowledgement of unsent entries or from another session", () => {
     const harness = new ZabHarness();
-    harness.settle();
+    harness.electAndCommit();
     const before = harness.engine.status.droppedMessages;
     harness.ack(2n, 77);
     const position = { index: 2, epoch: 0 };
@@ -116,41 +116,46 @@ describe("a leader", () => {
 
 describe("a follower", () => {
   it("holds its acknowledgement until the acknowledged entries are durable", () => {
-    const harness = follower();
-    const { sent, write } = harness.stream(2n, 2, { counter: 1, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] });
+    const harness = syncedFollower();
+    const { sent, write } = harness.receivePropose(2n, 2, {
+      counter: 1,
+      prevIndex: 1,
+      prevEpoch: 1,
+      entries: [command(2, 2)],
+    });
     const [ack] = ofType(sent, "ack");
     assert.deepEqual([ack?.message.position.index, ack?.message.adopted, ack?.after], [2, true, write?.number]);
   });
 
   it("acknowledges a duplicate proposal again without writing it", () => {
-    const harness = follower();
+    const harness = syncedFollower();
     const message = { counter: 1, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] };
-    harness.stream(2n, 2, message);
+    harness.receivePropose(2n, 2, message);
     harness.sync();
-    const { sent, write } = harness.stream(2n, 2, message);
+    const { sent, write } = harness.receivePropose(2n, 2, message);
     assert.equal(write, null);
     assert.equal(ofType(sent, "ack")[0]?.message.position.index, 2);
   });
 
   it("requests a new session once after a gap, and ignores the rest of the old session", () => {
-    const harness = follower();
-    const gap = harness.stream(2n, 2, { counter: 2, prevIndex: 2, prevEpoch: 2, entries: [command(2, 3)] });
+    const harness = syncedFollower();
+    const gap = harness.receivePropose(2n, 2, { counter: 2, prevIndex: 2, prevEpoch: 2, entries: [command(2, 3)] });
     const [rejection] = ofType(gap.sent, "ack");
     assert.deepEqual([rejection?.message.ok, rejection?.message.position], [false, { index: 1, epoch: 1 }]);
-    const more = harness.stream(2n, 2, { counter: 3, prevIndex: 3, prevEpoch: 2, entries: [command(2, 4)] });
+    const more = harness.receivePropose(2n, 2, { counter: 3, prevIndex: 3, prevEpoch: 2, entries: [command(2, 4)] });
     assert.deepEqual([more.sent.length, harness.engine.status.lastIndex], [0, 1]);
     assert.equal(harness.engine.status.leader, 2n, "the follower keeps its leader instead of starting an election");
     const newSession = { session: 2, counter: 0, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] };
-    harness.stream(2n, 2, newSession);
+    harness.receivePropose(2n, 2, newSession);
     assert.equal(harness.engine.status.lastIndex, 2);
   });
 
   it("detects from a ping that the last messages of the stream were lost", () => {
-    const harness = follower();
-    const { sent } = harness.receive(2n, ping(harness, { expectedCount: 2 }), { epoch: 2, leads: true });
+    const harness = syncedFollower();
+    const { sent } = harness.receive(2n, ping(harness, { expectedCount: 2 }), { epoch: 2, isEstablishedLeader: true });
     assert.equal(ofType(sent, "ack")[0]?.message.ok, false);
-    const again = follower();
-    const response = again.receive(2n, ping(again, { expectedCount: 1 }), { epoch: 2, leads: true });
+    const again = syncedFollower();
+    const response = again.receive(2n, ping(again, { expectedCount: 1 }), { epoch: 2, isEstablishedLeader: true });
     assert.equal(
       ofType(response.sent, "ack")[0]?.message.ok,
       true,
@@ -159,41 +164,60 @@ describe("a follower", () => {
   });
 
   it("advances the commit index from a ping only if its own entry at that index has the same epoch", () => {
-    const harness = follower();
-    harness.stream(2n, 2, { counter: 1, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] });
+    const harness = syncedFollower();
+    harness.receivePropose(2n, 2, { counter: 1, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] });
     const receivePing = (commitEpoch: number): HarnessEffects =>
-      harness.receive(2n, ping(harness, { commitIndex: 2, commitEpoch }), { epoch: 2, leads: true });
-    assert.deepEqual(indexes(receivePing(3)), []);
-    assert.deepEqual(indexes(receivePing(2)), [2]);
+      harness.receive(2n, ping(harness, { commitIndex: 2, commitEpoch }), { epoch: 2, isEstablishedLeader: true });
+    assert.deepEqual(committedIndexes(receivePing(3)), []);
+    assert.deepEqual(committedIndexes(receivePing(2)), [2]);
   });
 
   it("commits nothing before it has adopted the epoch", () => {
     const harness = new ZabHarness();
-    harness.invite(2n, 2, { leads: true });
-    const stream = { counter: 0, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)], commit: 2, leads: true };
-    assert.deepEqual(indexes(harness.stream(2n, 2, stream)), []);
+    harness.receiveLeaderInfo(2n, 2, { isEstablishedLeader: true });
+    const stream = {
+      counter: 0,
+      prevIndex: 1,
+      prevEpoch: 1,
+      entries: [command(2, 2)],
+      commit: 2,
+      isEstablishedLeader: true,
+    };
+    assert.deepEqual(committedIndexes(harness.receivePropose(2n, 2, stream)), []);
   });
 
   it("on NEWLEADER, truncates entries beyond the leader's history and keeps the matching ones", () => {
     const harness = new ZabHarness({ epochs: [1, 1, 1] });
-    harness.invite(2n, 2);
+    harness.receiveLeaderInfo(2n, 2);
     const entries = [command(1, 2), command(1, 3)];
-    const { write } = harness.stream(2n, 2, { counter: 0, prevIndex: 1, prevEpoch: 1, entries, newLeader: true });
+    const { write } = harness.receivePropose(2n, 2, {
+      counter: 0,
+      prevIndex: 1,
+      prevEpoch: 1,
+      entries,
+      newLeader: true,
+    });
     assert.deepEqual([write?.truncateFrom, write?.entries.length], [4, 0]);
   });
 
   it("refuses to overwrite or truncate committed entries, and logs a warning", () => {
     const harness = new ZabHarness({ epochs: [1, 1], state: { commit: 3 } });
     harness.take();
-    harness.invite(2n, 2);
-    const other = harness.stream(2n, 2, {
+    harness.receiveLeaderInfo(2n, 2);
+    const other = harness.receivePropose(2n, 2, {
       counter: 0,
       prevIndex: 1,
       prevEpoch: 1,
       entries: [command(2, 2), command(2, 3)],
     });
     assert.deepEqual([other.write?.truncateFrom ?? null, other.notices.at(-1)?.level], [null, "warn"]);
-    const short = harness.stream(2n, 2, { session: 2, counter: 0, prevIndex: 1, prevEpoch: 1, newLeader: true });
+    const short = harness.receivePropose(2n, 2, {
+      session: 2,
+      counter: 0,
+      prevIndex: 1,
+      prevEpoch: 1,
+      newLeader: true,
+    });
     assert.equal(short.notices.at(-1)?.level, "warn");
     assert.equal(harness.engine.status.lastIndex, 3);
   });
@@ -201,18 +225,25 @@ describe("a follower", () => {
   it("applies a membership entry on append and reverts it on truncation", () => {
     const harness = new ZabHarness();
     const joint = createMembership([1n, 2n, 3n, 4n]);
-    harness.invite(2n, 2);
-    harness.stream(2n, 2, { counter: 0, prevIndex: 1, prevEpoch: 1, entries: [membershipEntry(2, 2, joint)] });
+    harness.receiveLeaderInfo(2n, 2);
+    harness.receivePropose(2n, 2, { counter: 0, prevIndex: 1, prevEpoch: 1, entries: [membershipEntry(2, 2, joint)] });
     assert.equal(harness.engine.status.membership.voters.length, 4);
-    harness.invite(3n, 3, { leads: true });
-    harness.stream(3n, 3, { counter: 0, prevIndex: 1, prevEpoch: 1, newLeader: true });
+    harness.receiveLeaderInfo(3n, 3, { isEstablishedLeader: true });
+    harness.receivePropose(3n, 3, { counter: 0, prevIndex: 1, prevEpoch: 1, newLeader: true });
     assert.equal(harness.engine.status.membership.voters.length, 3);
   });
 
   it("ignores a proposal addressed to a previous incarnation and sends FOLLOWERINFO", () => {
-    const harness = follower();
-    const old = { session: 9, counter: 0, prevIndex: 1, prevEpoch: 1, toIncarnation: 1, leads: true };
-    const { sent } = harness.stream(2n, 2, old);
+    const harness = syncedFollower();
+    const oldLeader = {
+      session: 9,
+      counter: 0,
+      prevIndex: 1,
+      prevEpoch: 1,
+      toIncarnation: 1,
+      isEstablishedLeader: true,
+    };
+    const { sent } = harness.receivePropose(2n, 2, oldLeader);
     assert.deepEqual(
       sent.map(({ message }) => message.type),
       ["followerInfo"],

@@ -18,7 +18,7 @@ import { advanceCommit } from "../common/log-updates.ts";
 import { type Entry, EntryKind, type Position } from "../engine.ts";
 import { decodeMembershipEntry } from "../membership.ts";
 import { maybeCommit } from "./commit.ts";
-import { onForeignEpoch } from "./discovery.ts";
+import { onUnexpectedLeaderMessage } from "./discovery.ts";
 import type { Ack, Envelope, Propose } from "./messages.ts";
 import { checkIncarnation } from "./peer-health.ts";
 import { recordLeaderContact } from "./role.ts";
@@ -41,7 +41,7 @@ export function onAck(s: ZabState, from: MemberId, envelope: Envelope, m: Ack): 
   // A follower cannot acknowledge entries that the leader has not sent to it.
   if (m.position.index >= p.next) return false;
   const advanced = p.acknowledged(m.position.index);
-  if (p.lostData && p.match >= p.matchBefore) {
+  if (p.lostData && p.match >= p.matchBeforeRestart) {
     p.lostData = false;
     s.notice("info", `${formatId(p.id)} has recovered all entries it had acknowledged`, {
       peer: formatId(p.id),
@@ -57,11 +57,11 @@ export function onAck(s: ZabState, from: MemberId, envelope: Envelope, m: Ack): 
 // The follower's side.
 
 export function onPropose(s: ZabState, from: MemberId, envelope: Envelope, m: Propose): boolean {
-  const { epoch, leads } = envelope;
+  const { epoch, isEstablishedLeader } = envelope;
   if (epoch !== s.epoch || from !== s.joinedLeader || s.lead !== null || m.toIncarnation !== s.incarnation) {
-    return onForeignEpoch(s, from, envelope, m.session);
+    return onUnexpectedLeaderMessage(s, from, envelope, m.session);
   }
-  recordLeaderContact(s, leads);
+  recordLeaderContact(s, isEstablishedLeader);
   switch (classifyArrival(s.stream, m.session, m.counter)) {
     case "outdated":
       return false;
@@ -84,9 +84,9 @@ export function onPropose(s: ZabState, from: MemberId, envelope: Envelope, m: Pr
  * and otherwise processes it like any other message of the stream.
  */
 function onFirstPropose(s: ZabState, from: MemberId, m: Propose): boolean {
-  const known = s.log.epochAt(m.prevIndex);
+  const localEpoch = s.log.epochAt(m.prevIndex);
   // A compacted entry matches if it is committed, because every leader's history contains all committed entries.
-  const matches = known === null ? m.prevIndex <= s.commit : known === m.prevEpoch;
+  const matches = localEpoch === null ? m.prevIndex <= s.commit : localEpoch === m.prevEpoch;
   s.stream = { session: m.session, expected: 0, match: m.prevIndex, broken: !matches };
   if (matches) return onNextPropose(s, from, s.stream, m);
   const index = s.log.findConflictByEpoch(m.prevIndex, m.prevEpoch);
@@ -107,7 +107,7 @@ function onNextPropose(s: ZabState, from: MemberId, stream: Stream, m: Propose):
   for (const entry of m.entries) appendEntry(s, entry);
   stream.expected++;
   stream.match = m.prevIndex + m.entries.length;
-  if (m.newLeader) adopt(s, stream.match);
+  if (m.newLeader) adoptHistory(s, stream.match);
   const commit = Math.min(m.commit, stream.match);
   if (s.currentEpoch === s.epoch && commit > s.commit) advanceCommit(s, commit);
   acknowledge(s, from);
@@ -121,9 +121,9 @@ function onNextPropose(s: ZabState, from: MemberId, stream: Stream, m: Propose):
 function conflictsWithCommitted(s: ZabState, from: MemberId, m: Propose): boolean {
   const last = m.prevIndex + m.entries.length;
   const at = Math.min(s.commit, last);
-  const theirs = m.entries[at - m.prevIndex - 1]?.epoch ?? null;
-  const ours = s.log.epochAt(at);
-  const differs = theirs !== null && ours !== null && theirs !== ours;
+  const leaderEpoch = m.entries[at - m.prevIndex - 1]?.epoch ?? null;
+  const localEpoch = s.log.epochAt(at);
+  const differs = leaderEpoch !== null && localEpoch !== null && leaderEpoch !== localEpoch;
   if (!differs && !(m.newLeader && last < s.commit)) return false;
   s.notice(
     "warn",
@@ -149,7 +149,7 @@ function appendEntry(s: ZabState, entry: Entry): void {
 }
 
 /** Handles NEWLEADER: adopts the leader's history, which ends at `last`, and truncates any later entries. */
-function adopt(s: ZabState, last: number): void {
+function adoptHistory(s: ZabState, last: number): void {
   if (s.log.lastIndex > last) truncateFrom(s, last + 1);
   if (s.currentEpoch === s.epoch) return;
   s.currentEpoch = s.epoch;
@@ -166,7 +166,7 @@ function truncateFrom(s: ZabState, index: number): void {
   s.notice("info", `truncating ${s.log.lastIndex - index + 1} uncommitted entries from index ${index}`, { index });
   s.log.truncateFrom(index);
   s.memberships.truncateFrom(index);
-  s.writes.truncated(index);
+  s.writes.recordTruncation(index);
 }
 
 /** Rejects the session and asks the leader for a new one that starts from `position`. */

@@ -1,7 +1,7 @@
 /** The leader's commit rule. */
 
 import { advanceCommit } from "../common/log-updates.ts";
-import { quorumReached } from "../membership.ts";
+import { quorumValue } from "../membership.ts";
 import type { Leadership, ZabState } from "./state.ts";
 
 /**
@@ -10,8 +10,8 @@ import type { Leadership, ZabState } from "./state.ts";
  * elections compare the current epoch before the log.
  */
 export function maybeCommit(s: ZabState, lead: Leadership): void {
-  const index = quorumReached(s.memberships.active, (id) => {
-    if (id === s.id) return s.writes.durable >= lead.ownWrite ? s.writes.durableIndex : 0;
+  const index = quorumValue(s.memberships.active, (id) => {
+    if (id === s.id) return s.writes.durable >= lead.epochWriteNumber ? s.writes.durableIndex : 0;
     const p = lead.progress.get(id);
     return p === undefined || p.untrusted || !p.synced ? 0 : p.match;
   });

@@ -6,10 +6,10 @@ import { ofType, ZabHarness } from "./testing/harness.ts";
 describe("a prospective leader", () => {
   it("holds LEADERINFO until its own acceptance of the epoch is durable", () => {
     const harness = new ZabHarness({ epochs: [1, 1] });
-    const effects = harness.prepare();
-    const invitations = ofType(effects.sent, "leaderInfo");
+    const effects = harness.prepareEpoch();
+    const leaderInfos = ofType(effects.sent, "leaderInfo");
     assert.deepEqual(
-      invitations.map(({ to, after }) => [to, after > 0]),
+      leaderInfos.map(({ to, after }) => [to, after > 0]),
       [
         [2n, true],
         [3n, true],
@@ -31,7 +31,7 @@ describe("a prospective leader", () => {
     const { history } = harness;
     harness.startElection();
     harness.vote(2n, 1n, history);
-    harness.accept(2n, history);
+    harness.receiveAckEpoch(2n, history);
     assert.equal(decodeHardState(harness.state).currentEpoch, 1);
     const { sent } = harness.sync();
     assert.equal(decodeHardState(harness.state).currentEpoch, 2);
@@ -46,15 +46,15 @@ describe("a prospective leader", () => {
       { epoch: 1, last: { epoch: 1, index: 9 } },
     ]) {
       const harness = new ZabHarness({ epochs: [1] });
-      harness.prepare();
-      harness.accept(3n, laterHistory);
+      harness.prepareEpoch();
+      harness.receiveAckEpoch(3n, laterHistory);
       assert.equal(harness.engine.status.role, "preCandidate");
     }
   });
 
   it("gives up when a quorum refuses the epoch, and then does not vote for itself", () => {
     const harness = new ZabHarness();
-    harness.prepare();
+    harness.prepareEpoch();
     for (const id of [2n, 3n]) harness.receive(id, { type: "followerInfo", session: 0, refuses: true });
     assert.equal(harness.engine.status.role, "preCandidate");
     const [notification] = ofType(harness.tick(200).sent, "notification");
@@ -64,9 +64,13 @@ describe("a prospective leader", () => {
   it("does not count an ACKEPOCH from an untrusted member or with `counts` unset", () => {
     const harness = new ZabHarness();
     const { history } = harness;
-    harness.prepare();
-    harness.accept(3n, history, { counts: false });
-    harness.receive(2n, { type: "ackEpoch", session: harness.session(2n), history, counts: true }, { untrusted: true });
+    harness.prepareEpoch();
+    harness.receiveAckEpoch(3n, history, { countsTowardQuorum: false });
+    harness.receive(
+      2n,
+      { type: "ackEpoch", session: harness.session(2n), history, countsTowardQuorum: true },
+      { untrusted: true },
+    );
     assert.equal(decodeHardState(harness.state).currentEpoch, 1);
   });
 });
@@ -74,10 +78,10 @@ describe("a prospective leader", () => {
 describe("a member that receives LEADERINFO", () => {
   it("persists the epoch and its proposer before sending ACKEPOCH", () => {
     const harness = new ZabHarness({ epochs: [1, 1] });
-    const { sent, write } = harness.invite(2n, 5);
+    const { sent, write } = harness.receiveLeaderInfo(2n, 5);
     const [ack] = ofType(sent, "ackEpoch");
     assert.deepEqual(ack?.message.history, { epoch: 1, last: { epoch: 1, index: 3 } });
-    assert.deepEqual([ack?.message.counts, ack?.after], [true, write?.number]);
+    assert.deepEqual([ack?.message.countsTowardQuorum, ack?.after], [true, write?.number]);
     const { acceptedEpoch, acceptedFrom, currentEpoch } = decodeHardState(harness.state);
     assert.deepEqual([acceptedEpoch, acceptedFrom, currentEpoch], [5, 2n, 1]);
     assert.deepEqual([harness.engine.status.epoch, harness.engine.status.leader], [5, 0n]);
@@ -86,46 +90,50 @@ describe("a member that receives LEADERINFO", () => {
   it("after a restart, acknowledges its accepted epoch to the original proposer and refuses any other candidate", () => {
     const state = { acceptedEpoch: 5, acceptedFrom: 2n, currentEpoch: 1 };
     const harness = new ZabHarness({ state });
-    const rival = harness.invite(3n, 5).sent;
+    const rival = harness.receiveLeaderInfo(3n, 5).sent;
     assert.equal(ofType(rival, "ackEpoch").length, 0);
     assert.equal(ofType(rival, "followerInfo")[0]?.message.refuses, true);
-    const again = ofType(harness.invite(2n, 5).sent, "ackEpoch");
-    assert.equal(again[0]?.message.counts, true);
+    const again = ofType(harness.receiveLeaderInfo(2n, 5).sent, "ackEpoch");
+    assert.equal(again[0]?.message.countsTowardQuorum, true);
   });
 
   it("joins an established leader, and marks its ACKEPOCH as not counting towards the leader's quorum", () => {
     const harness = new ZabHarness({ state: { acceptedEpoch: 5, acceptedFrom: 2n, currentEpoch: 1 } });
-    const [ack] = ofType(harness.invite(3n, 5, { leads: true }).sent, "ackEpoch");
-    assert.equal(ack?.message.counts, false);
+    const [ack] = ofType(harness.receiveLeaderInfo(3n, 5, { isEstablishedLeader: true }).sent, "ackEpoch");
+    assert.equal(ack?.message.countsTowardQuorum, false);
     assert.equal(harness.engine.status.leader, 3n);
     assert.equal(decodeHardState(harness.state).acceptedFrom, 2n);
-    harness.invite(3n, 6, { leads: true });
+    harness.receiveLeaderInfo(3n, 6, { isEstablishedLeader: true });
     assert.equal(decodeHardState(harness.state).acceptedFrom, 0n);
   });
 
   it("refuses a new epoch while its leader is alive, except for a leadership transfer", () => {
     const harness = new ZabHarness();
-    harness.invite(2n, 2, { leads: true });
-    const { sent } = harness.invite(3n, 3);
+    harness.receiveLeaderInfo(2n, 2, { isEstablishedLeader: true });
+    const { sent } = harness.receiveLeaderInfo(3n, 3);
     assert.deepEqual(
       ofType(sent, "notification").map(({ to, message }) => [to, message.hasLeader, message.vote.leader]),
       [[3n, true, 2n]],
     );
     assert.equal(harness.engine.status.epoch, 2);
-    harness.invite(3n, 3, { transfer: true });
+    harness.receiveLeaderInfo(3n, 3, { transfer: true });
     assert.equal(harness.engine.status.epoch, 3);
   });
 
   it("while untrusted, accepts an epoch only from an established leader", () => {
     const harness = new ZabHarness({ start: { untrusted: true } });
-    assert.equal(ofType(harness.invite(2n, 4).sent, "ackEpoch").length, 0);
-    assert.equal(ofType(harness.invite(2n, 4, { leads: true }).sent, "ackEpoch")[0]?.message.counts, false);
+    assert.equal(ofType(harness.receiveLeaderInfo(2n, 4).sent, "ackEpoch").length, 0);
+    assert.equal(
+      ofType(harness.receiveLeaderInfo(2n, 4, { isEstablishedLeader: true }).sent, "ackEpoch")[0]?.message
+        .countsTowardQuorum,
+      false,
+    );
   });
 
   it("refuses a new epoch while its promise not to replace the leader is in effect, even after a link loss or a restart", () => {
     const options = { leaseReads: true };
     const harness = new ZabHarness({ options, state: { promiseMs: 1000 } });
-    harness.invite(2n, 2, { leads: true });
+    harness.receiveLeaderInfo(2n, 2, { isEstablishedLeader: true });
     harness.sync();
     harness.receive(
       2n,
@@ -141,22 +149,22 @@ describe("a member that receives LEADERINFO", () => {
         wantsResponse: true,
         trusted: false,
       },
-      { epoch: 2, leads: true },
+      { epoch: 2, isEstablishedLeader: true },
     );
     harness.step({ type: "linkLost", peer: 2n });
-    harness.invite(3n, 3);
+    harness.receiveLeaderInfo(3n, 3);
     assert.equal(harness.engine.status.epoch, 2);
     harness.tick(400);
     harness.tick(400);
     harness.tick(201);
-    harness.invite(3n, 3);
+    harness.receiveLeaderInfo(3n, 3);
     assert.equal(harness.engine.status.epoch, 3);
 
     const restarted = new ZabHarness({ options, state: { acceptedEpoch: 2, currentEpoch: 2, promiseMs: 1000 } });
-    restarted.invite(3n, 3);
+    restarted.receiveLeaderInfo(3n, 3);
     assert.equal(restarted.engine.status.epoch, 2);
     restarted.tick(1001);
-    restarted.invite(3n, 3);
+    restarted.receiveLeaderInfo(3n, 3);
     assert.equal(restarted.engine.status.epoch, 3);
   });
 });
@@ -164,7 +172,7 @@ describe("a member that receives LEADERINFO", () => {
 describe("a leader that learns of a later epoch", () => {
   it("starts an election and prepares a higher epoch, so that a stuck member can rejoin", () => {
     const harness = new ZabHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.receive(3n, { type: "followerInfo", session: 0, refuses: true }, { epoch: 9 });
     assert.equal(harness.engine.status.role, "preCandidate");
     harness.vote(3n, 1n, harness.history, 9, { epoch: 9 });
@@ -173,7 +181,7 @@ describe("a leader that learns of a later epoch", () => {
 
   it("ignores the epoch if the sender is not a member", () => {
     const harness = new ZabHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.receive(4n, { type: "followerInfo", session: 0, refuses: true }, { epoch: 9 });
     assert.equal(harness.engine.status.role, "leader");
   });

@@ -35,7 +35,7 @@ import type { Progress } from "./progress.ts";
 import {
   acceptEpoch,
   endLeadership,
-  join,
+  joinLeader,
   recordLeaderContact,
   resetElectionTimeout,
   setLeader,
@@ -76,7 +76,7 @@ export function startDiscovery(s: ZabState, epoch: number, transferred: boolean,
 export function countAcceptances(s: ZabState, lead: Leadership): void {
   if (lead.phase !== "discovery") return;
   const accepted = (id: MemberId): boolean | null =>
-    id === s.id ? (s.writes.durable >= lead.ownWrite ? true : null) : (lead.acceptances.get(id) ?? null);
+    id === s.id ? (s.writes.durable >= lead.epochWriteNumber ? true : null) : (lead.acceptances.get(id) ?? null);
   const outcome = voteOutcome(s.memberships.active, accepted);
   if (outcome === "lost") {
     backOff(s);
@@ -109,7 +109,7 @@ export function onAckEpoch(s: ZabState, from: MemberId, envelope: Envelope, m: A
 
 function onAcceptance(s: ZabState, lead: Leadership, p: Progress, m: AckEpoch): boolean {
   p.hint = m.history.last;
-  if (!m.counts || p.untrusted) return true;
+  if (!m.countsTowardQuorum || p.untrusted) return true;
   if (compareHistories(m.history, s.history) > 0) {
     startLooking(s, `${formatId(p.id)} has a later history: ${describeHistory(m.history)}`);
     return true;
@@ -121,14 +121,14 @@ function onAcceptance(s: ZabState, lead: Leadership, p: Progress, m: AckEpoch): 
 
 function detectLostData(s: ZabState, p: Progress, { history }: AckEpoch): void {
   const { index } = history.last;
-  if (p.lostData || p.match > 0 || index >= p.matchBefore) return;
+  if (p.lostData || p.match > 0 || index >= p.matchBeforeRestart) return;
   p.lostData = true;
   s.notice(
     "warn",
     `${formatId(p.id)} restarted without entries it had acknowledged: its disk was wiped or rolled back`,
     {
       peer: formatId(p.id),
-      acknowledged: p.matchBefore,
+      acknowledged: p.matchBeforeRestart,
       lastIndex: index,
     },
   );
@@ -147,7 +147,7 @@ export function onNotificationAsLeader(
   m: Notification,
 ): boolean {
   if (envelope.untrusted) return false;
-  if (!m.hasLeader) return inviteMember(s, lead, from, envelope, 0);
+  if (!m.hasLeader) return onJoinRequest(s, lead, from, envelope, 0);
   return m.vote.leader !== s.id && onRefused(s, lead, from);
 }
 
@@ -187,7 +187,7 @@ export function onFollowerInfo(
     return true;
   }
   if (m.refuses) return onRefused(s, lead, from);
-  return inviteMember(s, lead, from, envelope, m.session);
+  return onJoinRequest(s, lead, from, envelope, m.session);
 }
 
 /**
@@ -195,7 +195,7 @@ export function onFollowerInfo(
  * it resumes its stream. Returns false if the sender is not a tracked peer. The request does not prove that the sender
  * receives this member's messages, so `lastResponseAt` is not updated.
  */
-function inviteMember(s: ZabState, lead: Leadership, from: MemberId, envelope: Envelope, session: number): boolean {
+function onJoinRequest(s: ZabState, lead: Leadership, from: MemberId, envelope: Envelope, session: number): boolean {
   const p = lead.progress.get(from);
   if (p === undefined) return false;
   if (p.state === "idle") sendLeaderInfo(s, lead, p);
@@ -212,25 +212,25 @@ function inviteMember(s: ZabState, lead: Leadership, from: MemberId, envelope: E
 export function onLeaderInfo(
   s: ZabState,
   from: MemberId,
-  { epoch, leads }: Envelope,
+  { epoch, isEstablishedLeader }: Envelope,
   m: { readonly session: number; readonly transfer: boolean },
 ): boolean {
   const joined = s.lead === null && s.joinedLeader === from && s.epoch === epoch;
-  if (!joined && !canJoin(s, from, epoch, leads, m.transfer)) return refuseEpoch(s, from, epoch);
-  if (!joined) join(s, from, `${formatId(from)} ${leads ? "leads" : "prepares"} epoch ${epoch}`);
-  if (epoch > s.epoch) acceptEpoch(s, epoch, leads ? 0n : from);
-  recordLeaderContact(s, leads);
-  const counts = !leads && s.acceptedFrom === from;
-  s.send(from, { type: "ackEpoch", session: m.session, history: s.history, counts }, s.barrier);
+  if (!joined && !canJoin(s, from, epoch, isEstablishedLeader, m.transfer)) return refuseEpoch(s, from, epoch);
+  if (!joined) joinLeader(s, from, `${formatId(from)} ${isEstablishedLeader ? "leads" : "prepares"} epoch ${epoch}`);
+  if (epoch > s.epoch) acceptEpoch(s, epoch, isEstablishedLeader ? 0n : from);
+  recordLeaderContact(s, isEstablishedLeader);
+  const countsTowardQuorum = !isEstablishedLeader && s.acceptedFrom === from;
+  s.send(from, { type: "ackEpoch", session: m.session, history: s.history, countsTowardQuorum }, s.barrier);
   return true;
 }
 
 /** Returns true if this member may join `epoch` under the sender. */
-function canJoin(s: ZabState, from: MemberId, epoch: number, leads: boolean, transfer: boolean): boolean {
+function canJoin(s: ZabState, from: MemberId, epoch: number, isEstablishedLeader: boolean, transfer: boolean): boolean {
   if (epoch < s.epoch) return false;
   // An epoch has only one established leader, so join that leader even if this member accepted the epoch from another
   // candidate.
-  if (leads) return epoch > s.epoch || (s.lead === null && s.leader === 0n) || s.role === "candidate";
+  if (isEstablishedLeader) return epoch > s.epoch || (s.lead === null && s.leader === 0n) || s.role === "candidate";
   if (epoch === s.epoch) return s.acceptedFrom === from && s.joinedLeader === 0n && s.lead === null;
   // The current leader requested a transfer, which overrides leader stickiness and lease promises.
   return !s.untrusted && (transfer || !isBoundToLeader(s, from));
@@ -246,12 +246,17 @@ function refuseEpoch(s: ZabState, from: MemberId, epoch: number): boolean {
  * Handles a message from an epoch or leader that this member has not joined. Replies with FOLLOWERINFO, to refuse an
  * older epoch or to ask to join. Returns false if the message is ignored.
  */
-export function onForeignEpoch(s: ZabState, from: MemberId, { epoch, leads }: Envelope, session: number): boolean {
+export function onUnexpectedLeaderMessage(
+  s: ZabState,
+  from: MemberId,
+  { epoch, isEstablishedLeader }: Envelope,
+  session: number,
+): boolean {
   if (epoch < s.epoch) {
     s.send(from, { type: "followerInfo", session, refuses: true });
     return true;
   }
-  if (!leads && (epoch > s.epoch || s.acceptedFrom !== from || s.lead !== null)) return false;
+  if (!isEstablishedLeader && (epoch > s.epoch || s.acceptedFrom !== from || s.lead !== null)) return false;
   if (epoch === s.epoch && s.leader !== 0n && s.leader !== from) return false;
   s.send(from, { type: "followerInfo", session, refuses: false });
   return true;

@@ -26,11 +26,11 @@ export function onMessage(s: ZabState, from: MemberId, bytes: Uint8Array): void 
     return dropMessage(s, from, error.message);
   }
   if (from === s.id || from === 0n) {
-    s.dropped++;
+    s.droppedMessages++;
     return;
   }
   recordPeerStatus(s, from, envelope);
-  if (!dispatch(s, from, envelope, message)) s.dropped++;
+  if (!dispatch(s, from, envelope, message)) s.droppedMessages++;
 }
 
 function recordPeerStatus(s: ZabState, from: MemberId, envelope: Envelope): void {

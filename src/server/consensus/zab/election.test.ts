@@ -132,7 +132,7 @@ describe("a looking member", () => {
 describe("a member that has a leader", () => {
   it("replies to a looking peer with its leader and remains a follower", () => {
     const harness = new ZabHarness();
-    harness.invite(2n, 2, { leads: true });
+    harness.receiveLeaderInfo(2n, 2, { isEstablishedLeader: true });
     const response = notifications(harness.vote(3n, 3n, history(1, 1, 9)));
     assert.deepEqual(
       response.map(([to, { hasLeader, vote }]) => [to, hasLeader, vote.leader]),
@@ -144,7 +144,7 @@ describe("a member that has a leader", () => {
   it("starts an election immediately if the leader's link breaks or the leader starts looking", () => {
     for (const input of ["linkLost", "leaderLooking"] as const) {
       const harness = new ZabHarness();
-      harness.invite(2n, 2, { leads: true });
+      harness.receiveLeaderInfo(2n, 2, { isEstablishedLeader: true });
       if (input === "linkLost") harness.step({ type: "linkLost", peer: 2n });
       else harness.vote(2n, 2n, history(2, 1, 1), 3, { epoch: 2 });
       assert.equal(harness.engine.status.role, "preCandidate", input);
@@ -153,7 +153,7 @@ describe("a member that has a leader", () => {
 
   it("ignores a notification that its leader sent in an earlier epoch", () => {
     const harness = new ZabHarness();
-    harness.invite(2n, 2, { leads: true });
+    harness.receiveLeaderInfo(2n, 2, { isEstablishedLeader: true });
     harness.vote(2n, 2n, history(1, 1, 1), 3, { epoch: 1 });
     assert.equal(harness.engine.status.leader, 2n);
   });
@@ -162,7 +162,7 @@ describe("a member that has a leader", () => {
 describe("a member that cannot become leader", () => {
   it("votes for other members while its disk is stalled", () => {
     const harness = new ZabHarness({ options: { diskStallMs: 100 } });
-    harness.invite(2n, 2);
+    harness.receiveLeaderInfo(2n, 2);
     for (let i = 0; i < 5; i++) harness.tick(100);
     assert.equal(harness.engine.status.diskStalled, true);
     const effects = harness.startElection();

@@ -67,7 +67,7 @@ export function tickElection(s: ZabState): void {
     if (looking) s.role = "follower";
     s.earlyElectionAt = early && s.promiseUntil > s.now ? s.promiseUntil : null;
     s.deadline = Math.max(s.now + s.timeoutMs, s.promiseUntil);
-  } else if (looking && s.now >= s.nextNotification) {
+  } else if (looking && s.now >= s.nextNotificationAt) {
     broadcastVote(s);
   }
 }
@@ -139,7 +139,7 @@ function ownVote(s: ZabState): Vote {
  * member's membership.
  */
 function broadcastVote(s: ZabState): void {
-  s.nextNotification = s.now + s.options.heartbeatIntervalMs;
+  s.nextNotificationAt = s.now + s.options.heartbeatIntervalMs;
   const voters = allVoters(s.memberships.active);
   for (const id of voters) if (id !== s.id) sendVote(s, id);
   const { leader } = s.vote;
@@ -156,8 +156,8 @@ function sendVote(s: ZabState, to: MemberId): void {
  */
 export function backOff(s: ZabState): void {
   const { electionTimeoutMs } = s.options;
-  s.backoffUntil = s.now + s.random.between(0.5, 1) * electionTimeoutMs * 2 ** Math.min(s.failures, 3);
-  s.failures++;
+  s.backoffUntil = s.now + s.random.between(0.5, 1) * electionTimeoutMs * 2 ** Math.min(s.failedAttempts, 3);
+  s.failedAttempts++;
 }
 
 /**
@@ -208,8 +208,8 @@ function processVote(s: ZabState, from: MemberId, envelope: Envelope, m: Notific
     enterRound(s, m.round);
   }
   if (canAdoptVote(s, m.vote) && compareVotes(m.vote, s.vote) > 0) s.vote = m.vote;
-  const known = s.ballots.get(from);
-  if (known === undefined || compareVotes(m.vote, known.vote) >= 0) {
+  const previousBallot = s.ballots.get(from);
+  if (previousBallot === undefined || compareVotes(m.vote, previousBallot.vote) >= 0) {
     s.ballots.set(from, { vote: m.vote, acceptedEpoch: envelope.epoch });
   }
   if (s.isCutOff && hasVotesFromQuorum(s)) {

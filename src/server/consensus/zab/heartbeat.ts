@@ -12,7 +12,7 @@ import { formatId } from "../common/format-id.ts";
 import { advanceCommit } from "../common/log-updates.ts";
 import { confirmReads } from "../common/reads.ts";
 import { resendAckOrResync } from "./broadcast.ts";
-import { onForeignEpoch } from "./discovery.ts";
+import { onUnexpectedLeaderMessage } from "./discovery.ts";
 import type { Envelope, Ping, Pong } from "./messages.ts";
 import { checkIncarnation } from "./peer-health.ts";
 import { recordLeaderContact } from "./role.ts";
@@ -36,11 +36,11 @@ export function onPong(s: ZabState, from: MemberId, envelope: Envelope, m: Pong)
 // The follower's side.
 
 export function onPing(s: ZabState, from: MemberId, envelope: Envelope, m: Ping): boolean {
-  const { epoch, leads } = envelope;
+  const { epoch, isEstablishedLeader } = envelope;
   if (epoch !== s.epoch || from !== s.joinedLeader || s.lead !== null || m.toIncarnation !== s.incarnation) {
-    return onForeignEpoch(s, from, envelope, m.session);
+    return onUnexpectedLeaderMessage(s, from, envelope, m.session);
   }
-  recordLeaderContact(s, leads);
+  recordLeaderContact(s, isEstablishedLeader);
   // Compare the epoch to verify that the local entry is the leader's. A member that lost data may have a different
   // entry there.
   if (m.commitIndex > s.commit && s.currentEpoch === s.epoch && s.log.epochAt(m.commitIndex) === m.commitEpoch) {
@@ -53,7 +53,7 @@ export function onPing(s: ZabState, from: MemberId, envelope: Envelope, m: Ping)
   }
   if (m.expectedCount > 0) resendAckOrResync(s, from, m.session, m.expectedCount);
   if (!m.wantsResponse) return true;
-  const promiseMs = leads ? s.givenPromiseMs : 0;
+  const promiseMs = isEstablishedLeader ? s.grantablePromiseMs : 0;
   if (promiseMs > 0) {
     s.promiseUntil = Math.max(s.promiseUntil, s.now + promiseMs);
     s.promisee = from;

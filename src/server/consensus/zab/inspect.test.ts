@@ -8,9 +8,16 @@ import { type Envelope, encodeMessage, type Message } from "./messages.ts";
 import { command } from "./testing/harness.ts";
 
 const epoch = 2 ** 40 + 3;
-const envelope: Envelope = { epoch, incarnation: 9, priority: -1, untrusted: true, stalled: false, leads: false };
-const firstPiece = (message: Message, leads = false): Uint8Array =>
-  encodeMessage({ ...envelope, leads }, message)[0] as Uint8Array;
+const envelope: Envelope = {
+  epoch,
+  incarnation: 9,
+  priority: -1,
+  untrusted: true,
+  stalled: false,
+  isEstablishedLeader: false,
+};
+const firstBuffer = (message: Message, isEstablishedLeader = false): Uint8Array =>
+  encodeMessage({ ...envelope, isEstablishedLeader }, message)[0] as Uint8Array;
 const defaults = { vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 } as const;
 const largeIndex = 2 ** 45 + 7;
 
@@ -21,11 +28,11 @@ describe("inspecting Zab messages and state", () => {
     const stream = { session: 1, toIncarnation: 2, counter: 3, prevEpoch: 1, commit: 1, newLeader: true };
     const cases: [Message, Partial<InspectedMessage>][] = [
       [
-        { type: "ackEpoch", session: 1, history, counts: true },
+        { type: "ackEpoch", session: 1, history, countsTowardQuorum: true },
         { vote: "receiver", durableIndex: largeIndex, durableIndexEpoch: 3 },
       ],
       [
-        { type: "ackEpoch", session: 1, history, counts: false },
+        { type: "ackEpoch", session: 1, history, countsTowardQuorum: false },
         { durableIndex: largeIndex, durableIndexEpoch: 3 },
       ],
       [{ type: "leaderInfo", session: 1, transfer: true }, { vote: "sender" }],
@@ -39,7 +46,7 @@ describe("inspecting Zab messages and state", () => {
       [{ type: "timeoutNow" }, {}],
     ];
     for (const [message, fields] of cases) {
-      assert.deepEqual(zabInspector.message(firstPiece(message)), {
+      assert.deepEqual(zabInspector.message(firstBuffer(message)), {
         ...defaults,
         type: message.type,
         epoch,
@@ -47,7 +54,7 @@ describe("inspecting Zab messages and state", () => {
       });
     }
     assert.equal(
-      zabInspector.message(firstPiece({ type: "leaderInfo", session: 1, transfer: false }, true))?.vote,
+      zabInspector.message(firstBuffer({ type: "leaderInfo", session: 1, transfer: false }, true))?.vote,
       null,
     );
   });
@@ -61,11 +68,11 @@ describe("inspecting Zab messages and state", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
         zabInspector.state(bytes);
-        const found = zabInspector.message(bytes);
-        assert.ok(found === null || bytes.length >= 20);
+        const inspected = zabInspector.message(bytes);
+        assert.ok(inspected === null || bytes.length >= 20);
       }),
     );
-    const pong = firstPiece({ type: "pong", session: 1, round: 1, sentAt: 0, promiseMs: 0 });
+    const pong = firstBuffer({ type: "pong", session: 1, round: 1, sentAt: 0, promiseMs: 0 });
     assert.equal(zabInspector.message(pong.subarray(0, pong.length - 1)), null);
     assert.equal(zabInspector.state(new Uint8Array(3)), null);
   });

@@ -44,13 +44,13 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
   if (layout === undefined || bytes.length < layout.size) return null;
   const { type } = layout;
   const flag = ((bytes[2] as number) & 1) !== 0;
-  const leads = ((bytes[3] as number) & 4) !== 0;
+  const isEstablishedLeader = ((bytes[3] as number) & 4) !== 0;
   const epoch = u53(bytes, 12);
   const body = headerSize;
   const fields = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
   switch (type) {
     case "leaderInfo":
-      return leads ? fields : { ...fields, vote: "sender" };
+      return isEstablishedLeader ? fields : { ...fields, vote: "sender" };
     case "ackEpoch": {
       const vote = flag ? "receiver" : null;
       return { ...fields, vote, durableIndexEpoch: u53(bytes, body + 12), durableIndex: u53(bytes, body + 20) };

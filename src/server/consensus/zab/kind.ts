@@ -7,7 +7,7 @@ import { defaultLimits, type ZabLimits } from "./state.ts";
 import { Zab } from "./zab.ts";
 
 /** Returns a Zab engine kind with custom limits. Tests use short epochs to exercise epoch rollover. */
-export function zabWith(limits: ZabLimits): EngineKind {
+export function zabKindWithLimits(limits: ZabLimits): EngineKind {
   return {
     name: "zab",
     create: (options, start, now) => new Zab(options, start, now, limits),
@@ -17,4 +17,4 @@ export function zabWith(limits: ZabLimits): EngineKind {
   };
 }
 
-export const zabKind: EngineKind = zabWith(defaultLimits);
+export const zabKind: EngineKind = zabKindWithLimits(defaultLimits);

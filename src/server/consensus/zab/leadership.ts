@@ -11,7 +11,7 @@ export function newProgress(s: ZabState, lead: Leadership, id: MemberId): Progre
   return new Progress(id, {
     learner: s.memberships.active.learners.includes(id),
     now: s.now,
-    newSession: () => ++lead.sessions,
+    newSession: () => ++lead.lastSession,
     maxMessages: s.options.maxInflightMessages,
     maxBytes: s.options.maxInflightBytes,
   });
@@ -22,19 +22,19 @@ export function newLeadership(s: ZabState, transferred: boolean): Leadership {
   return {
     phase: "discovery",
     transferred,
-    ownWrite: s.barrier,
+    epochWriteNumber: s.barrier,
     acceptances: new Map(),
     historyIndex: s.log.lastIndex,
     progress: new Map(),
-    sessions: 0,
+    lastSession: 0,
     uncommittedBytes: 0,
     heartbeatRound: 0,
-    nextHeartbeat: s.now + s.options.heartbeatIntervalMs,
+    nextHeartbeatAt: s.now + s.options.heartbeatIntervalMs,
     commitAtHeartbeat: s.commit,
     transfer: null,
     leaseForfeited: false,
     reads: new LeaderReads(),
-    noticeAt: null,
+    deferredSendAt: null,
   };
 }
 

@@ -13,15 +13,15 @@ const u32 = fc.nat({ max: 0xffffffff });
 const i32 = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });
 const id = fc.bigInt(0n, 2n ** 64n - 1n);
 const time = fc.double({ noNaN: true, noDefaultInfinity: true });
-const position = plain({ index: nat, epoch: nat });
-const history = plain({ epoch: nat, last: position });
-const envelope: fc.Arbitrary<Envelope> = plain({
+const position = plainRecord({ index: nat, epoch: nat });
+const history = plainRecord({ epoch: nat, last: position });
+const envelope: fc.Arbitrary<Envelope> = plainRecord({
   epoch: fc.integer({ min: 10, max: 2 ** 50 }),
   incarnation: fc.integer({ min: 1, max: 0xffffffff }),
   priority: i32,
   untrusted: fc.boolean(),
   stalled: fc.boolean(),
-  leads: fc.boolean(),
+  isEstablishedLeader: fc.boolean(),
 });
 const propose = fc
   .record({
@@ -44,17 +44,17 @@ const propose = fc
   });
 const message: fc.Arbitrary<Message> = fc.oneof(
   propose,
-  plain({
+  plainRecord({
     type: fc.constant("notification" as const),
     round: nat,
-    vote: plain({ leader: id, history, priority: i32 }),
+    vote: plainRecord({ leader: id, history, priority: i32 }),
     hasLeader: fc.boolean(),
   }),
-  plain({ type: fc.constant("followerInfo" as const), session: u32, refuses: fc.boolean() }),
-  plain({ type: fc.constant("leaderInfo" as const), session: u32, transfer: fc.boolean() }),
-  plain({ type: fc.constant("ackEpoch" as const), session: u32, history, counts: fc.boolean() }),
-  plain({ type: fc.constant("ack" as const), session: u32, ok: fc.boolean(), adopted: fc.boolean(), position }),
-  plain({
+  plainRecord({ type: fc.constant("followerInfo" as const), session: u32, refuses: fc.boolean() }),
+  plainRecord({ type: fc.constant("leaderInfo" as const), session: u32, transfer: fc.boolean() }),
+  plainRecord({ type: fc.constant("ackEpoch" as const), session: u32, history, countsTowardQuorum: fc.boolean() }),
+  plainRecord({ type: fc.constant("ack" as const), session: u32, ok: fc.boolean(), adopted: fc.boolean(), position }),
+  plainRecord({
     type: fc.constant("ping" as const),
     session: u32,
     toIncarnation: u32,
@@ -66,10 +66,10 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     wantsResponse: fc.boolean(),
     trusted: fc.boolean(),
   }),
-  plain({ type: fc.constant("pong" as const), session: u32, round: nat, sentAt: time, promiseMs: u32 }),
-  plain({ type: fc.constant("timeoutNow" as const) }),
-  plain({ type: fc.constant("readRequest" as const), token: nat }),
-  plain({ type: fc.constant("readResponse" as const), token: nat, index: nat, ok: fc.boolean() }),
+  plainRecord({ type: fc.constant("pong" as const), session: u32, round: nat, sentAt: time, promiseMs: u32 }),
+  plainRecord({ type: fc.constant("timeoutNow" as const) }),
+  plainRecord({ type: fc.constant("readRequest" as const), token: nat }),
+  plainRecord({ type: fc.constant("readResponse" as const), token: nat, index: nat, ok: fc.boolean() }),
 );
 
 const sampleEnvelope: Envelope = {
@@ -78,12 +78,12 @@ const sampleEnvelope: Envelope = {
   priority: 0,
   untrusted: false,
   stalled: false,
-  leads: true,
+  isEstablishedLeader: true,
 };
 const stream = { session: 1, toIncarnation: 2, counter: 3, commit: 0, newLeader: false } as const;
 
 /** Like `fc.record`, but never generates objects with a null prototype, which would not equal the decoded objects. */
-function plain<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
+function plainRecord<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
   return fc.record(model, { noNullPrototype: true }) as fc.Arbitrary<T>;
 }
 
@@ -138,17 +138,17 @@ describe("messages", () => {
 
   it("are rejected if they contain an impossible value, such as entry epochs out of order or an unknown flag", () => {
     const base = { type: "propose", ...stream, prevIndex: 1, prevEpoch: 3 } as const;
-    const refused = (entries: readonly Entry[], pattern: RegExp, head: Partial<Envelope> = {}): void => {
+    const assertRejected = (entries: readonly Entry[], pattern: RegExp, head: Partial<Envelope> = {}): void => {
       const bytes = concatBytes(encodeMessage({ ...sampleEnvelope, ...head }, { ...base, entries }));
       assert.throws(() => decodeMessage(bytes), pattern);
     };
-    refused([command(2, 2)], /an entry of epoch 2 after 3/);
-    refused([command(4, 2), command(3, 3)], /an entry of epoch 3 after 4/);
-    refused([command(10, 2)], /in a message of epoch 9/);
-    refused([], /previous entry of epoch 3 in a message of epoch 2/, { epoch: 2 });
-    refused([], /incarnation 0/, { incarnation: 0 });
-    refused([], /epoch 9007199254740991 is out of range/, { epoch: Number.MAX_SAFE_INTEGER });
-    refused([{ ...command(3, 2), kind: EntryKind.membership }], /./);
+    assertRejected([command(2, 2)], /an entry of epoch 2 after 3/);
+    assertRejected([command(4, 2), command(3, 3)], /an entry of epoch 3 after 4/);
+    assertRejected([command(10, 2)], /in a message of epoch 9/);
+    assertRejected([], /previous entry of epoch 3 in a message of epoch 2/, { epoch: 2 });
+    assertRejected([], /incarnation 0/, { incarnation: 0 });
+    assertRejected([], /epoch 9007199254740991 is out of range/, { epoch: Number.MAX_SAFE_INTEGER });
+    assertRejected([{ ...command(3, 2), kind: EntryKind.membership }], /./);
     const membership = encodeMembershipEntry({ membership: createMembership([1n]), context: new Uint8Array(0) });
     const good = encodeMessage(sampleEnvelope, {
       ...base,

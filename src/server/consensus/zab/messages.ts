@@ -44,7 +44,7 @@ export interface Envelope {
   readonly untrusted: boolean;
   readonly stalled: boolean;
   /** The sender is the established leader of `epoch`. */
-  readonly leads: boolean;
+  readonly isEstablishedLeader: boolean;
 }
 
 /** A member's choice of leader. */
@@ -73,7 +73,7 @@ export interface AckEpoch {
    * True if the sender accepted the epoch from the receiver, so that this counts towards the quorum. False if the epoch
    * already had an established leader.
    */
-  readonly counts: boolean;
+  readonly countsTowardQuorum: boolean;
 }
 
 export interface Propose {
@@ -183,7 +183,7 @@ function writeHeader(envelope: Envelope, type: Message["type"], flags: number, b
   writer.u8(version);
   writer.u8(typeNumbers[type]);
   writer.u8(flags);
-  writer.u8((envelope.untrusted ? 1 : 0) | (envelope.stalled ? 2 : 0) | (envelope.leads ? 4 : 0));
+  writer.u8((envelope.untrusted ? 1 : 0) | (envelope.stalled ? 2 : 0) | (envelope.isEstablishedLeader ? 4 : 0));
   writer.i32(envelope.priority);
   writer.u32(envelope.incarnation);
   writer.u53(envelope.epoch);
@@ -212,7 +212,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       return [writer.finish()];
     }
     case "ackEpoch": {
-      const writer = writeHeader(envelope, type, message.counts ? 1 : 0, 28);
+      const writer = writeHeader(envelope, type, message.countsTowardQuorum ? 1 : 0, 28);
       writer.u32(message.session);
       writeHistory(writer, message.history);
       return [writer.finish()];
@@ -284,8 +284,8 @@ function encodePropose(envelope: Envelope, message: Propose): Uint8Array[] {
  */
 export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope; readonly message: Message } {
   const reader = new ByteReader(bytes);
-  const found = reader.u8();
-  if (found !== version) throw new DecodeError(`message version ${found} is not supported, expected ${version}`);
+  const actual = reader.u8();
+  if (actual !== version) throw new DecodeError(`message version ${actual} is not supported, expected ${version}`);
   const type = reader.u8();
   const flags = reader.u8();
   const senderFlags = reader.u8();
@@ -301,7 +301,7 @@ export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope;
     priority,
     untrusted: (senderFlags & 1) !== 0,
     stalled: (senderFlags & 2) !== 0,
-    leads: (senderFlags & 4) !== 0,
+    isEstablishedLeader: (senderFlags & 4) !== 0,
   };
   if (flags > (knownFlags[type] ?? 1)) throw new DecodeError(`unknown flags ${flags}`);
   const message = decodeBody(reader, type, flags, epoch);
@@ -324,7 +324,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, epoch: numb
     case typeNumbers.leaderInfo:
       return { type: "leaderInfo", transfer: flag, session: reader.u32() };
     case typeNumbers.ackEpoch:
-      return { type: "ackEpoch", counts: flag, session: reader.u32(), history: readHistory(reader) };
+      return { type: "ackEpoch", countsTowardQuorum: flag, session: reader.u32(), history: readHistory(reader) };
     case typeNumbers.propose:
       return decodePropose(reader, flag, epoch);
     case typeNumbers.ack: {

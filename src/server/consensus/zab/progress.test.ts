@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Progress } from "./progress.ts";
 
-function progress(): Progress {
+function createProgress(): Progress {
   let sessions = 0;
   const newSession = (): number => ++sessions;
   return new Progress(2n, { learner: false, now: 0, newSession, maxMessages: 2, maxBytes: 100 });
@@ -10,14 +10,14 @@ function progress(): Progress {
 
 describe("a peer's progress", () => {
   it("starts idle, and rejects sends outside a session", () => {
-    const p = progress();
+    const p = createProgress();
     assert.deepEqual([p.state, p.canSend, p.session], ["idle", false, 1]);
     assert.throws(() => p.sent(1, 0), /outside of a session/);
   });
 
   it("limits the number of in-flight messages, and frees capacity when one is acknowledged", () => {
-    const p = progress();
-    p.begin(4, true);
+    const p = createProgress();
+    p.startStream(4, true);
     assert.deepEqual([p.next, p.canSend], [5, true]);
     p.sent(6, 10);
     p.sent(7, 10);
@@ -30,8 +30,8 @@ describe("a peer's progress", () => {
   });
 
   it("allows one in-flight probe until the base entry is confirmed", () => {
-    const p = progress();
-    p.begin(4, false);
+    const p = createProgress();
+    p.startStream(4, false);
     assert.deepEqual([p.state, p.canSend], ["probe", true]);
     p.sent(4, 0);
     assert.equal(p.canSend, false);
@@ -40,48 +40,48 @@ describe("a peer's progress", () => {
   });
 
   it("does not resend entries that the peer has acknowledged, even if a new session starts at an earlier index", () => {
-    const p = progress();
-    p.begin(4, true);
+    const p = createProgress();
+    p.startStream(4, true);
     p.sent(9, 1);
     p.acknowledged(9);
-    p.renew();
-    p.begin(5, true);
+    p.renewSession();
+    p.startStream(5, true);
     assert.equal(p.next, 10);
   });
 
   it("reports a message as overdue only after a full heartbeat interval without an acknowledgement", () => {
-    const p = progress();
+    const p = createProgress();
     p.synced = true;
-    p.begin(0, true);
+    p.startStream(0, true);
     p.sent(1, 1);
-    assert.equal(p.overdue(), 0);
+    assert.equal(p.checkOverdue(), 0);
     p.sent(2, 1);
-    assert.equal(p.overdue(), 1);
+    assert.equal(p.checkOverdue(), 1);
     p.acknowledged(2);
-    assert.equal(p.overdue(), 0);
+    assert.equal(p.checkOverdue(), 0);
   });
 
   it("reports NEWLEADER as overdue until it is acknowledged, even if its entries are acknowledged", () => {
-    const p = progress();
-    p.begin(3, true);
+    const p = createProgress();
+    p.startStream(3, true);
     p.sent(3, 0);
-    p.overdue();
+    p.checkOverdue();
     p.acknowledged(3);
-    assert.equal(p.overdue(), 1);
+    assert.equal(p.checkOverdue(), 1);
     p.synced = true;
-    assert.equal(p.overdue(), 0);
+    assert.equal(p.checkOverdue(), 0);
   });
 
   it("discards acknowledgements and starts a new session when the peer restarts", () => {
-    const p = progress();
+    const p = createProgress();
     p.incarnation = 7;
     p.synced = true;
-    p.begin(0, true);
+    p.startStream(0, true);
     p.sent(5, 1);
     p.acknowledged(5);
     const { session } = p;
     p.restarted();
-    assert.deepEqual([p.match, p.matchBefore, p.incarnation, p.synced, p.state], [0, 5, 0, false, "idle"]);
+    assert.deepEqual([p.match, p.matchBeforeRestart, p.incarnation, p.synced, p.state], [0, 5, 0, false, "idle"]);
     assert.ok(p.session > session);
   });
 });

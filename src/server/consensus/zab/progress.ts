@@ -18,7 +18,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
-import { BaseProgress, type Inflight, type ProgressSetup } from "../common/progress.ts";
+import { BaseProgress, type Inflight, type ProgressOptions } from "../common/progress.ts";
 import type { Position } from "../engine.ts";
 
 export type ProgressState = "idle" | "probe" | "replicate" | "snapshot";
@@ -27,7 +27,7 @@ interface NumberedInflight extends Inflight {
   readonly counter: number;
 }
 
-interface SessionSetup extends ProgressSetup {
+interface SessionSetup extends ProgressOptions {
   /**
    * Allocates a session number. Numbers increase throughout the leadership, even for a peer that is removed and added
    * again.
@@ -64,7 +64,7 @@ export class Progress extends BaseProgress<NumberedInflight> {
     return this.state === "replicate" || this.state === "probe";
   }
 
-  override get following(): boolean {
+  override get isFollowing(): boolean {
     return this.synced;
   }
 
@@ -92,7 +92,7 @@ export class Progress extends BaseProgress<NumberedInflight> {
    * NEWLEADER has been sent but not acknowledged, returns the number of messages sent before that heartbeat. Otherwise
    * returns 0.
    */
-  overdue(): number {
+  checkOverdue(): number {
     const before = this.#counterAtHeartbeat;
     this.#counterAtHeartbeat = this.counter;
     if (!this.isStreaming) return 0;
@@ -109,7 +109,7 @@ export class Progress extends BaseProgress<NumberedInflight> {
     this.session = this.#newSession();
     this.state = "idle";
     this.hint = null;
-    this.keepsUpSince = Number.POSITIVE_INFINITY;
+    this.caughtUpSince = Number.POSITIVE_INFINITY;
     this.#clear();
   }
 
@@ -118,22 +118,22 @@ export class Progress extends BaseProgress<NumberedInflight> {
    * resent.
    * @param certain true if the peer is known to have the base entry. Otherwise the leader probes first.
    */
-  begin(base: number, certain: boolean): void {
-    this.state = certain ? "replicate" : "probe";
+  startStream(base: number, baseConfirmed: boolean): void {
+    this.state = baseConfirmed ? "replicate" : "probe";
     this.hint = null;
     this.next = Math.max(base, this.match) + 1;
     this.#clear();
   }
 
   /** Starts a new session after the peer missed a message of the current one. */
-  renew(): void {
+  renewSession(): void {
     this.session = this.#newSession();
     this.#clear();
   }
 
   becomeSnapshot(index: number): void {
     this.state = "snapshot";
-    this.keepsUpSince = Number.POSITIVE_INFINITY;
+    this.caughtUpSince = Number.POSITIVE_INFINITY;
     this.#clear();
     this.snapshotIndex = index;
   }

@@ -23,7 +23,7 @@ const leaseOptions = { leaseReads: true, electionTimeoutMs: 1000, clockDriftMs: 
 describe("read index", () => {
   it("is confirmed only by a heartbeat round that started after the read, and concurrent reads share that round", () => {
     const harness = new ZabHarness();
-    harness.settle();
+    harness.electAndCommit();
     const old = harness.tick(100);
     harness.engine.step({ type: "read", id: 1 }, harness.now);
     harness.engine.step({ type: "read", id: 2 }, harness.now);
@@ -37,7 +37,7 @@ describe("read index", () => {
 
   it("waits until the leader has committed an entry of its own epoch", () => {
     const harness = new ZabHarness();
-    harness.lead();
+    harness.becomeLeader();
     assert.equal(ofType(read(harness).sent, "ping").length, 0);
     harness.sync();
     const firstCommit = harness.ack(2n, 2);
@@ -50,14 +50,14 @@ describe("read index", () => {
     for (let i = 0; i < 3; i++) alone.sync();
     assert.deepEqual(read(alone).reads, [{ id: 1, index: 2 }]);
     const candidate = new ZabHarness();
-    candidate.prepare();
+    candidate.prepareEpoch();
     assert.equal(read(candidate).refused[0]?.reason, "no leader");
   });
 
   it("is not confirmed by a learner or an untrusted member", () => {
     const harness = new ZabHarness({ learners: [4n] });
-    harness.settle();
-    harness.accept(4n, harness.history, { counts: false });
+    harness.electAndCommit();
+    harness.receiveAckEpoch(4n, harness.history, { countsTowardQuorum: false });
     harness.ack(4n, 2);
     const effects = read(harness);
     assert.equal(pong(harness, 4n, effects).reads.length, 0);
@@ -66,9 +66,9 @@ describe("read index", () => {
 
   it("is refused when leadership is lost", () => {
     const harness = new ZabHarness();
-    harness.settle();
+    harness.electAndCommit();
     read(harness);
-    const { refused } = harness.invite(3n, 9, { leads: true });
+    const { refused } = harness.receiveLeaderInfo(3n, 9, { isEstablishedLeader: true });
     assert.deepEqual(
       refused.map(({ id, reason }) => [id, reason]),
       [[1, "leadership lost"]],
@@ -77,7 +77,7 @@ describe("read index", () => {
 
   it("is refused for a peer's request once the limit on pending reads is reached", () => {
     const harness = new ZabHarness();
-    harness.lead();
+    harness.becomeLeader();
     for (let token = 0; token < maxPeerReads; token++) harness.receive(2n, { type: "readRequest", token });
     const { sent } = harness.receive(2n, { type: "readRequest", token: maxPeerReads });
     assert.equal(ofType(sent, "readResponse")[0]?.message.ok, false);
@@ -88,7 +88,7 @@ describe("a follower's read", () => {
   it("is forwarded to the leader, and refused if no response arrives", () => {
     const harness = new ZabHarness();
     assert.equal(read(harness).refused[0]?.reason, "no leader");
-    harness.invite(2n, 2, { leads: true });
+    harness.receiveLeaderInfo(2n, 2, { isEstablishedLeader: true });
     const [request] = ofType(read(harness, 5).sent, "readRequest");
     assert.ok(request);
     const { token } = request.message;
@@ -107,7 +107,7 @@ describe("a follower's read", () => {
 describe("a lease", () => {
   it("lets the leader serve reads immediately until the ping's send time plus the promised duration, minus the clock drift allowance", () => {
     const harness = new ZabHarness({ options: leaseOptions });
-    harness.settle();
+    harness.electAndCommit();
     const effects = harness.tick(100);
     const sent = harness.now;
     harness.now += 50;
@@ -120,7 +120,7 @@ describe("a lease", () => {
 
   it("is not used once a leadership transfer has started", () => {
     const harness = new ZabHarness({ options: leaseOptions });
-    harness.settle();
+    harness.electAndCommit();
     pong(harness, 2n, harness.tick(100), 1000);
     harness.step({ type: "transfer", id: 1, to: 2n });
     assert.deepEqual(read(harness).reads, []);
@@ -138,6 +138,6 @@ describe("a lease", () => {
       cluster.run(25);
     }
     assert.notEqual(cluster.leader, leader);
-    assert.ok(cluster.readsDone.length > 10);
+    assert.ok(cluster.completedReads.length > 10);
   });
 });

@@ -20,7 +20,7 @@ describe("a membership change", () => {
       reconfigure(harness, requested).refused[0]?.reason;
     const grow = change([[5n, "voter"]]);
     assert.equal(reason(grow), "not leader");
-    harness.lead();
+    harness.becomeLeader();
     assert.equal(reason(grow), "not settled");
     harness.sync();
     harness.ack(2n, 2);
@@ -33,7 +33,7 @@ describe("a membership change", () => {
 
   it("takes effect when appended, so committing it needs a quorum of the new voters", () => {
     const harness = new ZabHarness({ voters: [1n, 2n] });
-    harness.settle();
+    harness.electAndCommit();
     const { sent } = reconfigure(
       harness,
       change([
@@ -42,14 +42,14 @@ describe("a membership change", () => {
       ]),
     );
     assert.deepEqual(harness.engine.status.membership.outgoing, [1n, 2n]);
-    const invited = ofType(sent, "leaderInfo").map(({ to, envelope }) => [to, envelope.leads]);
-    assert.deepEqual(invited, [
+    const leaderInfos = ofType(sent, "leaderInfo").map(({ to, envelope }) => [to, envelope.isEstablishedLeader]);
+    assert.deepEqual(leaderInfos, [
       [3n, true],
       [4n, true],
     ]);
     harness.sync();
     assert.equal(harness.ack(2n, 3).committed.length, 0, "two of four are not a quorum of the new voters");
-    harness.accept(3n, { epoch: 0, last: { epoch: 0, index: 0 } }, { counts: false });
+    harness.receiveAckEpoch(3n, { epoch: 0, last: { epoch: 0, index: 0 } }, { countsTowardQuorum: false });
     assert.deepEqual(
       harness.ack(3n, 3).committed.map(({ index }) => index),
       [3],
@@ -85,7 +85,7 @@ describe("a membership change", () => {
       const call = cluster.propose(cluster.elect(), new Uint8Array([1]));
       cluster.run(500);
       assert.ok(cluster.isCommitted(call) || cluster.proposals.get(call) === null);
-      assert.ok(cluster.agree(voters));
+      assert.ok(cluster.haveConverged(voters));
     }
   });
 

@@ -11,7 +11,7 @@ export function setLeader(s: ZabState, leader: MemberId): void {
   refuseForwardedReads(s, "the leader changed");
   s.leader = leader;
   if (leader !== 0n) {
-    s.failures = 0;
+    s.failedAttempts = 0;
     s.isCutOff = false;
   }
   if (leader !== 0n && leader !== s.id) {
@@ -57,7 +57,7 @@ export function acceptEpoch(s: ZabState, epoch: number, from: MemberId): void {
 }
 
 /** Joins `leader`, an established or prospective leader, and resets the stream of proposals. */
-export function join(s: ZabState, leader: MemberId, reason: string): void {
+export function joinLeader(s: ZabState, leader: MemberId, reason: string): void {
   endLeadership(s, reason);
   s.role = "follower";
   s.joinedLeader = leader;
@@ -72,7 +72,7 @@ export function join(s: ZabState, leader: MemberId, reason: string): void {
  * Records a message from the joined leader and restarts the election timer. `leads` is true if that leader is
  * established.
  */
-export function recordLeaderContact(s: ZabState, leads: boolean): void {
+export function recordLeaderContact(s: ZabState, isEstablishedLeader: boolean): void {
   if (s.role === "preCandidate") s.role = "follower";
   s.lastLeaderContact = s.now;
   // A crashed leader's last messages may arrive after its link is reported lost. The first message after a link loss
@@ -80,5 +80,5 @@ export function recordLeaderContact(s: ZabState, leads: boolean): void {
   s.earlyElectionAt = s.leaderLinkLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
   s.leaderLinkLost = false;
   s.deadline = s.now + s.timeoutMs;
-  if (leads && s.leader === 0n) setLeader(s, s.joinedLeader);
+  if (isEstablishedLeader && s.leader === 0n) setLeader(s, s.joinedLeader);
 }

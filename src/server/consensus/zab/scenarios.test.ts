@@ -8,12 +8,12 @@ import type { MemberId } from "../../../environment.ts";
 import { EntryKind } from "../engine.ts";
 import { Cluster, type ClusterOptions } from "../testing/cluster.ts";
 import { decodeHardState } from "./hard-state.ts";
-import { zabKind, zabWith } from "./kind.ts";
+import { zabKind, zabKindWithLimits } from "./kind.ts";
 import { command, ofType, ZabHarness } from "./testing/harness.ts";
 
-const three: readonly MemberId[] = [1n, 2n, 3n];
+const threeVoters: readonly MemberId[] = [1n, 2n, 3n];
 const createCluster = (options: Partial<ClusterOptions> = {}): Cluster =>
-  new Cluster(zabKind, { seed: 11, voters: three, reportLinks: true, ...options });
+  new Cluster(zabKind, { seed: 11, voters: threeVoters, reportLinks: true, ...options });
 const proposeValues = (cluster: Cluster, id: MemberId, ...values: readonly number[]): number[] =>
   values.map((value) => cluster.propose(id, new Uint8Array([value])));
 const others = (ids: readonly MemberId[], ...without: readonly MemberId[]): MemberId[] =>
@@ -26,9 +26,9 @@ const logOf = (cluster: Cluster, id: MemberId): string[] => {
   return zxids;
 };
 /** Runs the cluster until the members converge, and asserts that their logs are equal. */
-const assertConverges = (cluster: Cluster, ids: readonly MemberId[] = three): void => {
+const assertConverges = (cluster: Cluster, ids: readonly MemberId[] = threeVoters): void => {
   cluster.run(200);
-  cluster.runUntil(() => cluster.agree(ids), 10_000, "all members have applied the committed entries");
+  cluster.runUntil(() => cluster.haveConverged(ids), 10_000, "all members have applied the committed entries");
   const [first = "", ...rest] = ids.map((id) => logOf(cluster, id).join(" "));
   for (const log of rest) assert.equal(log, first);
 };
@@ -36,11 +36,11 @@ const assertConverges = (cluster: Cluster, ids: readonly MemberId[] = three): vo
 describe("write ordering", () => {
   it("acknowledges NEWLEADER only after the history is durable [ZOOKEEPER-3911, -4646, -4685]", () => {
     const harness = new ZabHarness();
-    harness.invite(2n, 2);
+    harness.receiveLeaderInfo(2n, 2);
     harness.sync();
     const history = [command(1, 2), command(1, 3)];
-    const first = harness.stream(2n, 2, { counter: 0, prevIndex: 1, prevEpoch: 1, entries: history });
-    const last = harness.stream(2n, 2, { counter: 1, prevIndex: 3, prevEpoch: 1, newLeader: true });
+    const first = harness.receivePropose(2n, 2, { counter: 0, prevIndex: 1, prevEpoch: 1, entries: history });
+    const last = harness.receivePropose(2n, 2, { counter: 1, prevIndex: 3, prevEpoch: 1, newLeader: true });
     const [adopted] = ofType(last.sent, "ack");
     assert.deepEqual([adopted?.message.adopted, adopted?.after], [true, last.write?.number]);
     assert.ok((first.write?.number ?? 9) < (last.write?.number ?? 0), "the history was written first");
@@ -48,8 +48,13 @@ describe("write ordering", () => {
 
   it("keeps the old current epoch until NEWLEADER, even across a crash during synchronisation [ZOOKEEPER-4643]", () => {
     const harness = new ZabHarness({ epochs: [1, 1] });
-    harness.invite(2n, 3);
-    const { write } = harness.stream(2n, 3, { counter: 0, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] });
+    harness.receiveLeaderInfo(2n, 3);
+    const { write } = harness.receivePropose(2n, 3, {
+      counter: 0,
+      prevIndex: 1,
+      prevEpoch: 1,
+      entries: [command(2, 2)],
+    });
     assert.deepEqual([write?.truncateFrom, write?.state], [2, null]);
     const { currentEpoch, acceptedEpoch } = decodeHardState(harness.state);
     assert.deepEqual([currentEpoch, acceptedEpoch], [1, 3]);
@@ -64,10 +69,10 @@ describe("write ordering", () => {
       const cluster = createCluster({ seed });
       const leader = cluster.elect();
       proposeValues(cluster, leader, 1, 2, 3);
-      for (const id of three) cluster.member(id).diskDelayMs = 5 + (seed % 7);
+      for (const id of threeVoters) cluster.member(id).diskDelayMs = 5 + (seed % 7);
       cluster.crash(leader, "some");
       cluster.run(1 + (seed % 29));
-      const next = others(three, leader)[seed % 2] ?? 1n;
+      const next = others(threeVoters, leader)[seed % 2] ?? 1n;
       cluster.crash(next, "some");
       cluster.start(leader);
       cluster.start(next);
@@ -86,7 +91,7 @@ describe("issues found by ZooKeeper's TLA+ specification project", () => {
       proposeValues(cluster, leader, i);
       cluster.run(0.7);
     }
-    assertConverges(cluster, [...three, 4n]);
+    assertConverges(cluster, [...threeVoters, 4n]);
   });
 
   it("issue 2: duplicate proposals have no effect", () => {
@@ -100,8 +105,8 @@ describe("issues found by ZooKeeper's TLA+ specification project", () => {
 
   it("issue 3: a follower that adopts the epoch late receives the latest commit index", () => {
     const harness = new ZabHarness();
-    harness.settle([2n]);
-    harness.accept(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { counts: false });
+    harness.electAndCommit([2n]);
+    harness.receiveAckEpoch(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { countsTowardQuorum: false });
     harness.propose();
     harness.sync();
     harness.ack(2n, 3);
@@ -154,13 +159,13 @@ describe("a follower that is ahead", () => {
     cluster.start(second);
     assertConverges(cluster);
     assert.ok(cluster.isCommitted(call));
-    for (const id of three) assert.deepEqual(valuesOnDisk(id), [6], `${id} has no unreplicated entry left`);
+    for (const id of threeVoters) assert.deepEqual(valuesOnDisk(id), [6], `${id} has no unreplicated entry left`);
   });
 
   it("wins the election if it is in the quorum, and commits the entries that only it had", () => {
     const cluster = createCluster();
     const old = crashWithUnreplicatedEntries(cluster);
-    const [one = 0n, two = 0n] = others(three, old);
+    const [one = 0n, two = 0n] = others(threeVoters, old);
     cluster.crash(one);
     cluster.crash(two);
     cluster.start(old);
@@ -177,7 +182,7 @@ describe("sessions", () => {
   it("a lost proposal is repaired without an election [ZOOKEEPER-4925: a hole in the log was propagated]", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
-    const [follower = 0n] = others(three, leader);
+    const [follower = 0n] = others(threeVoters, leader);
     const { epoch } = cluster.engine(leader).status;
     let lost = 0;
     cluster.network.filter = (from, to, { type }) => {
@@ -197,7 +202,7 @@ describe("sessions", () => {
   it("heartbeats detect and repair the loss of a stream's last message", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
-    const [follower = 0n] = others(three, leader);
+    const [follower = 0n] = others(threeVoters, leader);
     cluster.network.filter = (_from, to, { type }) => to !== follower || type !== "propose";
     proposeValues(cluster, leader, 1);
     cluster.run(20);
@@ -209,7 +214,7 @@ describe("sessions", () => {
   it("a member that is removed and added again does not treat the new session as outdated", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
-    const [follower = 0n] = others(three, leader);
+    const [follower = 0n] = others(threeVoters, leader);
     // Restart the follower a few times to raise its session number.
     for (let i = 0; i < 3; i++) {
       cluster.restart(follower);
@@ -225,14 +230,14 @@ describe("sessions", () => {
   it("a member that lost acknowledged entries is untrusted until it has recovered them [ZOOKEEPER-4882]", () => {
     const cluster = createCluster({ checkDurable: false });
     const leader = cluster.elect();
-    const [damaged = 0n] = others(three, leader);
+    const [damaged = 0n] = others(threeVoters, leader);
     proposeValues(cluster, leader, 1, 2, 3);
     assertConverges(cluster);
     cluster.crash(damaged);
     const { disk } = cluster.member(damaged);
     disk.entries.splice(disk.entries.length - 2);
     disk.untrusted = true;
-    cluster.properties.lost(damaged);
+    cluster.properties.recordDataLoss(damaged);
     cluster.start(damaged);
     assert.equal(cluster.engine(damaged).status.untrusted, true);
     cluster.runUntil(() => !cluster.engine(damaged).status.untrusted, 5_000, "it is trusted again");
@@ -242,7 +247,11 @@ describe("sessions", () => {
 
 describe("epochs", () => {
   it("when the zxid counter is exhausted, the same leader starts the next epoch and loses no entries [ZOOKEEPER-1277]", () => {
-    const cluster = new Cluster(zabWith({ entriesPerEpoch: 5 }), { seed: 13, voters: three, reportLinks: true });
+    const cluster = new Cluster(zabKindWithLimits({ entriesPerEpoch: 5 }), {
+      seed: 13,
+      voters: threeVoters,
+      reportLinks: true,
+    });
     const leader = cluster.elect();
     const { epoch } = cluster.engine(leader).status;
     const calls: number[] = [];
@@ -270,7 +279,7 @@ describe("epochs", () => {
     const old = cluster.elect();
     cluster.run(300);
     cluster.pause(old);
-    for (const id of others(three, old)) cluster.feed(id, { type: "linkLost", peer: old });
+    for (const id of others(threeVoters, old)) cluster.feed(id, { type: "linkLost", peer: old });
     cluster.runUntil(() => cluster.leader !== old, 5_000, "another member leads");
     const next = cluster.elect();
     const [call = 0] = proposeValues(cluster, next, 1);
@@ -287,13 +296,13 @@ describe("epochs", () => {
   it("a member that accepted a higher epoch, in which no leader was established, rejoins the cluster in an even higher epoch", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
-    const [stuck = 0n] = others(three, leader);
+    const [stuck = 0n] = others(threeVoters, leader);
     cluster.crash(stuck);
     const state = decodeHardState(cluster.member(stuck).disk.state ?? new Uint8Array(0));
     const harness = new ZabHarness({ state: { ...state, acceptedEpoch: 40, acceptedFrom: 3n } });
-    harness.invite(2n, 41);
+    harness.receiveLeaderInfo(2n, 41);
     cluster.member(stuck).disk.state = harness.state;
-    cluster.properties.lost(stuck);
+    cluster.properties.recordDataLoss(stuck);
     cluster.start(stuck);
     cluster.runUntil(() => (cluster.member(stuck).engine?.status.leader ?? 0n) !== 0n, 10_000, "it has a leader");
     assert.ok(cluster.engine(stuck).status.epoch > 41);
@@ -302,12 +311,12 @@ describe("epochs", () => {
 
   it("a prospective leader refuses another candidate for the same epoch, and follows it once it is the established leader", () => {
     const harness = new ZabHarness();
-    harness.prepare([2n]);
+    harness.prepareEpoch([2n]);
     const { epoch } = harness.engine.status;
-    assert.equal(ofType(harness.invite(3n, epoch).sent, "ackEpoch").length, 0);
+    assert.equal(ofType(harness.receiveLeaderInfo(3n, epoch).sent, "ackEpoch").length, 0);
     assert.equal(harness.engine.status.role, "candidate");
-    const [ack] = ofType(harness.invite(3n, epoch, { leads: true }).sent, "ackEpoch");
-    assert.equal(ack?.message.counts, false);
+    const [ack] = ofType(harness.receiveLeaderInfo(3n, epoch, { isEstablishedLeader: true }).sent, "ackEpoch");
+    assert.equal(ack?.message.countsTowardQuorum, false);
     assert.deepEqual([harness.engine.status.role, harness.engine.status.leader], ["follower", 3n]);
   });
 });
@@ -349,10 +358,10 @@ describe("elections", () => {
   it("a member with the best vote that can send but not receive does not block the election", () => {
     const cluster = createCluster({ reportLinks: false });
     const leader = cluster.elect();
-    const [best = 0n] = others(three, leader).toReversed();
+    const [best = 0n] = others(threeVoters, leader).toReversed();
     cluster.crash(leader);
     // The member sends votes for itself but receives no messages.
-    for (const id of three) if (id !== best) cluster.network.cutOneWay(id, best);
+    for (const id of threeVoters) if (id !== best) cluster.network.cutOneWay(id, best);
     cluster.start(leader);
     cluster.runUntil(() => cluster.leader !== 0n && cluster.leader !== best, 30_000, "others elect a leader");
   });
@@ -370,7 +379,7 @@ describe("elections", () => {
     const cluster = createCluster({ reportLinks: false });
     const leader = cluster.elect();
     cluster.run(500);
-    for (const id of others(three, leader)) cluster.network.cutOneWay(id, leader);
+    for (const id of others(threeVoters, leader)) cluster.network.cutOneWay(id, leader);
     cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 20_000, "another member leads");
   });
 
@@ -378,7 +387,7 @@ describe("elections", () => {
     const cluster = createCluster({ reportLinks: false });
     const leader = cluster.elect();
     cluster.run(500);
-    const [cannotSend = 0n, cannotReceive = 0n] = others(three, leader);
+    const [cannotSend = 0n, cannotReceive = 0n] = others(threeVoters, leader);
     cluster.network.cutOneWay(leader, cannotReceive);
     cluster.run(3_000);
     assert.equal(cluster.engine(cannotReceive).status.role, "preCandidate");
@@ -390,7 +399,7 @@ describe("elections", () => {
     const cluster = createCluster();
     const old = cluster.elect();
     cluster.reconfigure(old, { set: [], remove: [old] });
-    const rest = others(three, old);
+    const rest = others(threeVoters, old);
     cluster.runUntil(() => rest.includes(cluster.leader), 5_000, "one of the others leads");
     const next = cluster.elect();
     const { epoch } = cluster.engine(next).status;

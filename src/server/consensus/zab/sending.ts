@@ -19,7 +19,7 @@ const noEntries: readonly Entry[] = Object.freeze([]);
  */
 export function sendLeaderInfo(s: ZabState, lead: Leadership, p: Progress): void {
   if (lead.phase !== "broadcast" && !isVoter(s.memberships.active, p.id)) return;
-  const after = lead.phase === "discovery" ? lead.ownWrite : 0;
+  const after = lead.phase === "discovery" ? lead.epochWriteNumber : 0;
   s.send(p.id, { type: "leaderInfo", session: p.session, transfer: lead.transferred }, after);
 }
 
@@ -37,7 +37,7 @@ export function lastIndexToSend(s: ZabState, p: Progress): number {
  * entries.
  */
 export function sendProposals(s: ZabState, lead: Leadership, p: Progress): void {
-  const burstEnd = p.burstEnd(s.options.maxMessageBytes);
+  const burstEnd = p.burstLimit(s.options.maxMessageBytes);
   while (
     p.canSend &&
     p.inflightBytes < burstEnd &&
@@ -121,12 +121,12 @@ export function startRound(s: ZabState, lead: Leadership): void {
  * overdue. Also resends LEADERINFO to peers that have not acknowledged the epoch.
  */
 export function sendHeartbeats(s: ZabState, lead: Leadership): void {
-  lead.nextHeartbeat = s.now + s.options.heartbeatIntervalMs;
+  lead.nextHeartbeatAt = s.now + s.options.heartbeatIntervalMs;
   lead.heartbeatRound++;
   lead.reads.batch(lead.heartbeatRound, s.commit);
   for (const p of lead.progress.values()) {
     if (p.state === "idle" && p.hint === null) sendLeaderInfo(s, lead, p);
-    if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: true, expectedCount: p.overdue() });
+    if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: true, expectedCount: p.checkOverdue() });
   }
 }
 

@@ -50,7 +50,7 @@ export function onSnapshotReceived(s: ZabState, from: MemberId, snapshot: Snapsh
     s.joinedLeader = 0n;
   }
   installSnapshot(s, from, snapshot);
-  s.writes.restarted(snapshot);
+  s.writes.resetToSnapshot(snapshot);
   // The queued acknowledgement and the stream refer to the log that was just replaced.
   s.ack = null;
   if (s.stream !== null) s.stream.broken = true;

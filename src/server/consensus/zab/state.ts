@@ -42,7 +42,7 @@ export interface Leadership extends BaseLeadership<Progress> {
    * The number of the write that persists the accepted epoch (in discovery) or the current epoch (afterwards). It
    * serves as this member's own acknowledgement.
    */
-  ownWrite: number;
+  epochWriteNumber: number;
   /** The responses during discovery: true if the member accepted the epoch from this member, false if it refused. */
   readonly acceptances: Map<MemberId, boolean>;
   /**
@@ -51,7 +51,7 @@ export interface Leadership extends BaseLeadership<Progress> {
    */
   historyIndex: number;
   /** The last session number allocated to any peer. */
-  sessions: number;
+  lastSession: number;
 }
 
 /** A voter's vote in the current round. */
@@ -89,12 +89,12 @@ export class ZabState extends EngineState<Leadership> {
   round = 0;
   vote: Vote = { leader: 0n, history: { epoch: 0, last: { epoch: 0, index: 0 } }, priority: 0 };
   readonly ballots: Map<MemberId, Ballot> = new Map();
-  nextNotification = 0;
+  nextNotificationAt = 0;
   /**
    * The number of failed attempts to lead since a leader was last known. This member does not vote for itself before
    * `backoffUntil`.
    */
-  failures = 0;
+  failedAttempts = 0;
   backoffUntil: number = Number.NEGATIVE_INFINITY;
   /**
    * True if this member received votes from less than a quorum in the last round. It does not vote for itself until
@@ -146,7 +146,7 @@ export class ZabState extends EngineState<Leadership> {
       priority: this.options.priority,
       untrusted: this.untrusted,
       stalled: this.diskStalled,
-      leads: this.role === "leader",
+      isEstablishedLeader: this.role === "leader",
     };
     const bulk = message.type === "propose" && message.entries.length > 0;
     this.out.messages.push({ to, pieces: encodeMessage(envelope, message), after, bulk });

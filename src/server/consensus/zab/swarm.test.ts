@@ -5,14 +5,14 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { drawPlan, runSwarm } from "../testing/swarm.ts";
-import { zabKind, zabWith } from "./kind.ts";
+import { generatePlan, runSwarm } from "../testing/swarm.ts";
+import { zabKind, zabKindWithLimits } from "./kind.ts";
 
 const [first = 1, count = 200] = (process.env.QUORATE_SEEDS ?? "1:200").split(":").map(Number);
 
 describe("swarm", () => {
   it("is deterministic for a given seed", () => {
-    assert.deepEqual(runSwarm(zabKind, drawPlan(7)), runSwarm(zabKind, drawPlan(7)));
+    assert.deepEqual(runSwarm(zabKind, generatePlan(7)), runSwarm(zabKind, generatePlan(7)));
   });
 
   it(`zab passes seeds ${first} to ${first + count - 1}, every fifth with frequent epoch rollovers`, () => {
@@ -20,8 +20,8 @@ describe("swarm", () => {
     let committed = 0;
     let reads = 0;
     for (let seed = first; seed < first + count; seed++) {
-      const kind = seed % 5 === 0 ? zabWith({ entriesPerEpoch: 20 }) : zabKind;
-      const result = runSwarm(kind, drawPlan(seed));
+      const kind = seed % 5 === 0 ? zabKindWithLimits({ entriesPerEpoch: 20 }) : zabKind;
+      const result = runSwarm(kind, generatePlan(seed));
       committed += result.committed;
       reads += result.reads;
     }

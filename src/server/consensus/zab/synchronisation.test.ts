@@ -5,20 +5,20 @@ import { EntryLog } from "../common/entry-log.ts";
 import { concatBytes } from "../testing/cluster.ts";
 import { decodeHardState } from "./hard-state.ts";
 import { encodeMessage } from "./messages.ts";
-import { commonPoint } from "./synchronisation.ts";
+import { findCommonPoint } from "./synchronisation.ts";
 import { command, type HarnessEffects, logOf, ofType, ZabHarness } from "./testing/harness.ts";
 
 /**
  * Two histories that can occur in a cluster, given as the epoch of each entry. They share the prefix `common` and then
  * diverge. All entries of an epoch come from one leader.
  */
-interface Pair {
+interface LogPair {
   readonly common: readonly number[];
   readonly leader: readonly number[];
   readonly follower: readonly number[];
 }
 
-const pairs: fc.Arbitrary<Pair> = fc
+const logPairs: fc.Arbitrary<LogPair> = fc
   .record({
     common: fc.array(fc.nat(2), { minLength: 1, maxLength: 6 }),
     // Selects the log that has extra entries in the last common epoch. If both logs had them, they would be part of the
@@ -43,20 +43,20 @@ const pairs: fc.Arbitrary<Pair> = fc
 const epochsOf = (entries: readonly { readonly epoch: number }[]): number[] => entries.map(({ epoch }) => epoch);
 
 /** Delivers messages between a leader and one follower until none are left. Every write is durable immediately. */
-class Pairing {
+class SyncFixture {
   readonly leader: ZabHarness;
   readonly follower: ZabHarness;
   /** The number of propose messages delivered, including probes. */
-  streamed = 0;
-  readonly #watch: (effects: HarnessEffects) => void;
+  proposeCount = 0;
+  readonly #onFollowerStep: (effects: HarnessEffects) => void;
 
-  constructor({ leader, follower }: Pair, watch: (effects: HarnessEffects) => void = () => {}) {
+  constructor({ leader, follower }: LogPair, onFollowerStep: (effects: HarnessEffects) => void = () => {}) {
     const newest = Math.max(...leader, ...follower);
     const state = (log: readonly number[]): { acceptedEpoch: number; currentEpoch: number } => ({
       acceptedEpoch: newest,
       currentEpoch: log.at(-1) ?? 0,
     });
-    this.#watch = watch;
+    this.#onFollowerStep = onFollowerStep;
     this.leader = new ZabHarness({ state: state(leader), start: { entries: logOf(leader) } });
     this.follower = new ZabHarness({
       state: state(follower),
@@ -69,11 +69,11 @@ class Pairing {
   /** Makes a third member accept the leader's epoch, and then synchronises the follower. */
   run(): void {
     const history = { epoch: 0, last: { epoch: 1, index: 1 } };
-    const effects = this.#lead(history);
+    const effects = this.#winElection(history);
     this.#deliver(effects);
   }
 
-  #lead(history: { epoch: number; last: { epoch: number; index: number } }): HarnessEffects[] {
+  #winElection(history: { epoch: number; last: { epoch: number; index: number } }): HarnessEffects[] {
     this.leader.startElection();
     const own = {
       epoch: decodeHardState(this.leader.state).currentEpoch,
@@ -81,7 +81,7 @@ class Pairing {
     };
     const first = this.leader.vote(3n, 1n, own, 1, { epoch: 1 });
     const second = this.leader.sync();
-    return [first, second, this.leader.accept(3n, history), this.leader.sync()];
+    return [first, second, this.leader.receiveAckEpoch(3n, history), this.leader.sync()];
   }
 
   #deliver(effects: readonly HarnessEffects[]): void {
@@ -90,10 +90,10 @@ class Pairing {
       assert.ok(round < 100, "the message exchange does not terminate");
       const responses: HarnessEffects[] = [];
       for (const { envelope, message } of toFollower) {
-        if (message.type === "propose") this.streamed++;
+        if (message.type === "propose") this.proposeCount++;
         const bytes = concatBytes(encodeMessage(envelope, message));
         const step = this.follower.step({ type: "message", from: 1n, bytes });
-        this.#watch(step);
+        this.#onFollowerStep(step);
         responses.push(step, this.follower.sync());
       }
       toFollower = [];
@@ -111,14 +111,14 @@ class Pairing {
 describe("the common point of two histories", () => {
   it("is the last shared entry if the result is marked `certain`, and otherwise is at or after that entry", () => {
     fc.assert(
-      fc.property(pairs, ({ common, leader, follower }) => {
+      fc.property(logPairs, ({ common, leader, follower }) => {
         const start = { epoch: 0, index: 0 };
         const ours = new EntryLog(start, logOf(leader));
         const theirs = new EntryLog(start, logOf(follower));
         const shared = leader.findIndex((epoch, i) => follower[i] !== epoch);
         const last = shared < 0 ? Math.min(leader.length, follower.length) : shared;
         assert.ok(last >= common.length);
-        const point = commonPoint(ours, { index: theirs.lastIndex, epoch: theirs.lastEpoch });
+        const point = findCommonPoint(ours, { index: theirs.lastIndex, epoch: theirs.lastEpoch });
         assert.ok(point !== null);
         if (point.certain) assert.equal(point.index, last);
         else assert.ok(point.index >= last, `probes ${point.index}, but the last shared index is ${last}`);
@@ -128,30 +128,30 @@ describe("the common point of two histories", () => {
 
   it("is null if the leader has compacted the entries that the peer needs", () => {
     const log = new EntryLog({ epoch: 3, index: 10 }, [command(3, 11), command(5, 12)]);
-    assert.equal(commonPoint(log, { epoch: 3, index: 9 }), null);
-    assert.deepEqual(commonPoint(log, { epoch: 3, index: 10 }), { index: 10, certain: true });
-    assert.equal(commonPoint(log, { epoch: 2, index: 11 }), null);
-    assert.deepEqual(commonPoint(log, { epoch: 4, index: 14 }), { index: 11, certain: false });
-    assert.deepEqual(commonPoint(log, { epoch: 5, index: 14 }), { index: 12, certain: true });
+    assert.equal(findCommonPoint(log, { epoch: 3, index: 9 }), null);
+    assert.deepEqual(findCommonPoint(log, { epoch: 3, index: 10 }), { index: 10, certain: true });
+    assert.equal(findCommonPoint(log, { epoch: 2, index: 11 }), null);
+    assert.deepEqual(findCommonPoint(log, { epoch: 4, index: 14 }), { index: 11, certain: false });
+    assert.deepEqual(findCommonPoint(log, { epoch: 5, index: 14 }), { index: 12, certain: true });
   });
 
   it("is index 0 if the logs share no entry", () => {
     const log = new EntryLog({ epoch: 0, index: 0 }, [command(3, 1)]);
-    assert.deepEqual(commonPoint(log, { epoch: 0, index: 0 }), { index: 0, certain: true });
-    assert.deepEqual(commonPoint(log, { epoch: 2, index: 7 }), { index: 0, certain: true });
+    assert.deepEqual(findCommonPoint(log, { epoch: 0, index: 0 }), { index: 0, certain: true });
+    assert.deepEqual(findCommonPoint(log, { epoch: 2, index: 7 }), { index: 0, certain: true });
   });
 });
 
 describe("synchronisation", () => {
   it("makes any follower's log equal to the leader's without truncating shared entries", () => {
     fc.assert(
-      fc.property(pairs, (pair) => {
-        const pairing: Pairing = new Pairing(pair, () => {
-          const prefix = pairing.follower.disk.slice(0, pair.common.length);
+      fc.property(logPairs, (pair) => {
+        const fixture: SyncFixture = new SyncFixture(pair, () => {
+          const prefix = fixture.follower.disk.slice(0, pair.common.length);
           assert.deepEqual(epochsOf(prefix), pair.common);
         });
-        pairing.run();
-        const { leader, follower } = pairing;
+        fixture.run();
+        const { leader, follower } = fixture;
         assert.deepEqual(epochsOf(follower.disk), epochsOf(leader.disk));
         assert.deepEqual(
           follower.disk.map(({ data }) => data),
@@ -159,26 +159,26 @@ describe("synchronisation", () => {
         );
         assert.equal(follower.engine.status.leader, 1n);
         const epochs = new Set([...pair.leader, ...pair.follower]).size;
-        assert.ok(pairing.streamed <= epochs + 3, `${pairing.streamed} messages for ${epochs} epochs`);
+        assert.ok(fixture.proposeCount <= epochs + 3, `${fixture.proposeCount} messages for ${epochs} epochs`);
       }),
     );
   });
 
   it("persists the history before the current epoch, or in the same write", () => {
     fc.assert(
-      fc.property(pairs, (pair) => {
+      fc.property(logPairs, (pair) => {
         let adopted = false;
-        const pairing: Pairing = new Pairing(pair, ({ write, sent }) => {
-          const { currentEpoch, acceptedEpoch } = decodeHardState(pairing.follower.state);
+        const fixture: SyncFixture = new SyncFixture(pair, ({ write, sent }) => {
+          const { currentEpoch, acceptedEpoch } = decodeHardState(fixture.follower.state);
           if (currentEpoch === acceptedEpoch && write !== null && !adopted) {
             adopted = true;
-            assert.deepEqual(epochsOf(pairing.follower.disk).slice(0, pair.leader.length), pair.leader);
+            assert.deepEqual(epochsOf(fixture.follower.disk).slice(0, pair.leader.length), pair.leader);
           }
           for (const { message, after } of ofType(sent, "ack")) {
             if (message.ok && message.adopted) assert.ok(adopted && (write === null || after === write.number));
           }
         });
-        pairing.run();
+        fixture.run();
         assert.ok(adopted);
       }),
     );
@@ -186,8 +186,8 @@ describe("synchronisation", () => {
 
   it("needs only one message if the histories are equal", () => {
     const harness = new ZabHarness({ epochs: [1, 1] });
-    harness.prepare();
-    const { sent } = harness.accept(2n, { epoch: 1, last: { epoch: 1, index: 3 } });
+    harness.prepareEpoch();
+    const { sent } = harness.receiveAckEpoch(2n, { epoch: 1, last: { epoch: 1, index: 3 } });
     const stream = ofType(sent, "propose").map(({ message }) => message);
     assert.equal(stream.length, 1);
     const { counter, prevIndex, newLeader, entries, commit } = stream[0] as (typeof stream)[0];
@@ -196,9 +196,9 @@ describe("synchronisation", () => {
 
   it("sets the NEWLEADER flag for a late joiner only on the proposal that completes its history, not on later proposals", () => {
     const harness = new ZabHarness({ options: { maxMessageBytes: 1 } });
-    harness.settle([2n]);
+    harness.electAndCommit([2n]);
     for (let i = 0; i < 3; i++) harness.propose();
-    harness.accept(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { counts: false });
+    harness.receiveAckEpoch(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { countsTowardQuorum: false });
     const { sent } = harness.propose();
     const late = ofType([...harness.take().sent, ...sent], "propose").filter(({ to }) => to === 3n);
     const flags = late.map(({ message }) => [message.prevIndex, message.newLeader]);
@@ -210,17 +210,25 @@ describe("synchronisation", () => {
 
   it("requests a snapshot if the entries are compacted, and resumes replication after it", () => {
     const harness = new ZabHarness({ epochs: [1, 1, 1] });
-    harness.settle([2n]);
+    harness.electAndCommit([2n]);
     const { status } = harness.engine;
     const snapshot = { index: 5, epoch: 2, membership: status.membership };
     harness.step({ type: "applied", index: 5 });
     harness.step({ type: "compact", snapshot, upTo: 5 });
-    const { sendSnapshot } = harness.accept(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { counts: false });
+    const { sendSnapshot } = harness.receiveAckEpoch(
+      3n,
+      { epoch: 1, last: { epoch: 1, index: 1 } },
+      { countsTowardQuorum: false },
+    );
     assert.deepEqual(sendSnapshot, [{ to: 3n, index: 5 }]);
     assert.equal(harness.engine.status.peers.get(3n)?.state, "snapshot");
     const { sent } = harness.step({ type: "snapshotSent", to: 3n, index: 5, ok: true });
     assert.equal(ofType(sent, "leaderInfo")[0]?.to, 3n);
-    const stream = harness.accept(3n, { epoch: 1, last: { epoch: 2, index: 5 } }, { counts: false });
+    const stream = harness.receiveAckEpoch(
+      3n,
+      { epoch: 1, last: { epoch: 2, index: 5 } },
+      { countsTowardQuorum: false },
+    );
     assert.equal(ofType(stream.sent, "propose")[0]?.message.prevIndex, 5);
   });
 });

@@ -44,7 +44,7 @@ export interface CommonPoint {
  * Returns the last entry that the leader's log shares, or may share, with a log that contains `hint`. Returns null if
  * the entries that the peer needs are compacted.
  */
-export function commonPoint(log: EntryLog, hint: Position): CommonPoint | null {
+export function findCommonPoint(log: EntryLog, hint: Position): CommonPoint | null {
   if (hint.index < log.base.index) return null;
   if (log.contains(hint)) return { index: hint.index, certain: true };
   const index = log.findConflictByEpoch(hint.index, hint.epoch);
@@ -64,7 +64,7 @@ export function startSynchronisation(s: ZabState, lead: Leadership): void {
   lead.historyIndex = s.log.lastIndex;
   s.currentEpoch = s.epoch;
   s.saveState();
-  lead.ownWrite = s.barrier;
+  lead.epochWriteNumber = s.barrier;
   s.notice("info", `epoch ${s.epoch} was accepted: synchronising followers up to entry ${lead.historyIndex}`, {
     index: lead.historyIndex,
   });
@@ -76,16 +76,16 @@ export function startSynchronisation(s: ZabState, lead: Leadership): void {
  * compacted. The stream's messages are sent at the end of the event-loop iteration.
  */
 export function startSession(s: ZabState, lead: Leadership, p: Progress, hint: Position): void {
-  const common = commonPoint(s.log, hint);
+  const common = findCommonPoint(s.log, hint);
   if (common === null) return requestSnapshot(s, lead, p);
-  p.begin(common.index, common.certain);
+  p.startStream(common.index, common.certain);
   p.newLeaderAt = p.synced ? null : Math.max(lastIndexToSend(s, p), p.next - 1);
 }
 
 /** Starts a new session after the peer reported a gap or a missing base entry. */
 export function restartSession(s: ZabState, lead: Leadership, p: Progress, hint: Position): void {
   if (!p.isStreaming) return;
-  p.renew();
+  p.renewSession();
   startSession(s, lead, p, hint);
 }
 
@@ -102,7 +102,7 @@ export function onAdopted(s: ZabState, lead: Leadership, p: Progress): void {
 export function maybeBecomeLeader(s: ZabState, lead: Leadership): void {
   if (lead.phase !== "synchronisation") return;
   const adopted = (id: MemberId): boolean => {
-    if (id === s.id) return s.writes.durable >= lead.ownWrite;
+    if (id === s.id) return s.writes.durable >= lead.epochWriteNumber;
     const p = lead.progress.get(id);
     return p !== undefined && p.synced && !p.untrusted && p.match >= lead.historyIndex;
   };

@@ -9,7 +9,7 @@ const transfer = (harness: ZabHarness, to: bigint): HarnessEffects => harness.st
 describe("leadership transfer", () => {
   it("waits until the target has caught up, and refuses proposals meanwhile", () => {
     const harness = new ZabHarness();
-    harness.settle();
+    harness.electAndCommit();
     harness.propose();
     assert.equal(ofType(transfer(harness, 2n).sent, "timeoutNow").length, 0);
     assert.equal(harness.engine.status.transferee, 2n);
@@ -21,7 +21,7 @@ describe("leadership transfer", () => {
   it("is refused on a non-leader, or if there is no valid target", () => {
     const harness = new ZabHarness({ learners: [4n] });
     assert.equal(transfer(harness, 2n).refused[0]?.reason, "not leader");
-    harness.settle();
+    harness.electAndCommit();
     for (const to of [4n, 77n]) assert.equal(transfer(harness, to).refused[0]?.reason, "bad transferee");
     const alone = new ZabHarness({ voters: [1n] });
     alone.tick(1);
@@ -31,7 +31,7 @@ describe("leadership transfer", () => {
 
   it("is aborted after a timeout, or by a transfer to the leader itself", () => {
     const harness = new ZabHarness();
-    harness.settle();
+    harness.electAndCommit();
     transfer(harness, 3n);
     for (let i = 0; i < 11; i++) {
       harness.tick(100);
@@ -45,7 +45,7 @@ describe("leadership transfer", () => {
 
   it("makes the target prepare the next epoch immediately, marked as a transfer", () => {
     const harness = new ZabHarness();
-    harness.invite(2n, 2, { leads: true });
+    harness.receiveLeaderInfo(2n, 2, { isEstablishedLeader: true });
     harness.sync();
     assert.equal(
       harness.receive(3n, { type: "timeoutNow" }, { epoch: 2 }).sent.length,
@@ -70,7 +70,7 @@ describe("leadership transfer", () => {
   it("does not make the old leader start an election if it learns of the target's epoch before LEADERINFO", () => {
     const roleAfterLaterEpoch = (transferring: boolean): string => {
       const harness = new ZabHarness();
-      harness.settle();
+      harness.electAndCommit();
       if (transferring) transfer(harness, 2n);
       harness.receive(2n, { type: "followerInfo", session: 1, refuses: true }, { epoch: 3 });
       return harness.engine.status.role;

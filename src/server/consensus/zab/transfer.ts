@@ -18,7 +18,7 @@ import type { Leadership, ZabState } from "./state.ts";
  * Sends the commit index to the followers and steps down, transferring leadership to the best successor if there is
  * one.
  */
-export function resign(s: ZabState, lead: Leadership, reason: string): void {
+export function stepDownWithTransfer(s: ZabState, lead: Leadership, reason: string): void {
   for (const p of lead.progress.values()) {
     if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: false, expectedCount: 0 });
   }

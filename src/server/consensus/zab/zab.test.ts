@@ -44,13 +44,16 @@ describe("Zab engine startup", () => {
   });
 
   it("rejects invalid options and limits with a CONFIG error that names them", () => {
-    const config = (pattern: RegExp) => (error: unknown) =>
+    const isConfigError = (pattern: RegExp) => (error: unknown) =>
       error instanceof QuorateError && error.code === "CONFIG" && pattern.test(error.message);
     const make = (options: Partial<EngineOptions>, entriesPerEpoch: number): Zab =>
       new Zab({ ...defaultEngine, id: 1n, seed: 1, ...options }, emptyStart, 0, { entriesPerEpoch });
-    assert.throws(() => make({ id: 0n }, 9), config(/member id 0/));
+    assert.throws(() => make({ id: 0n }, 9), isConfigError(/member id 0/));
     for (const wrong of [1, 2.5, Number.NaN]) {
-      assert.throws(() => make({}, wrong), config(new RegExp(`entriesPerEpoch is ${wrong}: it must be an integer`)));
+      assert.throws(
+        () => make({}, wrong),
+        isConfigError(new RegExp(`entriesPerEpoch is ${wrong}: it must be an integer`)),
+      );
     }
   });
 
@@ -65,8 +68,12 @@ describe("Zab engine startup", () => {
     const state = encodeHardState({ ...noHardState, acceptedEpoch: 4, acceptedFrom: 2n, currentEpoch: 4 });
     const harness = new ZabHarness({ voters: [], start: { state, snapshot, entries: [] } });
     assert.equal(harness.engine.status.epoch, 6);
-    assert.equal(ofType(harness.invite(2n, 6).sent, "ackEpoch").length, 0, "epoch 6 has no recorded proposer");
-    assert.equal(ofType(harness.invite(2n, 6, { leads: true }).sent, "ackEpoch").length, 1);
+    assert.equal(
+      ofType(harness.receiveLeaderInfo(2n, 6).sent, "ackEpoch").length,
+      0,
+      "epoch 6 has no recorded proposer",
+    );
+    assert.equal(ofType(harness.receiveLeaderInfo(2n, 6, { isEstablishedLeader: true }).sent, "ackEpoch").length, 1);
   });
 });
 
@@ -86,7 +93,7 @@ describe("a Zab engine's effects", () => {
   it("are the same for the same inputs and seed", () => {
     const run = (): unknown => {
       const harness = new ZabHarness();
-      return [harness.settle(), harness.propose(), harness.tick(100), harness.step({ type: "read", id: 1 })];
+      return [harness.electAndCommit(), harness.propose(), harness.tick(100), harness.step({ type: "read", id: 1 })];
     };
     assert.deepEqual(run(), run());
   });
@@ -94,7 +101,7 @@ describe("a Zab engine's effects", () => {
 
 describe("a Zab engine's assertions", () => {
   it("detect invalid inputs from the caller", () => {
-    const wrong: ((harness: ZabHarness) => unknown)[] = [
+    const invalidCalls: ((harness: ZabHarness) => unknown)[] = [
       (harness) => harness.tick(-1),
       (harness) => harness.step({ type: "durable", write: 99 }),
       (harness) => harness.step({ type: "applied", index: 99 }),
@@ -103,7 +110,7 @@ describe("a Zab engine's assertions", () => {
         return harness.step({ type: "compact", snapshot, upTo: 9 });
       },
     ];
-    for (const use of wrong) assert.throws(() => use(new ZabHarness()), InvariantViolation);
+    for (const use of invalidCalls) assert.throws(() => use(new ZabHarness()), InvariantViolation);
   });
 
   it("hold for arbitrary peer messages in any order", () => {
@@ -122,7 +129,7 @@ describe("a Zab engine's assertions", () => {
       }),
       fc.record({ type: fc.constant("followerInfo" as const), session: nat, refuses: fc.boolean() }),
       fc.record({ type: fc.constant("leaderInfo" as const), session: nat, transfer: fc.boolean() }),
-      fc.record({ type: fc.constant("ackEpoch" as const), session: nat, history, counts: fc.boolean() }),
+      fc.record({ type: fc.constant("ackEpoch" as const), session: nat, history, countsTowardQuorum: fc.boolean() }),
       fc.record({
         type: fc.constant("ack" as const),
         session: nat,
@@ -167,7 +174,7 @@ describe("a Zab engine's assertions", () => {
           entries: list.map((entry, i) => ({ ...entry, index: rest.prevIndex + i + 1, data: new Uint8Array(1) })),
         })),
     );
-    const head = fc.record({ epoch: nat, leads: fc.boolean(), untrusted: fc.boolean() });
+    const head = fc.record({ epoch: nat, isEstablishedLeader: fc.boolean(), untrusted: fc.boolean() });
     const received = fc.tuple(fc.constant("message" as const), fc.constantFrom(2n, 3n, 4n), head, message);
     const step = fc.oneof(
       { weight: 8, arbitrary: received },

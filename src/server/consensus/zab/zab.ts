@@ -28,7 +28,7 @@ import { appendMembership, dropRemovedPeers } from "../common/joint-consensus.ts
 import { appendAsLeader } from "../common/log-updates.ts";
 import { checkOptions } from "../common/options.ts";
 import { type Sender, sendPaced } from "../common/pacing.ts";
-import { blockedByStalledPeers, isQuorumActive } from "../common/peer-health.ts";
+import { isBlockedByStalledPeers, isQuorumActive } from "../common/peer-health.ts";
 import { readsNeedRound } from "../common/reads.ts";
 import { isOnlyVoter } from "../common/state.ts";
 import { maybeTransferToPreferred, tickTransfer } from "../common/transfer.ts";
@@ -48,7 +48,7 @@ import { sendHeartbeats, sendLeaderInfo, sendPing, sendProposals, startRound } f
 import { onSnapshotReceived, onSnapshotSent } from "./snapshot.ts";
 import { defaultLimits, type Leadership, type ZabLimits, ZabState } from "./state.ts";
 import { maybeBecomeLeader } from "./synchronisation.ts";
-import { resign } from "./transfer.ts";
+import { stepDownWithTransfer } from "./transfer.ts";
 
 const protocol: Protocol<ZabState, Leadership, PreviousState> = {
   onMessage,
@@ -60,7 +60,7 @@ const protocol: Protocol<ZabState, Leadership, PreviousState> = {
   tickElection,
   tickLeader,
   afterPause,
-  resign: (s, lead, reason) => (s.role === "leader" ? resign(s, lead, reason) : stepDown(s, reason)),
+  resign: (s, lead, reason) => (s.role === "leader" ? stepDownWithTransfer(s, lead, reason) : stepDown(s, reason)),
   propose: appendAsLeader,
   proposeMembership: (s, lead, change, context) => appendMembership(s, lead, change.next, context, addPeer),
   afterStep,
@@ -96,7 +96,7 @@ function checkLimits({ entriesPerEpoch }: ZabLimits): void {
 
 /** Returns the time of the next delayed commit notification or early election, or null if there is none. */
 function wakeTime(s: ZabState): number | null {
-  if (s.lead !== null) return s.lead.noticeAt;
+  if (s.lead !== null) return s.lead.deferredSendAt;
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now ? s.earlyElectionAt : null;
 }
 
@@ -107,18 +107,18 @@ function afterPause(s: ZabState): void {
 
 function tickLeader(s: ZabState, lead: Leadership): void {
   const { electionTimeoutMs } = s.options;
-  if (lead.phase === "discovery" && s.now >= s.deadline) return giveUp(s, `no quorum accepted epoch ${s.epoch}`);
+  if (lead.phase === "discovery" && s.now >= s.deadline) return abandonEpoch(s, `no quorum accepted epoch ${s.epoch}`);
   if (lead.phase !== "discovery" && !isQuorumActive(s, lead))
-    return giveUp(s, `no response from a quorum for ${electionTimeoutMs} ms`);
+    return abandonEpoch(s, `no response from a quorum for ${electionTimeoutMs} ms`);
   if (lead.phase === "broadcast") {
-    if (blockedByStalledPeers(s, lead)) {
+    if (isBlockedByStalledPeers(s, lead)) {
       backOff(s);
-      return giveUp(s, "too many reachable peers have stalled disks");
+      return abandonEpoch(s, "too many reachable peers have stalled disks");
     }
     tickTransfer(s, lead);
     dropRemovedPeers(s, lead);
   }
-  if (s.now < lead.nextHeartbeat) return;
+  if (s.now < lead.nextHeartbeatAt) return;
   if (lead.phase === "broadcast") maybeTransferToPreferred(s, lead, isJoint(s.membership));
   sendHeartbeats(s, lead);
 }
@@ -127,7 +127,7 @@ function tickLeader(s: ZabState, lead: Leadership): void {
  * Abandons the epoch. A prospective leader also backs off from voting for itself. If this member can still campaign, it
  * starts an election immediately, which also notifies its followers. Otherwise it steps down.
  */
-function giveUp(s: ZabState, reason: string): void {
+function abandonEpoch(s: ZabState, reason: string): void {
   if (s.role === "candidate") backOff(s);
   if (canCampaign(s)) startLooking(s, reason);
   else stepDown(s, reason);

@@ -87,7 +87,7 @@ export class WorldObserver implements EngineObserver {
    * reveals the loss.
    */
   lost(member: WorldMember, detectable: boolean): void {
-    this.properties.lost(member.id, detectable);
+    this.properties.recordDataLoss(member.id, detectable);
   }
 
   logged(_member: WorldMember, message: string): void {

@@ -27,7 +27,7 @@ class Acceptances {
       this.#state = durableState;
       this.#ballots = new Ballots(durableState === null ? [] : decodeHardState(durableState).runs);
     }
-    for (let slot = from; slot <= durable.last; slot++) {
+    for (let slot = from; slot <= durable.lastIndex; slot++) {
       const round = this.#ballots.at(slot);
       if (round > (this.rounds[slot] ?? 0)) this.rounds[slot] = round;
     }
@@ -53,20 +53,20 @@ export class ChosenInOneBallot implements Property {
   }
 
   #recordAcceptances(member: ObservedMember): void {
-    const known = this.#acceptances.get(member.id) ?? new Acceptances();
-    this.#acceptances.set(member.id, known);
-    known.record(member, this.#group.committed.last + 1);
+    const acceptances = this.#acceptances.get(member.id) ?? new Acceptances();
+    this.#acceptances.set(member.id, acceptances);
+    acceptances.record(member, this.#group.committed.lastIndex + 1);
   }
 
   advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
     if (firstNew > to) return;
     this.#recordAcceptances(member);
-    const { before, now, options } = member;
-    const round = before.role === "leader" ? before.epoch : now.epoch;
+    const { before, status, options } = member;
+    const round = before.role === "leader" ? before.epoch : status.epoch;
     for (let slot = firstNew; slot <= to; slot++) {
       const accepted = (id: bigint): boolean => (this.#acceptances.get(id)?.rounds[slot] ?? 0) >= round;
       // A step may decide slots and then change the membership, so a quorum of either membership is sufficient.
-      if ([before.membership, now.membership].some((membership) => isCommitQuorum(membership, options, accepted)))
+      if ([before.membership, status.membership].some((membership) => isCommitQuorum(membership, options, accepted)))
         continue;
       const by = formatAcceptors(before.membership, accepted);
       const description = `decides slot ${slot} in round ${round}, durably accepted by ${by}`;

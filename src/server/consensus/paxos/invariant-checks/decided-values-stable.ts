@@ -18,18 +18,18 @@ export class DecidedValuesStable implements Property {
   readonly source = "Lamport, Paxos Made Simple, P2c; CCF consensus spec, AppendOnlyProp";
   readonly #group: ObservedGroup;
   /** The values that each member holds, by slot. */
-  readonly #held = new Map<ObservedMember, Map<number, SlotValue>>();
+  readonly #values = new Map<ObservedMember, Map<number, SlotValue>>();
 
   constructor(group: ObservedGroup) {
     this.#group = group;
   }
 
   started(member: ObservedMember, { entries }: EngineStart): void {
-    this.#held.set(member, new Map(entries.map((entry) => [entry.index, toSlotValue(entry)])));
+    this.#values.set(member, new Map(entries.map((entry) => [entry.index, toSlotValue(entry)])));
   }
 
   drained(member: ObservedMember, { write }: Effects): void {
-    const slots = this.#held.get(member);
+    const slots = this.#values.get(member);
     if (write === null || slots === undefined) return;
     const { truncateFrom, snapshot, entries } = write;
     const dropped: [number, SlotValue][] = [];
@@ -44,7 +44,7 @@ export class DecidedValuesStable implements Property {
     }
     for (const entry of entries) slots.set(entry.index, toSlotValue(entry));
     for (const [slot, value] of dropped) {
-      if (!this.#isDecided(slot, value) || same(slots.get(slot), value)) continue;
+      if (!this.#isDecided(slot, value) || sameSlotValue(slots.get(slot), value)) continue;
       violated(this, member, `replaces the value of epoch ${value.epoch} in slot ${slot}, which is decided`, { slot });
     }
   }
@@ -59,6 +59,6 @@ function toSlotValue(entry: Entry): SlotValue {
   return { epoch: entry.epoch, fingerprint: fingerprint(entry) };
 }
 
-function same(a: SlotValue | undefined, b: SlotValue): boolean {
+function sameSlotValue(a: SlotValue | undefined, b: SlotValue): boolean {
   return a !== undefined && a.epoch === b.epoch && a.fingerprint === b.fingerprint;
 }

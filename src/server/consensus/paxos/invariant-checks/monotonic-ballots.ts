@@ -18,9 +18,9 @@ export class MonotonicBallots implements Property {
     const { durableState, loss } = member;
     if (durableState === null || loss !== "none" || untrusted) return;
     const promised = decodeHardState(durableState).round;
-    const found = state === null ? 0 : decodeHardState(state).round;
-    if (found < promised)
-      violated(this, member, `restarts in round ${found}, but had durably promised round ${promised}`);
+    const actual = state === null ? 0 : decodeHardState(state).round;
+    if (actual < promised)
+      violated(this, member, `restarts in round ${actual}, but had durably promised round ${promised}`);
   }
 
   started(member: ObservedMember, { state }: EngineStart): void {
@@ -29,7 +29,7 @@ export class MonotonicBallots implements Property {
 
   drained(member: ObservedMember, { write }: Effects): void {
     if (write === null || write.state === null) return;
-    const { round } = this.#read(member, write.state);
+    const { round } = this.#decodeState(member, write.state);
     const promised = this.#promised.get(member) ?? 0;
     if (round < promised) violated(this, member, `writes round ${round} over ${promised}`, { promised });
     this.#promised.set(member, round);
@@ -39,7 +39,7 @@ export class MonotonicBallots implements Property {
    * Decodes a hard state. The decoder rejects acceptances in a round above the promised one, which is reported as a
    * violation.
    */
-  #read(member: ObservedMember, state: Uint8Array): HardState {
+  #decodeState(member: ObservedMember, state: Uint8Array): HardState {
     try {
       return decodeHardState(state);
     } catch (error) {

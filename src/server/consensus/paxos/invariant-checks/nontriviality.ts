@@ -23,11 +23,11 @@ export class Nontriviality implements Property {
   started(member: ObservedMember): void {
     this.#pending.set(member, new Map());
     // The entries that the initial members start with count as proposed.
-    if (this.#group.committed.last <= 1) this.#addInitialEntries(member);
+    if (this.#group.committed.lastIndex <= 1) this.#addInitialEntries(member);
   }
 
-  #addInitialEntries({ engine, now }: ObservedMember): void {
-    for (let slot = now.firstIndex; slot <= now.lastIndex; slot++) {
+  #addInitialEntries({ engine, status }: ObservedMember): void {
+    for (let slot = status.firstIndex; slot <= status.lastIndex; slot++) {
       const entry = engine.entryAt(slot);
       if (entry !== null) this.#proposed.add(valueKey(entry.epoch, entry.kind, entry.data));
     }
@@ -49,7 +49,7 @@ export class Nontriviality implements Property {
   }
 
   advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
-    for (let slot = Math.max(firstNew, member.now.firstIndex); slot <= to; slot++) {
+    for (let slot = Math.max(firstNew, member.status.firstIndex); slot <= to; slot++) {
       const entry = member.engine.entryAt(slot);
       if (entry === null || this.#wasProposed(member, entry.epoch, entry.kind, entry.data)) continue;
       const description =

@@ -16,18 +16,18 @@ export class OneChangeAtATime implements Property {
   }
 
   drained(member: ObservedMember, { write }: Effects): void {
-    const { now } = member;
-    if (write === null || now.role !== "leader") return;
+    const { status } = member;
+    if (write === null || status.role !== "leader") return;
     for (const { index, kind, epoch } of write.entries) {
       if (kind !== EntryKind.membership) continue;
-      if (now.lastIndex > index && now.commit < index) {
-        const description = `proposes slot ${now.lastIndex} after the change in slot ${index}, which is not decided`;
-        violated(this, member, description, { index, commit: now.commit });
+      if (status.lastIndex > index && status.commit < index) {
+        const description = `proposes slot ${status.lastIndex} after the change in slot ${index}, which is not decided`;
+        violated(this, member, description, { index, commit: status.commit });
       }
-      if (epoch !== now.epoch || member.ledEpoch !== now.epoch) continue;
-      const decidedEpoch = this.#group.committed.epochAt(now.commit);
-      if (decidedEpoch === now.epoch) continue;
-      const description = `changes the membership in slot ${index} before a value of its round ${now.epoch} is decided`;
+      if (epoch !== status.epoch || member.ledEpoch !== status.epoch) continue;
+      const decidedEpoch = this.#group.committed.epochAt(status.commit);
+      if (decidedEpoch === status.epoch) continue;
+      const description = `changes the membership in slot ${index} before a value of its round ${status.epoch} is decided`;
       violated(this, member, description, { index, decidedEpoch });
     }
   }

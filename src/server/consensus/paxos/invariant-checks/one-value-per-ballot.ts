@@ -30,7 +30,7 @@ export class OneValuePerBallot implements Property {
     }
     const { runs } = decodeHardState(write.state);
     this.#ballots.set(member, new Ballots(runs));
-    const { firstIndex, lastIndex } = member.now;
+    const { firstIndex, lastIndex } = member.status;
     for (let slot = Math.max(firstIndex, runs[0]?.from ?? 1); slot <= lastIndex; slot++) {
       const entry = member.engine.entryAt(slot);
       if (entry !== null) this.#check(member, entry);
@@ -41,7 +41,7 @@ export class OneValuePerBallot implements Property {
     const { index, kind } = entry;
     const round = this.#ballots.get(member)?.at(index) ?? 0;
     const isHole = kind === EntryKind.hole;
-    if (isHole !== (round === 0) && (isHole || index > member.now.commit)) {
+    if (isHole !== (round === 0) && (isHole || index > member.status.commit)) {
       const description = isHole ? "a hole" : `a value of epoch ${entry.epoch}`;
       violated(this, member, `has ${description} in slot ${index}, accepted in round ${round}`, { slot: index, round });
     }

@@ -25,7 +25,7 @@ class FakeMember {
   durableState: Uint8Array | null = null;
   ledEpoch = 0;
   entries: Entry[] = [];
-  readonly now = { role: "follower", epoch: 1, commit: 0, firstIndex: 1, lastIndex: 0 };
+  readonly status = { role: "follower", epoch: 1, commit: 0, firstIndex: 1, lastIndex: 0 };
   readonly engine = {
     entryAt: (index: number): Entry | null => this.entries[index - 1] ?? null,
     status: { untrusted: false },
@@ -38,7 +38,7 @@ class FakeMember {
   /** Sets the log to `entries`, starting at slot 1 and decided up to `commit`. */
   withLog(entries: Entry[], commit = 0): ObservedMember {
     this.entries = entries;
-    Object.assign(this.now, { lastIndex: entries.length, commit });
+    Object.assign(this.status, { lastIndex: entries.length, commit });
     return this.member;
   }
 
@@ -52,10 +52,10 @@ const start = (rest: Partial<EngineStart> = {}): EngineStart => {
   return { state: null, snapshot: null, entries: [], untrusted: false, ...rest };
 };
 /** Returns the durable state of an acceptor that accepted slots 2 to `last` in `round`. */
-const disk = (round: number, last: number): object => {
+const durableAcceptances = (round: number, last: number): object => {
   return { durableState: state({ round, decided: 1, runs: [{ from: 2, round }] }), durable: { last } };
 };
-const writing = (rest: Partial<Write>): Effects => {
+const effectsWithWrite = (rest: Partial<Write>): Effects => {
   const write = { number: 1, snapshot: null, truncateFrom: null, entries: [], state: null, ...rest };
   return { write, accepted: [], refused: [] } as unknown as Effects;
 };
@@ -97,7 +97,7 @@ describe("Paxos invariant checks", () => {
     const value = command(2, 2);
     property.stepped(leader.member, { type: "propose", id: 5, epoch: 2, data: value.data });
     const accepted = { accepted: [{ id: 5, epoch: 2, index: 2 }] };
-    property.drained(leader.member, { ...writing({}), ...accepted });
+    property.drained(leader.member, { ...effectsWithWrite({}), ...accepted });
     property.advanced(leader.withLog([initial, value], 2), { from: 1, to: 2, firstNew: 1 });
     assertViolation(property, /decides a value of epoch 2 that was never proposed in slot 3/, () =>
       property.advanced(leader.withLog([initial, value, command(2, 3, "made up")], 3), { from: 3, to: 3, firstNew: 3 }),
@@ -113,7 +113,7 @@ describe("Paxos invariant checks", () => {
     const member = new FakeMember(1n);
     property.started(member.member, start({ state: state({ round: 5 }) }));
     assertViolation(property, /writes round 4 over 5/, () =>
-      property.drained(member.member, writing({ state: state({ round: 4 }) })),
+      property.drained(member.member, effectsWithWrite({ state: state({ round: 4 }) })),
     );
     member.durableState = state({ round: 5 });
     assertViolation(property, /restarts in round 3, but had durably promised round 5/, () =>
@@ -121,7 +121,7 @@ describe("Paxos invariant checks", () => {
     );
     const above = encodeHardState({ ...noHardState, round: 6, runs: [{ from: 2, round: 7 }] });
     assertViolation(property, /writes an invalid hard state: .* round 7: promised is 6/, () =>
-      property.drained(member.member, writing({ state: above })),
+      property.drained(member.member, effectsWithWrite({ state: above })),
     );
   });
 
@@ -131,34 +131,32 @@ describe("Paxos invariant checks", () => {
     const runs = [{ from: 1, round: 5 }];
     for (const each of [one, other]) property.started(each.member, start({ state: state({ round: 5, runs }) }));
     const a = command(5, 1, "a");
-    property.drained(one.withLog([a]), writing({ entries: [a] }));
-    property.drained(other.withLog([a]), writing({ entries: [a] }));
+    property.drained(one.withLog([a]), effectsWithWrite({ entries: [a] }));
+    property.drained(other.withLog([a]), effectsWithWrite({ entries: [a] }));
     const b = command(5, 1, "b");
     assertViolation(property, /accepts a second value in slot 1 in round 5/, () =>
-      property.drained(other.withLog([b]), writing({ entries: [b], state: state({ round: 6, runs }) })),
+      property.drained(other.withLog([b]), effectsWithWrite({ entries: [b], state: state({ round: 6, runs }) })),
     );
     const hole = { epoch: 5, index: 1, kind: EntryKind.hole, data: new Uint8Array(0) };
     assertViolation(property, /has a hole in slot 1, accepted in round 5/, () =>
-      property.drained(one.withLog([hole]), writing({ entries: [hole] })),
+      property.drained(one.withLog([hole]), effectsWithWrite({ entries: [hole] })),
     );
   });
 
   it("ChosenInOneBallot detects a decision that counts acceptances from an older round", () => {
     const property = new ChosenInOneBallot(group([command(1, 1)]));
     const membership = createMembership([1n, 2n, 3n]);
-    const [leader, peer, late] = [1n, 2n, 3n].map((id) => Object.assign(new FakeMember(id), disk(4, 3))) as [
-      FakeMember,
-      FakeMember,
-      FakeMember,
-    ];
-    const led = { role: "leader", epoch: 5, commit: 1, firstIndex: 1, lastIndex: 3, membership };
-    Object.assign(leader, { before: led, options: {}, now: led });
+    const [leader, peer, late] = [1n, 2n, 3n].map((id) =>
+      Object.assign(new FakeMember(id), durableAcceptances(4, 3)),
+    ) as [FakeMember, FakeMember, FakeMember];
+    const leaderStatus = { role: "leader", epoch: 5, commit: 1, firstIndex: 1, lastIndex: 3, membership };
+    Object.assign(leader, { before: leaderStatus, options: {}, status: leaderStatus });
     for (const each of [leader, peer, late]) property.started(each.member);
     // The leader and one peer form a quorum, regardless of the third member.
-    for (const each of [leader, peer]) Object.assign(each, disk(5, 2));
+    for (const each of [leader, peer]) Object.assign(each, durableAcceptances(5, 2));
     for (const each of [leader, peer]) property.stepped(each.member, { type: "durable", write: 1 });
     property.advanced(leader.member, { from: 2, to: 2, firstNew: 2 });
-    Object.assign(leader, disk(5, 3));
+    Object.assign(leader, durableAcceptances(5, 3));
     assertViolation(property, /decides slot 3 in round 5, durably accepted by 1: no quorum/, () =>
       property.advanced(leader.member, { from: 3, to: 3, firstNew: 3 }),
     );
@@ -170,14 +168,14 @@ describe("Paxos invariant checks", () => {
     const member = new FakeMember(1n);
     property.started(member.member, start({ entries }));
     // Rewriting the same values is allowed.
-    property.drained(member.member, writing({ truncateFrom: 2, entries: entries.slice(1) }));
+    property.drained(member.member, effectsWithWrite({ truncateFrom: 2, entries: entries.slice(1) }));
     assertViolation(property, /replaces the value of epoch 2 in slot 2, which is decided/, () =>
-      property.drained(member.member, writing({ truncateFrom: 2, entries: [noop(2, 2), command(2, 3)] })),
+      property.drained(member.member, effectsWithWrite({ truncateFrom: 2, entries: [noop(2, 2), command(2, 3)] })),
     );
     property.started(member.member, start({ entries }));
     const snapshot = { index: 2, epoch: 2, membership: createMembership([1n]) };
     assertViolation(property, /in slot 3, which is decided/, () =>
-      property.drained(member.member, writing({ snapshot })),
+      property.drained(member.member, effectsWithWrite({ snapshot })),
     );
   });
 
@@ -185,15 +183,15 @@ describe("Paxos invariant checks", () => {
     const three = createMembership([1n, 2n, 3n]);
     const property = new OneChangeAtATime(group([command(1, 1)]));
     const leader = new FakeMember(1n);
-    leader.now.role = "leader";
-    leader.now.epoch = 2;
+    leader.status.role = "leader";
+    leader.status.epoch = 2;
     const entries = [command(1, 1), change(2, 2, three), noop(2, 3)];
     assertViolation(property, /proposes slot 3 after the change in slot 2, which is not decided/, () =>
-      property.drained(leader.withLog(entries, 1), writing({ entries: entries.slice(1) })),
+      property.drained(leader.withLog(entries, 1), effectsWithWrite({ entries: entries.slice(1) })),
     );
     leader.ledEpoch = 2;
     assertViolation(property, /changes the membership in slot 2 before a value of its round 2 is decided/, () =>
-      property.drained(leader.withLog(entries.slice(0, 2), 1), writing({ entries: entries.slice(1, 2) })),
+      property.drained(leader.withLog(entries.slice(0, 2), 1), effectsWithWrite({ entries: entries.slice(1, 2) })),
     );
   });
 });

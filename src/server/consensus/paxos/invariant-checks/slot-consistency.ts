@@ -11,7 +11,7 @@ export class SlotConsistency implements Property {
   readonly #decided: ({ readonly epoch: number; readonly fingerprint: number; readonly by: bigint } | undefined)[] = [];
 
   started(member: ObservedMember, { snapshot }: EngineStart): void {
-    this.#check(member, (snapshot?.index ?? 0) + 1, member.now.commit);
+    this.#check(member, (snapshot?.index ?? 0) + 1, member.status.commit);
   }
 
   advanced(member: ObservedMember, { from, to }: CommitAdvance): void {
@@ -19,7 +19,7 @@ export class SlotConsistency implements Property {
   }
 
   #check(member: ObservedMember, from: number, to: number): void {
-    for (let slot = Math.max(from, member.now.firstIndex); slot <= to; slot++) {
+    for (let slot = Math.max(from, member.status.firstIndex); slot <= to; slot++) {
       const entry = member.engine.entryAt(slot);
       if (entry === null) continue;
       const value = { epoch: entry.epoch, fingerprint: fingerprint(entry), by: member.id };

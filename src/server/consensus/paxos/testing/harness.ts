@@ -84,10 +84,10 @@ export class PaxosHarness {
   /** Steps the engine with `input` and returns its effects. */
   step(input: Input): HarnessEffects {
     this.engine.step(input, this.now);
-    return this.take();
+    return this.takeEffects();
   }
 
-  take(): HarnessEffects {
+  takeEffects(): HarnessEffects {
     const effects = this.engine.effects();
     if (effects.write !== null) this.#write = effects.write.number;
     const sent = effects.messages.map(({ to, after, pieces }) => ({
@@ -151,7 +151,7 @@ export class PaxosHarness {
   }
 
   /** Becomes leader with empty promises from `supporters`. Returns the effects of the winning step. */
-  lead(supporters: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): HarnessEffects {
+  becomeLeader(supporters: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): HarnessEffects {
     this.campaign(supporters, envelope);
     this.sync();
     const first = this.engine.status.commit + 1;
@@ -163,15 +163,15 @@ export class PaxosHarness {
   }
 
   /** Delivers a peer's acknowledgement of all slots up to `held`. */
-  accepted(from: MemberId, held: number, envelope: Partial<Envelope> = {}, session = 1): HarnessEffects {
-    return this.receive(from, { type: "accepted", session, held }, envelope);
+  accepted(from: MemberId, lastContiguous: number, envelope: Partial<Envelope> = {}, session = 1): HarnessEffects {
+    return this.receive(from, { type: "accepted", session, held: lastContiguous }, envelope);
   }
 
   /** Becomes leader and decides a value of the new round. */
-  settle(supporters: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): HarnessEffects {
-    this.lead(supporters, envelope);
+  electAndCommit(supporters: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): HarnessEffects {
+    this.becomeLeader(supporters, envelope);
     this.sync();
-    let effects = this.take();
+    let effects = this.takeEffects();
     for (const from of supporters) effects = this.accepted(from, this.engine.status.lastIndex, envelope);
     return effects;
   }
@@ -219,6 +219,6 @@ export function ofType<T extends Message["type"]>(
 }
 
 /** Builds an acceptor's report of one slot. */
-export function reported(entry: Entry, round: number): ReportedSlot {
+export function reportedSlot(entry: Entry, round: number): ReportedSlot {
   return { entry, round };
 }

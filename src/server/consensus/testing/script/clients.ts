@@ -22,13 +22,13 @@ export class Clients {
   /** The entries that any member has reported as committed. Entry `i` is at `committed[i - 1]`. */
   readonly committed: Entry[] = [];
   readonly #calls: Call[] = [];
-  readonly #named = new Map<string, Call>();
+  readonly #callsByName = new Map<string, Call>();
 
   /** Registers a named call and returns its ID. IDs are sequential, starting at 1. */
   begin(name: string, member: MemberId): number {
-    if (this.#named.has(name)) throw new ScriptError(`a call named ${name} already exists: use another name`);
+    if (this.#callsByName.has(name)) throw new ScriptError(`a call named ${name} already exists: use another name`);
     const id = this.beginUnnamed(name, member);
-    this.#named.set(name, this.byId(id));
+    this.#callsByName.set(name, this.byId(id));
     return id;
   }
 
@@ -55,7 +55,7 @@ export class Clients {
   }
 
   byName(name: string): Call {
-    const call = this.#named.get(name);
+    const call = this.#callsByName.get(name);
     if (call === undefined) throw new ScriptError(`no call is named ${name}`);
     return call;
   }

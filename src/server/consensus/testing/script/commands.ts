@@ -8,7 +8,7 @@ import { type Command, Commands, type Slots } from "./patterns.ts";
 import { ScriptError } from "./scenario-file.ts";
 import type { ScriptedCluster } from "./scripted-cluster.ts";
 
-const filter = (slots: Slots): Filter => ({
+const parseFilter = (slots: Slots): Filter => ({
   type: slots.has("name") ? slots.text("name") : null,
   from: slots.has("from") ? slots.endpoint("from") : null,
   to: slots.has("to") ? slots.endpoint("to") : null,
@@ -112,46 +112,46 @@ const messages: readonly Command<ScriptedCluster>[] = [
     pattern: "hold[ {name}] {from:endpoint} -> {to:endpoint}",
     description:
       "Holds all later messages on these links, or only those of one type. `*` matches any member. Types are named as in transcripts, including `snapshot`.",
-    run: (cluster, slots) => cluster.network.hold(filter(slots)),
+    run: (cluster, slots) => cluster.network.hold(parseFilter(slots)),
   },
   {
     pattern: "lose {name} {from:endpoint} -> {to:endpoint}",
     description: "Drops all later messages of this type, until `heal`.",
-    run: (cluster, slots) => cluster.network.lose(filter(slots)),
+    run: (cluster, slots) => cluster.network.lose(parseFilter(slots)),
   },
   {
     pattern: "deliver last[ {name}] {from:endpoint} -> {to:endpoint}",
     description: "Delivers the newest matching held message.",
-    run: (cluster, slots) => deliver(cluster, filter(slots), -1),
+    run: (cluster, slots) => deliver(cluster, parseFilter(slots), -1),
   },
   {
     pattern: "deliver all[ {name}] {from:endpoint} -> {to:endpoint}",
     description: "Delivers all matching held messages, in order.",
     run: (cluster, slots) => {
-      for (const packet of cluster.network.find(filter(slots))) cluster.deliver(cluster.network.take(packet));
+      for (const packet of cluster.network.find(parseFilter(slots))) cluster.deliver(cluster.network.take(packet));
     },
   },
   {
     pattern: "deliver[ {name}] {from:endpoint} -> {to:endpoint}",
     description: "Delivers the oldest matching held message.",
-    run: (cluster, slots) => deliver(cluster, filter(slots), 0),
+    run: (cluster, slots) => deliver(cluster, parseFilter(slots), 0),
   },
   {
     pattern: "duplicate[ {name}] {from:endpoint} -> {to:endpoint}",
     description: "Delivers a copy of the oldest matching held message. The original stays held.",
-    run: (cluster, slots) => cluster.deliver(oldest(cluster, filter(slots))),
+    run: (cluster, slots) => cluster.deliver(oldestHeldPacket(cluster, parseFilter(slots))),
   },
   {
     pattern: "drop all[ {name}] {from:endpoint} -> {to:endpoint}",
     description: "Drops all matching held messages.",
     run: ({ network }, slots) => {
-      for (const packet of network.find(filter(slots))) network.take(packet).onDropped();
+      for (const packet of network.find(parseFilter(slots))) network.take(packet).onDropped();
     },
   },
   {
     pattern: "drop[ {name}] {from:endpoint} -> {to:endpoint}",
     description: "Drops the oldest matching held message.",
-    run: (cluster, slots) => cluster.network.take(oldest(cluster, filter(slots))).onDropped(),
+    run: (cluster, slots) => cluster.network.take(oldestHeldPacket(cluster, parseFilter(slots))).onDropped(),
   },
   {
     pattern: "stop holding",
@@ -161,11 +161,14 @@ const messages: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "stop holding[ {name}] {from:endpoint} -> {to:endpoint}",
     description: "Cancels the `hold` with the same filter.",
-    run: ({ network }, slots) => network.stopHolding(filter(slots)),
+    run: ({ network }, slots) => network.stopHolding(parseFilter(slots)),
   },
 ];
 
-function oldest({ network }: ScriptedCluster, packetFilter: Filter): ReturnType<ScriptedCluster["network"]["take"]> {
+function oldestHeldPacket(
+  { network }: ScriptedCluster,
+  packetFilter: Filter,
+): ReturnType<ScriptedCluster["network"]["take"]> {
   return network.find(packetFilter)[0] as ReturnType<ScriptedCluster["network"]["take"]>;
 }
 

@@ -10,8 +10,8 @@ describe("describeDifference", () => {
 
   it("shows removed and added lines with two lines of context", () => {
     const recorded = ["a", "b", "c", "d", "e", "f", "g", "h"];
-    const found = ["a", "b", "c", "d", "E", "f", "g", "h"];
-    assert.deepEqual(describeDifference(recorded, found)?.split("\n"), [
+    const actual = ["a", "b", "c", "d", "E", "f", "g", "h"];
+    assert.deepEqual(describeDifference(recorded, actual)?.split("\n"), [
       "      ... 2 more as recorded",
       "      c",
       "      d",

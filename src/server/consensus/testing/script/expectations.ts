@@ -22,14 +22,14 @@ function expectEqual(cluster: ScriptedCluster, actual: unknown, expected: unknow
 const leaders = (cluster: ScriptedCluster): MemberId[] =>
   [...cluster.members.values()].filter(({ engine }) => engine?.status.role === "leader").map(({ id }) => id);
 
-const peer = (cluster: ScriptedCluster, slots: Slots) => {
+const peerProgress = (cluster: ScriptedCluster, slots: Slots) => {
   const progress = cluster.engine(slots.member()).status.peers.get(slots.member("peer"));
   if (progress === undefined)
     throw new ExpectationFailed(`member ${slots.member()} does not track the progress of ${slots.member("peer")}`);
   return progress;
 };
 
-function logOf(cluster: ScriptedCluster, id: MemberId): string {
+function formatLog(cluster: ScriptedCluster, id: MemberId): string {
   const engine = cluster.engine(id);
   const { firstIndex, lastIndex } = engine.status;
   const parts: string[] = firstIndex > 1 ? [`snapshot to ${firstIndex - 1}`] : [];
@@ -217,7 +217,7 @@ const logs: readonly Command<ScriptedCluster>[] = [
     pattern: "log of {member}: {text}",
     description: "All entries, such as `1/1 voters 1,2,3, 2/2 no-op, 2/3 x`.",
     run: (cluster, slots) =>
-      expectEqual(cluster, logOf(cluster, slots.member()), slots.text("text"), `the log of ${slots.member()}`),
+      expectEqual(cluster, formatLog(cluster, slots.member()), slots.text("text"), `the log of ${slots.member()}`),
   },
   {
     pattern: "log of {member} ends {text}",
@@ -266,18 +266,20 @@ const logs: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "{member} tracks {peer:member} at match {count}",
     description: "The leader's match index for the peer.",
-    run: (cluster, slots) => expectEqual(cluster, peer(cluster, slots).match, slots.number(), "the peer's match index"),
+    run: (cluster, slots) =>
+      expectEqual(cluster, peerProgress(cluster, slots).match, slots.number(), "the peer's match index"),
   },
   {
     pattern: "{member} tracks {peer:member} in state {name}",
     description: "The leader's progress state for the peer: `probe`, `replicate` or `snapshot`.",
     run: (cluster, slots) =>
-      expectEqual(cluster, peer(cluster, slots).state, slots.text("name"), "the peer's progress state"),
+      expectEqual(cluster, peerProgress(cluster, slots).state, slots.text("name"), "the peer's progress state"),
   },
   {
     pattern: "{member} detects data loss on {peer:member}",
     description: "The leader has detected that the peer lost acknowledged entries.",
-    run: (cluster, slots) => expectEqual(cluster, peer(cluster, slots).lostData, true, "the peer's lostData flag"),
+    run: (cluster, slots) =>
+      expectEqual(cluster, peerProgress(cluster, slots).lostData, true, "the peer's lostData flag"),
   },
   {
     pattern: "converged",

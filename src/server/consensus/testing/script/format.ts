@@ -18,7 +18,7 @@ export interface FormattedMessage {
   /** The message text without sender and receiver, such as `[3] append 3/4 x after 2/3, commit 2`. */
   readonly text: string;
   /** True for periodic messages such as heartbeats. During `wait`, the transcript omits them unless they are held. */
-  readonly routine: boolean;
+  readonly periodic: boolean;
 }
 
 /** Formats a log position as `epoch/index`, such as `3/4`. */

@@ -30,53 +30,54 @@ export type SendOutcome = "sent" | "held" | "lost";
 export class Network {
   /** The packets that the script is holding back, oldest first. */
   readonly held: Packet[] = [];
-  readonly #cut = new Set<string>();
-  readonly #holding: Filter[] = [];
-  readonly #losing: Filter[] = [];
+  readonly #cutLinks = new Set<string>();
+  readonly #holdFilters: Filter[] = [];
+  readonly #dropFilters: Filter[] = [];
 
   /** Cuts the link in one direction. */
   cut(from: MemberId, to: MemberId): void {
-    this.#cut.add(`${from} ${to}`);
+    this.#cutLinks.add(`${from} ${to}`);
   }
 
   /** Restores the link in one direction. */
   restore(from: MemberId, to: MemberId): void {
-    this.#cut.delete(`${from} ${to}`);
+    this.#cutLinks.delete(`${from} ${to}`);
   }
 
   /** Restores all links and removes all drop filters. Hold filters and held packets are unaffected. */
   heal(): void {
-    this.#cut.clear();
-    this.#losing.length = 0;
+    this.#cutLinks.clear();
+    this.#dropFilters.length = 0;
   }
 
   hold(filter: Filter): void {
-    this.#holding.push(filter);
+    this.#holdFilters.push(filter);
   }
 
   lose(filter: Filter): void {
-    this.#losing.push(filter);
+    this.#dropFilters.push(filter);
   }
 
   /** Removes the hold filter that equals `filter`. Packets that are already held stay held. */
   stopHolding(filter: Filter): void {
-    const at = this.#holding.findIndex((each) => sameFilter(each, filter));
+    const at = this.#holdFilters.findIndex((each) => sameFilter(each, filter));
     if (at < 0) throw new ScriptError(`no hold matches this filter: ${describeFilter(filter)}`);
-    this.#holding.splice(at, 1);
+    this.#holdFilters.splice(at, 1);
   }
 
   stopHoldingAll(): void {
-    this.#holding.length = 0;
+    this.#holdFilters.length = 0;
   }
 
   isCut(from: MemberId, to: MemberId): boolean {
-    return this.#cut.has(`${from} ${to}`);
+    return this.#cutLinks.has(`${from} ${to}`);
   }
 
   /** Decides whether an outgoing packet is sent, lost or held. A held packet is added to `held`. */
-  offer(packet: Packet): SendOutcome {
-    if (this.isCut(packet.from, packet.to) || this.#losing.some((filter) => matches(filter, packet))) return "lost";
-    if (!this.#holding.some((filter) => matches(filter, packet))) return "sent";
+  route(packet: Packet): SendOutcome {
+    if (this.isCut(packet.from, packet.to) || this.#dropFilters.some((filter) => matches(filter, packet)))
+      return "lost";
+    if (!this.#holdFilters.some((filter) => matches(filter, packet))) return "sent";
     this.held.push(packet);
     return "held";
   }
@@ -86,8 +87,8 @@ export class Network {
    * @throws ScriptError if none matches. The message lists the held packets.
    */
   find(filter: Filter): Packet[] {
-    const found = this.held.filter((packet) => matches(filter, packet));
-    if (found.length > 0) return found;
+    const matching = this.held.filter((packet) => matches(filter, packet));
+    if (matching.length > 0) return matching;
     const list = this.held.map(({ from, to, text }) => `    ${from} -> ${to} ${text}`).join("\n");
     throw new ScriptError(
       `no ${describeFilter(filter)} is held${list === "" ? ": there are no held messages" : `. Held messages:\n${list}`}`,

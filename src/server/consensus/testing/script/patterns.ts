@@ -9,7 +9,7 @@ import type { MemberId } from "../../../../environment.ts";
 import { ScriptError } from "./scenario-file.ts";
 
 /** The regular expression for each slot type. */
-const kinds = {
+const slotPatterns = {
   /** A member ID. */
   member: String.raw`[1-9]\d*`,
   /** A list of member IDs, such as `2, 3`. */
@@ -27,7 +27,7 @@ const kinds = {
   /** The rest of the line. */
   text: ".+",
 } as const;
-type Kind = keyof typeof kinds;
+type SlotType = keyof typeof slotPatterns;
 
 /** The slot values parsed from a command. */
 export class Slots {
@@ -86,8 +86,8 @@ export function compilePattern(pattern: string): (line: string) => Slots | null 
     const slot = /^\{(?:(\w+):)?(\w+)\}$/.exec(piece);
     if (slot !== null) {
       const [, name = slot[2] as string, kind = ""] = slot;
-      if (!Object.hasOwn(kinds, kind)) throw new RangeError(`unknown kind of slot ${kind} in "${pattern}"`);
-      source += `(?<${name}>${kinds[kind as Kind]})`;
+      if (!Object.hasOwn(slotPatterns, kind)) throw new RangeError(`unknown kind of slot ${kind} in "${pattern}"`);
+      source += `(?<${name}>${slotPatterns[kind as SlotType]})`;
     } else if (piece === "[") source += "(?:";
     else if (piece === "]") source += ")?";
     else if (piece === "(s)") source += "s?";
@@ -139,17 +139,17 @@ export class Commands<Subject> {
       const slots = match(line);
       if (slots !== null) return { command, slots };
     }
-    throw new ScriptError(`unknown command: ${line}\n${this.#similar(line)}`);
+    throw new ScriptError(`unknown command: ${line}\n${this.#suggestSimilar(line)}`);
   }
 
-  #similar(line: string): string {
+  #suggestSimilar(line: string): string {
     const words = new Set(line.split(/\W+/));
     const ranked = this.all.map(({ pattern }) => {
       const fixed = pattern.replace(/\{[^}]*\}/g, " ").match(/\w+/g) ?? [];
       return { pattern, shared: fixed.filter((word) => words.has(word)).length };
     });
-    const near = ranked.filter(({ shared }) => shared > 0).sort((a, b) => b.shared - a.shared);
-    const shown = (near.length > 0 ? near.slice(0, 6) : ranked).map(({ pattern }) => `    ${pattern}`);
+    const similar = ranked.filter(({ shared }) => shared > 0).sort((a, b) => b.shared - a.shared);
+    const shown = (similar.length > 0 ? similar.slice(0, 6) : ranked).map(({ pattern }) => `    ${pattern}`);
     return `Similar commands (see src/server/consensus/scenarios/README.md):\n${shown.join("\n")}`;
   }
 }

@@ -6,14 +6,14 @@ import { parseScenario, type Scenario } from "./scenario-file.ts";
 const script = (...steps: string[]): Scenario =>
   parseScenario(["# Title", "# scenario 1", "# source none", "# Why.", "", ...steps, ""].join("\n"));
 const run = (...steps: string[]): string | null => describeFailures(script(...steps), play(script(...steps)));
-const recorded = (...steps: string[]): string[] => {
+const record = (...steps: string[]): string[] => {
   const scenario = script(...steps);
   return rewrite(scenario, play(scenario)).trimEnd().split("\n").slice(5);
 };
 
 describe("playing a scenario", () => {
   it("records every effect of `propose` and `read`, but only the status changes for `elect`", () => {
-    assert.deepEqual(recorded("cluster 1 voter", "elect 1", "propose x on 1", "read r on 1", "expect r returns x"), [
+    assert.deepEqual(record("cluster 1 voter", "elect 1", "propose x on 1", "read r on 1", "expect r returns x"), [
       "cluster 1 voter",
       "elect 1",
       "> 1: leader in epoch 2, last index 2, commit 2",
@@ -30,8 +30,8 @@ describe("playing a scenario", () => {
 
   it("is deterministic and passes against its own recording", () => {
     const steps = ["cluster 3 voters, 1 learner", "elect 2", "propose 20 entries e on 2", "crash 2", "wait 5 s"];
-    const once = recorded(...steps);
-    assert.deepEqual(recorded(...steps), once);
+    const once = record(...steps);
+    assert.deepEqual(record(...steps), once);
     assert.equal(run(...once), null);
   });
 
@@ -63,7 +63,7 @@ describe("playing a scenario", () => {
   });
 
   it("holds messages, drops the oldest and delivers the newest out of order", () => {
-    const lines = recorded(
+    const lines = record(
       "cluster 2 voters, window of 4 messages",
       "elect 1",
       "hold append 1 -> 2",
@@ -73,24 +73,24 @@ describe("playing a scenario", () => {
       "deliver 1 -> 2",
       "expect commit 2 on 1",
     );
-    const after = (command: string): string[] => {
+    const outputAfter = (command: string): string[] => {
       const from = lines.indexOf(command) + 1;
       return lines.slice(from, from + 1 + lines.slice(from).findIndex((line) => !line.startsWith(">"))).slice(0, -1);
     };
-    assert.deepEqual(after("deliver last append 1 -> 2").slice(0, 1), [
+    assert.deepEqual(outputAfter("deliver last append 1 -> 2").slice(0, 1), [
       "> 2 -> 1 [2] appendResponse: rejected at 4, hint 2/2",
     ]);
-    assert.deepEqual(after("drop 1 -> 2"), []);
+    assert.deepEqual(outputAfter("drop 1 -> 2"), []);
   });
 
   it("on a crash, persists only the number of in-flight writes that the script specifies, and none by default", () => {
     const steps = ["cluster 1 voter", "elect 1", "hold disk of 1", "propose x, y on 1"];
-    assert.equal(run(...recorded(...steps, "crash 1 keeping 1 write", "start 1", "expect log of 1 ends 2/3")), null);
-    assert.equal(run(...recorded(...steps, "crash 1", "start 1", "expect log of 1 ends 2/2")), null);
+    assert.equal(run(...record(...steps, "crash 1 keeping 1 write", "start 1", "expect log of 1 ends 2/3")), null);
+    assert.equal(run(...record(...steps, "crash 1", "start 1", "expect log of 1 ends 2/2")), null);
   });
 
   it("stops a member that detects an invariant violation", () => {
-    const lines = recorded("cluster 1 voter", "elect 1", "clock of 1 goes back 5 s", "read a on 1");
+    const lines = record("cluster 1 voter", "elect 1", "clock of 1 goes back 5 s", "read a on 1");
     assert.match(lines.at(-1) ?? "", /^> 1 stops: time went from/);
   });
 });

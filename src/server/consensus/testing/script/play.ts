@@ -70,7 +70,7 @@ class Player {
     }
     if (setup !== undefined) {
       this.#cluster = new ScriptedCluster(this.#format, parseSetup(setup));
-      this.#cluster.settle();
+      this.#cluster.runUntilIdle();
       this.#cluster.transcript.take();
       return [];
     }
@@ -91,7 +91,7 @@ function runCommand(cluster: ScriptedCluster, line: string): readonly string[] {
   cluster.transcript.detail = detail;
   const before = cluster.statuses();
   command.run(cluster, slots);
-  cluster.settle();
+  cluster.runUntilIdle();
   if (detail !== "nothing") return cluster.transcript.take();
   return describeChanges(before, cluster.statuses());
 }

@@ -12,7 +12,7 @@ export const raftFormat: ProtocolFormat = {
   message: (bytes): FormattedMessage => {
     const { envelope, message } = decodeMessage(bytes);
     const text = `[${envelope.epoch}] ${formatMessage(message)}${formatSenderFlags(envelope)}`;
-    return { type: message.type, text, routine: isRoutine(message) };
+    return { type: message.type, text, periodic: isPeriodic(message) };
   },
   state: (bytes): string => {
     const { epoch, vote, untrusted, promiseMs } = decodeHardState(bytes);
@@ -21,7 +21,7 @@ export const raftFormat: ProtocolFormat = {
   },
 };
 
-function isRoutine(message: Message): boolean {
+function isPeriodic(message: Message): boolean {
   if (message.type === "heartbeat") return message.wantsResponse && !message.trusted;
   return message.type === "heartbeatResponse";
 }

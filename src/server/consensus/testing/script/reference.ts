@@ -8,13 +8,13 @@ interface Row {
   readonly description: string;
 }
 
-function table(title: string, prefix: string, rows: readonly Row[]): string {
+function formatTable(title: string, prefix: string, rows: readonly Row[]): string {
   const lines = rows.map(({ pattern, description }) => `| \`${prefix}${pattern}\` | ${description} |`);
   return [`### ${title}`, "", "| Syntax | Description |", "| --- | --- |", ...lines].join("\n");
 }
 
 /** Returns the reference as Markdown, starting at its first heading. */
-export function reference(): string {
+export function generateReference(): string {
   const engine = {
     pattern: "engine {name}",
     description: "Selects the protocol. Only `raft`, the default, is supported.",
@@ -28,10 +28,10 @@ export function reference(): string {
     description: "Runs the command and records only the status changes.",
   };
   return [
-    table("Cluster", "", [engine, cluster]),
-    table("Cluster options (comma-separated)", "", setupParts),
-    ...sections.map(({ title, commands }) => table(title, "", commands)),
-    table("Command prefix", "", [quietly]),
-    ...expectationSections.map(({ title, commands }) => table(`Expectations: ${title}`, "expect ", commands)),
+    formatTable("Cluster", "", [engine, cluster]),
+    formatTable("Cluster options (comma-separated)", "", setupParts),
+    ...sections.map(({ title, commands }) => formatTable(title, "", commands)),
+    formatTable("Command prefix", "", [quietly]),
+    ...expectationSections.map(({ title, commands }) => formatTable(`Expectations: ${title}`, "expect ", commands)),
   ].join("\n\n");
 }

@@ -50,15 +50,15 @@ export class ScriptedCluster {
   time = 0;
   readonly #setup: ScriptedClusterSetup;
   readonly #kind: EngineKind;
-  #work: (() => void)[] = [];
-  #wakes: { readonly at: number; readonly id: MemberId; readonly incarnation: number }[] = [];
+  #pendingEvents: (() => void)[] = [];
+  #wakeups: { readonly at: number; readonly id: MemberId; readonly incarnation: number }[] = [];
   /** Transcript lines for the messages sent with the batch of effects that is being handled. */
   #sentLines: string[] = [];
   /** Entries that are committed but not applied yet, by member. */
   readonly #unapplied = new Map<MemberId, Entry[]>();
   readonly #applyingHeld = new Set<MemberId>();
   /** Set when a member sends a message or starts a write. `timeOut` waits for it. */
-  #acted = false;
+  #hasSentOrWritten = false;
 
   constructor(format: ProtocolFormat, setup: ScriptedClusterSetup) {
     this.format = format;
@@ -66,12 +66,12 @@ export class ScriptedCluster {
     this.#properties = setup.checkSafety ? new Properties(format.kind) : null;
     this.#kind = this.#properties === null ? format.kind : withObserver(format.kind, this.#properties);
     this.#setDiskChecks(true);
-    const first = this.#kind.genesis(createMembership(setup.voters, setup.learners), new Uint8Array(0));
+    const initialState = this.#kind.genesis(createMembership(setup.voters, setup.learners), new Uint8Array(0));
     for (const id of [...setup.voters, ...setup.learners, ...setup.joiners]) {
       const member = new SimMember(id);
       if (!setup.joiners.includes(id)) {
-        member.disk.state = first.state;
-        member.disk.entries = [...first.entries];
+        member.disk.state = initialState.state;
+        member.disk.entries = [...initialState.entries];
       }
       this.members.set(id, member);
       this.#unapplied.set(id, []);
@@ -107,10 +107,10 @@ export class ScriptedCluster {
   // Time and events
 
   /** Processes pending events until none are left, without advancing the clock. */
-  settle(): void {
-    for (let events = 0; this.#work.length > 0; events++) {
+  runUntilIdle(): void {
+    for (let events = 0; this.#pendingEvents.length > 0; events++) {
       if (events > maxEvents) throw new ScriptError(`the cluster did not settle after ${maxEvents} events`);
-      (this.#work.shift() as () => void)();
+      (this.#pendingEvents.shift() as () => void)();
     }
   }
 
@@ -118,37 +118,37 @@ export class ScriptedCluster {
     const end = this.time + ms;
     while (this.time < end) {
       const tick = (Math.floor(this.time / tickMs) + 1) * tickMs;
-      const wake = Math.min(...this.#wakes.map(({ at }) => at));
+      const wake = Math.min(...this.#wakeups.map(({ at }) => at));
       this.time = Math.min(end, tick, Math.max(wake, this.time));
-      for (const { id, incarnation } of this.#dueWakes()) {
+      for (const { id, incarnation } of this.#takeDueWakeups()) {
         if (this.member(id).incarnation === incarnation) this.#tick(id);
       }
       if (this.time === tick) for (const id of this.members.keys()) this.#tick(id);
     }
   }
 
-  #dueWakes(): { readonly id: MemberId; readonly incarnation: number }[] {
-    const due = this.#wakes.filter(({ at }) => at <= this.time);
-    if (due.length > 0) this.#wakes = this.#wakes.filter(({ at }) => at > this.time);
+  #takeDueWakeups(): { readonly id: MemberId; readonly incarnation: number }[] {
+    const due = this.#wakeups.filter(({ at }) => at <= this.time);
+    if (due.length > 0) this.#wakeups = this.#wakeups.filter(({ at }) => at > this.time);
     return due;
   }
 
   #tick(id: MemberId): void {
     this.feed(id, { type: "tick" });
-    this.settle();
+    this.runUntilIdle();
   }
 
   /** Advances the clock and ticks only this member, until it sends a message or starts a write. */
   timeOut(id: MemberId): void {
     this.engine(id);
     const end = this.time + maxTimeoutWaitMs;
-    this.#acted = false;
-    while (!this.#acted) {
+    this.#hasSentOrWritten = false;
+    while (!this.#hasSentOrWritten) {
       this.time += tickMs;
       if (this.time > end) throw new ScriptError(`member ${id} did nothing for ${maxTimeoutWaitMs} ms`);
       this.feed(id, { type: "tick" });
     }
-    this.settle();
+    this.runUntilIdle();
   }
 
   feed(id: MemberId, input: Input): void {
@@ -203,8 +203,8 @@ export class ScriptedCluster {
   resume(id: MemberId): void {
     const member = this.member(id);
     member.paused = false;
-    const inputs = member.waiting;
-    member.waiting = [];
+    const inputs = member.queuedInputs;
+    member.queuedInputs = [];
     for (const input of inputs) this.feed(id, input);
   }
 
@@ -251,7 +251,7 @@ export class ScriptedCluster {
     const member = this.member(id);
     if (member.up) throw new ScriptError(`member ${id} is running: crash it first`);
     damage(member.disk);
-    this.#properties?.lost(id);
+    this.#properties?.recordDataLoss(id);
     this.#setDiskChecks(false);
   }
 
@@ -267,7 +267,7 @@ export class ScriptedCluster {
 
   /** Queues a packet for delivery to its receiver. */
   deliver(packet: Packet): void {
-    this.#work.push(packet.onDelivered);
+    this.#pendingEvents.push(packet.onDelivered);
   }
 
   // Effect handling
@@ -282,17 +282,17 @@ export class ScriptedCluster {
     const from = member.id;
     this.#properties?.sent(from, message);
     const bytes = concatBytes(message.pieces);
-    const { type, text, routine } = this.format.message(bytes);
+    const { type, text, periodic } = this.format.message(bytes);
     const onDelivered = (): void => this.feed(to, { type: "message", from, bytes });
-    const outcome = this.#offer({ from, to, type, text, onDelivered, onDropped: () => undefined });
-    this.#acted = true;
-    if (routine && outcome !== "held" && this.transcript.detail === "nonPeriodic") return;
+    const outcome = this.#route({ from, to, type, text, onDelivered, onDropped: () => undefined });
+    this.#hasSentOrWritten = true;
+    if (periodic && outcome !== "held" && this.transcript.detail === "nonPeriodic") return;
     this.#sentLines.push(`${from} -> ${to} ${text}${outcome === "sent" ? "" : ` (${outcome})`}`);
   }
 
-  #offer(packet: Packet): SendOutcome {
-    const outcome = this.members.get(packet.to)?.up === true ? this.network.offer(packet) : "lost";
-    if (outcome === "sent") this.#work.push(packet.onDelivered);
+  #route(packet: Packet): SendOutcome {
+    const outcome = this.members.get(packet.to)?.up === true ? this.network.route(packet) : "lost";
+    if (outcome === "sent") this.#pendingEvents.push(packet.onDelivered);
     else if (outcome === "lost") packet.onDropped();
     return outcome;
   }
@@ -308,14 +308,16 @@ export class ScriptedCluster {
     for (const line of formatEffects(id, effects, sentLines, clients, this.format)) transcript.record(line);
     if (effects.write !== null) {
       const { number } = effects.write;
-      this.#acted = true;
+      this.#hasSentOrWritten = true;
       if (Number.isFinite(member.diskDelayMs)) {
-        this.#work.push(() => member.incarnation === incarnation && this.feed(id, { type: "durable", write: number }));
+        this.#pendingEvents.push(
+          () => member.incarnation === incarnation && this.feed(id, { type: "durable", write: number }),
+        );
       }
     }
     if (effects.wakeAt !== null) {
       const at = this.time + Math.max(0, (effects.wakeAt - member.clock(this.time)) / member.rate) + 1e-6;
-      this.#wakes.push({ at, id, incarnation });
+      this.#wakeups.push({ at, id, incarnation });
     }
     if (effects.installSnapshot !== null) {
       this.#unapplied.set(id, []);
@@ -338,12 +340,14 @@ export class ScriptedCluster {
       for (const entry of entries) {
         const { index, epoch, kind, data } = entry;
         const hash = (Math.imul(member.hash, 0x01000193) ^ fingerprint(entry)) >>> 0;
-        member.noteApplied(index, epoch, kind, data, hash);
+        member.recordApplied(index, epoch, kind, data, hash);
         this.#properties?.applied(id, index, hash);
       }
       const { applied } = member;
       if (entries.length > 0) {
-        this.#work.push(() => member.incarnation === incarnation && this.feed(id, { type: "applied", index: applied }));
+        this.#pendingEvents.push(
+          () => member.incarnation === incarnation && this.feed(id, { type: "applied", index: applied }),
+        );
       }
     }
     for (const call of this.clients.pendingReads(id)) {
@@ -360,19 +364,19 @@ export class ScriptedCluster {
       if (member.incarnation === incarnation) this.feed(from, { type: "snapshotSent", to, index, ok });
     };
     const onDropped = (): void => {
-      this.#work.push(() => report(false));
+      this.#pendingEvents.push(() => report(false));
     };
     if (file === null || file.meta.index < index) return onDropped();
     const onDelivered = (): void => {
       const target = this.member(to);
       if (!target.up) return report(false);
       target.disk.publish(file);
-      target.received.set(file.meta.index, file.hash);
+      target.receivedSnapshotHashes.set(file.meta.index, file.hash);
       this.feed(to, { type: "snapshotReceived", from, snapshot: file.meta });
       report(true);
     };
     const text = `snapshot ${file.meta.epoch}/${file.meta.index}`;
-    const outcome = this.#offer({ from, to, type: "snapshot", text, onDelivered, onDropped });
+    const outcome = this.#route({ from, to, type: "snapshot", text, onDelivered, onDropped });
     this.transcript.record(`${from} -> ${to} ${text}${outcome === "sent" ? "" : ` (${outcome})`}`);
   }
 }

@@ -6,7 +6,7 @@ import { ScriptError } from "./scenario-file.ts";
 import type { ScriptedClusterSetup } from "./scripted-cluster.ts";
 
 /** The settings accumulated from the parts of a `cluster` line. */
-interface Draft {
+interface SetupDraft {
   voters: number;
   learners: number;
   joiners: number;
@@ -14,14 +14,18 @@ interface Draft {
   engine: { -readonly [Option in keyof EngineOptions]?: EngineOptions[Option] };
 }
 
-const option = (pattern: string, description: string, set: (draft: Draft, value: number) => void): Command<Draft> => ({
+const option = (
+  pattern: string,
+  description: string,
+  set: (draft: SetupDraft, value: number) => void,
+): Command<SetupDraft> => ({
   pattern,
   description,
   run: (draft, slots) => set(draft, slots.has("duration") ? slots.duration() : slots.number()),
 });
 
 /** The comma-separated parts of a `cluster` line. IDs are assigned to voters first, then learners, then joiners. */
-export const setupParts: readonly Command<Draft>[] = [
+export const setupParts: readonly Command<SetupDraft>[] = [
   option("{count} voter(s)", "Initial voters.", (draft, n) => (draft.voters = n)),
   option("{count} learner(s)", "Initial non-voting members.", (draft, n) => (draft.learners = n)),
   option("{count} joiner(s)", "Members with empty disks, to be added later.", (draft, n) => (draft.joiners = n)),
@@ -59,7 +63,7 @@ const parts = new Commands(setupParts);
 
 /** @throws ScriptError if a part is not recognized or the cluster has no voters. */
 export function parseSetup(text: string): ScriptedClusterSetup {
-  const draft: Draft = { voters: 0, learners: 0, joiners: 0, checkSafety: true, engine: {} };
+  const draft: SetupDraft = { voters: 0, learners: 0, joiners: 0, checkSafety: true, engine: {} };
   for (const part of text.split(", ")) parts.execute(draft, part);
   if (draft.voters === 0) throw new ScriptError("a cluster needs voters: cluster 3 voters");
   let next = 1n;

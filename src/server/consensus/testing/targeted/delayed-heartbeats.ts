@@ -13,30 +13,32 @@ export function delayedHeartbeats(context: ScenarioContext): void {
   const { random, cluster } = context;
   const leader = context.stabilize();
   if (leader === 0n) return;
-  const late = random.chance(0.7) ? context.othersThan(leader) : context.someOf(context.othersThan(leader), 0.6);
+  const delayedMembers = random.chance(0.7)
+    ? context.othersThan(leader)
+    : context.someOf(context.othersThan(leader), 0.6);
   const delayMs = random.between(0, 950);
   if (random.chance(0.5)) {
     for (const id of context.ids) {
       cluster.member(id).setRate(1 + (id === leader ? -1 : 1) * context.clockDrift, cluster.time);
     }
   }
-  const acknowledgements = random.chance(0.3);
+  const delayAcknowledgements = random.chance(0.3);
   let deposed = false;
   const isResponse = (type: string): boolean =>
-    isInCategory("heartbeatResponse", type) || (acknowledgements && isInCategory("acknowledgement", type));
+    isInCategory("heartbeatResponse", type) || (delayAcknowledgements && isInCategory("acknowledgement", type));
   cluster.network.extraDelayMs = (from, to, { type }) =>
-    to === leader && late.includes(from) && isResponse(type) ? delayMs : 0;
+    to === leader && delayedMembers.includes(from) && isResponse(type) ? delayMs : 0;
   // Once `deposed` is set, the old leader can send nothing, and receives only the response types that are delayed
   // above.
   cluster.network.filter = (from, to, { type }) => !deposed || (from !== leader && (to !== leader || isResponse(type)));
-  context.inSteps(random.between(delayMs, delayMs + 600), 40, () => context.readFromLeaders());
+  context.runInSteps(random.between(delayMs, delayMs + 600), 40, () => context.readFromLeaders());
   deposed = true;
   if (random.chance(0.8)) context.reportLinkLost(leader);
   const replaced = (): boolean => cluster.leader !== leader;
   // In half of the runs, send no requests until a new leader is elected, and then read immediately.
   if (random.chance(0.5)) context.waitFor(replaced, 1_500);
   context.readFromLeaders();
-  context.inSteps(random.between(900, 2200), 8, () => {
+  context.runInSteps(random.between(900, 2200), 8, () => {
     const acting = context.actingLeader();
     if (acting !== 0n && acting !== leader && random.chance(0.2)) context.propose(acting, 1);
     if (random.chance(0.3)) context.readFromLeaders();

@@ -18,7 +18,7 @@ export function delayedTransfer(context: ScenarioContext): void {
     return delayMs;
   };
   cluster.transfer(leader, target);
-  context.inSteps(1000 + delayMs, 20, () => {
+  context.runInSteps(1000 + delayMs, 20, () => {
     const acting = context.actingLeader();
     for (const id of context.someOf(context.ids, 0.1)) if (context.isRunning(id)) cluster.read(id);
     if (acting !== 0n && random.chance(0.2)) context.propose(acting, 1);

@@ -10,17 +10,18 @@ export function earlyReconfiguration(context: ScenarioContext): void {
   const { random, cluster } = context;
   const rounds = 1 + random.below(3);
   for (let round = 0; round < rounds; round++) {
-    const old = cluster.leader;
-    if (old !== 0n && random.chance(0.8)) {
-      if (random.chance(0.5)) cluster.isolate(old);
-      else cluster.crash(old, "some");
-      context.reportLinkLost(old);
+    const oldLeader = cluster.leader;
+    if (oldLeader !== 0n && random.chance(0.8)) {
+      if (random.chance(0.5)) cluster.isolate(oldLeader);
+      else cluster.crash(oldLeader, "some");
+      context.reportLinkLost(oldLeader);
     }
-    const elected = (): boolean => cluster.leader !== 0n && cluster.leader !== old && context.isRunning(cluster.leader);
+    const elected = (): boolean =>
+      cluster.leader !== 0n && cluster.leader !== oldLeader && context.isRunning(cluster.leader);
     if (!context.waitFor(elected, 4_000)) break;
     const { leader } = cluster;
     for (let i = 1 + random.below(3); i > 0 && cluster.engine(leader).status.role === "leader"; i--) {
-      cluster.reconfigure(leader, drawChange(context, leader));
+      cluster.reconfigure(leader, randomChange(context, leader));
       if (random.chance(0.3)) cluster.run(random.between(0, 10));
     }
     const reached = context.someOf(context.othersThan(leader), 0.5);
@@ -36,7 +37,7 @@ export function earlyReconfiguration(context: ScenarioContext): void {
 }
 
 /** Returns a random change that adds, removes, promotes or demotes one member, or occasionally two. */
-function drawChange(context: ScenarioContext, leader: MemberId): MembershipChange {
+function randomChange(context: ScenarioContext, leader: MemberId): MembershipChange {
   const { random, cluster } = context;
   const { voters } = cluster.engine(leader).status.membership;
   const set: { id: MemberId; role: MemberRole }[] = [];

@@ -17,9 +17,9 @@ export function figureEight(context: ScenarioContext): void {
     const preferred = random.chance(0.85) ? (script[round] ?? 0n) : 0n;
     for (const id of context.ids) if (id === preferred || random.chance(0.8)) cluster.start(id);
     cluster.heal();
-    const leader = electOne(context, preferred);
+    const leader = electLeader(context, preferred);
     if (leader === 0n) continue;
-    appendToFew(context, leader, round === 2 ? b : 0n);
+    replicateToSome(context, leader, round === 2 ? b : 0n);
     // Isolating the leader also drops its in-flight messages.
     cluster.isolate(leader);
     if (random.chance(0.5)) cluster.crash(leader, "some");
@@ -33,14 +33,14 @@ export function figureEight(context: ScenarioContext): void {
  * with the shortest log or a random one. Isolates both the previous leader and the new one, unless the chosen member
  * already leads. Returns the leader, or 0n if the election fails.
  */
-function electOne(context: ScenarioContext, preferred: MemberId): MemberId {
+function electLeader(context: ScenarioContext, preferred: MemberId): MemberId {
   const { cluster, random } = context;
-  const winners = context.ids.filter((id) => context.isRunning(id) && canWin(context, id));
-  if (winners.length === 0) return 0n;
+  const electable = context.ids.filter((id) => context.isRunning(id) && canWin(context, id));
+  if (electable.length === 0) return 0n;
   const length = (id: MemberId): number => cluster.engine(id).status.lastIndex;
-  const shortest = winners.reduce((best, id) => (length(id) < length(best) ? id : best));
-  const other = random.chance(0.6) ? shortest : context.oneOf(winners);
-  const chosen = winners.includes(preferred) ? preferred : other;
+  const shortest = electable.reduce((best, id) => (length(id) < length(best) ? id : best));
+  const other = random.chance(0.6) ? shortest : context.oneOf(electable);
+  const chosen = electable.includes(preferred) ? preferred : other;
   const { leader } = cluster;
   if (leader === chosen) return leader;
   if (leader !== 0n) {
@@ -81,7 +81,7 @@ function epochAt({ cluster }: ScenarioContext, id: MemberId, index: number): num
  * Proposes up to three entries, and briefly runs the cluster with the leader connected to only some followers. The
  * `excluded` member, unless 0n, is never one of them.
  */
-function appendToFew(context: ScenarioContext, leader: MemberId, excluded: MemberId): void {
+function replicateToSome(context: ScenarioContext, leader: MemberId, excluded: MemberId): void {
   const { cluster, random } = context;
   const reached = context
     .someOf(context.othersThan(leader), excluded === 0n ? 0.3 : 0.8)

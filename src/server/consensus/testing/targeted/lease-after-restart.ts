@@ -14,7 +14,7 @@ export function leaseAfterRestart(context: ScenarioContext): void {
   for (const a of others) {
     for (const b of others) if (a !== b) cluster.feed(a, { type: "linkUp", peer: b });
   }
-  context.inSteps(random.between(300, 1300), 8, () => {
+  context.runInSteps(random.between(300, 1300), 8, () => {
     const acting = context.actingLeader();
     if (acting !== 0n && acting !== leader && random.chance(0.2)) context.propose(acting, 1);
     if (random.chance(0.3)) context.readFromLeaders();

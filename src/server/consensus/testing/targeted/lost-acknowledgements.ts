@@ -19,7 +19,7 @@ export function lostAcknowledgements(context: ScenarioContext): void {
   for (const id of [leader, ...holders]) if (id !== damaged) cluster.isolate(id);
   context.damage(damaged);
   context.reportLinkLost(leader);
-  context.inSteps(random.between(500, 3_000), 20, () => {
+  context.runInSteps(random.between(500, 3_000), 20, () => {
     const acting = context.actingLeader();
     if (acting !== 0n && random.chance(0.1)) context.propose(acting, 1);
     context.readFromLeaders();

@@ -24,7 +24,7 @@ export function preRestartResponses(context: ScenarioContext): void {
   }
   cluster.restart(target);
   restarted = true;
-  context.inSteps(delayMs + 100, 15, () => {
+  context.runInSteps(delayMs + 100, 15, () => {
     const acting = context.actingLeader();
     if (acting !== 0n && random.chance(0.4)) context.propose(acting, 1);
     if (random.chance(0.4)) read();

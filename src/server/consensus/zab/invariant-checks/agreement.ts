@@ -1,10 +1,10 @@
 import type { Entry } from "../../engine.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
-import { Deliveries } from "./deliveries.ts";
+import { DeliveryChecker } from "./deliveries.ts";
 
 /** For any two members, the entries that one delivered are a prefix of those that the other delivered. */
-export class Agreement extends Deliveries implements Property {
+export class Agreement extends DeliveryChecker implements Property {
   readonly name = "agreement";
   readonly source = "Zab.tla Agreement; DSN 2011 §III";
   /** The epoch of the entry delivered at each index. */

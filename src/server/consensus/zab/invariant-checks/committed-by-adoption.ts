@@ -35,19 +35,23 @@ export class CommittedByAdoption implements Property {
 
   advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
     if (firstNew > to) return;
-    const { before, now, options } = member;
-    const epoch = before.role === "leader" ? before.epoch : now.role === "leader" ? now.epoch : null;
+    const { before, status, options } = member;
+    const epoch = before.role === "leader" ? before.epoch : status.role === "leader" ? status.epoch : null;
     // Commits by a non-leader are covered by the commit rule checker.
     if (epoch === null) return;
     const entryEpoch = member.engine.entryAt(to)?.epoch ?? 0;
-    const counts = (id: MemberId): boolean => {
+    const countsTowardQuorum = (id: MemberId): boolean => {
       const peer = this.#group.members.get(id);
       if (peer === undefined || this.#adoptedEpoch(peer) < epoch) return false;
       if (peer.snapshot.index >= to || peer.durable.contains(to, entryEpoch)) return true;
       return peer.lostLogs.some((log) => log.contains(to, entryEpoch));
     };
-    if (isCommitQuorum(before.membership, options, counts) || isCommitQuorum(now.membership, options, counts)) return;
-    const ids = [...new Set([...before.membership.voters, ...before.membership.outgoing])].filter(counts);
+    if (
+      isCommitQuorum(before.membership, options, countsTowardQuorum) ||
+      isCommitQuorum(status.membership, options, countsTowardQuorum)
+    )
+      return;
+    const ids = [...new Set([...before.membership.voters, ...before.membership.outgoing])].filter(countsTowardQuorum);
     const adopterList = ids.length === 0 ? "no member" : ids.map((id) => id.toString(16)).join(",");
     violated(
       this,

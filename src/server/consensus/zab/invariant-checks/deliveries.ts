@@ -7,20 +7,20 @@
 import type { Effects, EngineStart, Entry, Position } from "../../engine.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 
-const beginning: Position = { index: 0, epoch: 0 };
+const logStart: Position = { index: 0, epoch: 0 };
 
 /** Calls `checkDelivery` with each delivered entry and the position that this incarnation delivered before it. */
-export abstract class Deliveries {
+export abstract class DeliveryChecker {
   readonly #last = new Map<ObservedMember, Position>();
 
   started(member: ObservedMember, { snapshot }: EngineStart): void {
-    this.#last.set(member, snapshot ?? beginning);
+    this.#last.set(member, snapshot ?? logStart);
   }
 
   drained(member: ObservedMember, { committed, installSnapshot }: Effects): void {
     if (installSnapshot !== null) this.#last.set(member, installSnapshot);
     for (const entry of committed) {
-      this.checkDelivery(member, entry, this.#last.get(member) ?? beginning);
+      this.checkDelivery(member, entry, this.#last.get(member) ?? logStart);
       this.#last.set(member, entry);
     }
   }

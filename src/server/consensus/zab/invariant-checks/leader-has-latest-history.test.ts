@@ -39,7 +39,7 @@ class Group {
   }
 
   /** Makes member 1 the leader of epoch 3, after the given members have accepted that epoch from it. */
-  lead(...acceptedBy: readonly MemberId[]): void {
+  becomeLeader(...acceptedBy: readonly MemberId[]): void {
     for (const id of acceptedBy) {
       const member = this.#members.get(id) as ObservedMember;
       this.property.messageSeen(member, 1n, { ...message, vote: id === 1n ? "sender" : "receiver" });
@@ -58,17 +58,17 @@ describe("leader has latest history", () => {
   it("reports a leader whose quorum depends on a member with a longer log", () => {
     const group = new Group().start(1n, entries.slice(0, 1)).start(2n, entries);
     assertViolation("leader has latest history", /epoch 3 .* 2 had epoch 2, last entry 3 of epoch 2/, () =>
-      group.lead(1n, 2n),
+      group.becomeLeader(1n, 2n),
     );
   });
 
   it("reports a leader with a longer log if a member of its quorum has a later current epoch", () => {
     const group = new Group().start(1n, entries, false).start(2n, []);
-    assertViolation("leader has latest history", /2 had epoch 2/, () => group.lead(1n, 2n));
+    assertViolation("leader has latest history", /2 had epoch 2/, () => group.becomeLeader(1n, 2n));
   });
 
   it("accepts a leader that has a quorum without the member that is ahead", () => {
     const group = new Group().start(1n, []).start(2n, entries).start(3n, []);
-    assert.doesNotThrow(() => group.lead(1n, 2n, 3n));
+    assert.doesNotThrow(() => group.becomeLeader(1n, 2n, 3n));
   });
 });

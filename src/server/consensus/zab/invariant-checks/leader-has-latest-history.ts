@@ -35,29 +35,29 @@ export class LeaderHasLatestHistory implements Property {
   }
 
   stepped(member: ObservedMember): void {
-    const { before, now, options } = member;
-    if (now.role !== "leader" || member.staysLeader) return;
-    const accepted = this.#accepted.get(now.epoch);
+    const { before, status, options } = member;
+    if (status.role !== "leader" || member.remainsLeader) return;
+    const accepted = this.#accepted.get(status.epoch);
     const own = accepted?.get(member.id)?.history;
     // A single voter sends no LEADERINFO, so there is nothing to check.
     if (accepted === undefined || own === undefined) return;
-    const counts = (id: MemberId): boolean => {
+    const countsTowardQuorum = (id: MemberId): boolean => {
       const other = accepted.get(id);
       return other?.proposer === member.id && compareHistories(other.history, own) <= 0;
     };
-    if (isElectionQuorum(before.membership, options, counts)) return;
-    const ahead = [...accepted].filter(([id, { proposer }]) => proposer === member.id && !counts(id));
+    if (isElectionQuorum(before.membership, options, countsTowardQuorum)) return;
+    const ahead = [...accepted].filter(([id, { proposer }]) => proposer === member.id && !countsTowardQuorum(id));
     const details = ahead.map(([id, { history }]) => `${id.toString(16)} had ${describeHistory(history)}`).join("; ");
     violated(
       this,
       member,
-      `leads epoch ${now.epoch} from ${describeHistory(own)}, but members that accepted it had a later history: ${details}`,
+      `leads epoch ${status.epoch} from ${describeHistory(own)}, but members that accepted it had a later history: ${details}`,
     );
   }
 }
 
 function historyOf({ inflight, durableState, written }: ObservedMember): History {
   const state = inflight.findLast((write) => write.state !== null)?.state ?? durableState;
-  const index = written.last;
+  const index = written.lastIndex;
   return { epoch: currentEpochOf(state), last: { index, epoch: written.epochAt(index) ?? 0 } };
 }

@@ -12,11 +12,11 @@ export class Leadership1 implements Property {
   }
 
   stepped(member: ObservedMember): void {
-    const { now, before } = member;
-    if (now.role !== "leader" || (before.role === "leader" && before.epoch === now.epoch)) return;
+    const { status, before } = member;
+    if (status.role !== "leader" || (before.role === "leader" && before.epoch === status.epoch)) return;
     for (const other of this.#group.members.values()) {
-      if (other === member || other.incarnation === 0 || !other.leads(now.epoch)) continue;
-      violated(this, member, `leads epoch ${now.epoch}, which member ${other.id.toString(16)} leads`, {
+      if (other === member || other.incarnation === 0 || !other.isLeaderOf(status.epoch)) continue;
+      violated(this, member, `leads epoch ${status.epoch}, which member ${other.id.toString(16)} leads`, {
         other: other.id,
       });
     }

@@ -15,7 +15,7 @@ export class Leadership2 implements Property {
   readonly #leaders = new Map<number, MemberId>();
 
   drained(member: ObservedMember, { write }: Effects): void {
-    const { role } = member.now;
+    const { role } = member.status;
     // Ignore writes by other roles, because a member that failed to establish an epoch may later adopt it as a
     // follower.
     if (write === null || write.state === null || (role !== "candidate" && role !== "leader")) return;

@@ -1,11 +1,11 @@
 import type { Entry, Position } from "../../engine.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
-import { Deliveries } from "./deliveries.ts";
+import { DeliveryChecker } from "./deliveries.ts";
 import type { Proposals } from "./proposals.ts";
 
 /** The proposals of one leader are delivered in order and without gaps. */
-export class LocalPrimaryOrder extends Deliveries implements Property {
+export class LocalPrimaryOrder extends DeliveryChecker implements Property {
   readonly name = "local primary order";
   readonly source = "Zab.tla LocalPrimaryOrder; DSN 2011 §III";
   readonly #proposals: Proposals;
@@ -16,8 +16,8 @@ export class LocalPrimaryOrder extends Deliveries implements Property {
   }
 
   protected override checkDelivery(member: ObservedMember, entry: Entry, before: Position): void {
-    const counter = this.#proposals.counter(entry);
-    const last = before.epoch === entry.epoch ? this.#proposals.counter(before) : null;
+    const counter = this.#proposals.counterOf(entry);
+    const last = before.epoch === entry.epoch ? this.#proposals.counterOf(before) : null;
     const expected = last === null ? 0 : last + 1;
     // After an entry or snapshot of another epoch, delivery must start with this epoch's first proposal.
     if (counter === null || counter === expected) return;

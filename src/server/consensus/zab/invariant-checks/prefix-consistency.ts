@@ -16,11 +16,11 @@ export class PrefixConsistency implements Property {
   readonly #committed: (CommittedEntry | undefined)[] = [];
 
   started(member: ObservedMember, _start: EngineStart): void {
-    for (let index = member.now.firstIndex; index <= member.now.commit; index++) this.#checkEntry(member, index);
+    for (let index = member.status.firstIndex; index <= member.status.commit; index++) this.#checkEntry(member, index);
   }
 
   advanced(member: ObservedMember, { from, to }: CommitAdvance): void {
-    for (let index = Math.max(from, member.now.firstIndex); index <= to; index++) this.#checkEntry(member, index);
+    for (let index = Math.max(from, member.status.firstIndex); index <= to; index++) this.#checkEntry(member, index);
   }
 
   #checkEntry(member: ObservedMember, index: number): void {

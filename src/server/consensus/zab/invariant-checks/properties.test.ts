@@ -50,16 +50,16 @@ class FakeGroup {
     for (const property of this.properties) property.started?.(member, start);
   }
 
-  #of(id: MemberId): { member: ObservedMember; engine: FakeEngine } {
+  #lookup(id: MemberId): { member: ObservedMember; engine: FakeEngine } {
     return { member: this.#members.get(id) as ObservedMember, engine: this.#engines.get(id) as FakeEngine };
   }
 
   step(id: MemberId, status: Partial<Status>): void {
-    const { member, engine } = this.#of(id);
+    const { member, engine } = this.#lookup(id);
     engine.status = { ...engine.status, ...status };
     const input = { type: "tick" } as const;
     member.step(input, 0);
-    const { before, now } = member;
+    const { before, status: now } = member;
     if (now.commit > before.commit) {
       const advance = { from: before.commit + 1, to: now.commit, firstNew: before.commit + 1 };
       for (const property of this.properties) property.advanced?.(member, advance);
@@ -68,7 +68,7 @@ class FakeGroup {
   }
 
   append(id: MemberId, entries: readonly Entry[], status: Partial<Status> = {}): void {
-    const { engine } = this.#of(id);
+    const { engine } = this.#lookup(id);
     engine.log.push(...entries);
     this.step(id, { lastIndex: engine.base + engine.log.length, ...status });
   }
@@ -77,14 +77,14 @@ class FakeGroup {
    * Makes the member the leader of `epoch` and appends `entries`. `commit` defaults to the end of its log before the
    * append.
    */
-  lead(id: MemberId, epoch: number, entries: readonly Entry[] = [], commit?: number): void {
+  becomeLeader(id: MemberId, epoch: number, entries: readonly Entry[] = [], commit?: number): void {
     this.step(id, { role: "candidate", epoch, leader: 0n });
-    this.save(id, epoch);
-    const last = commit ?? this.#of(id).engine.log.length;
+    this.persistEpoch(id, epoch);
+    const last = commit ?? this.#lookup(id).engine.log.length;
     this.append(id, entries, { role: "leader", leader: id, commit: last });
   }
 
-  save(id: MemberId, epoch: number): void {
+  persistEpoch(id: MemberId, epoch: number): void {
     const state = encodeHardState({ ...noHardState, acceptedEpoch: epoch, acceptedFrom: id, currentEpoch: epoch });
     const write = { number: ++this.#writes, snapshot: null, truncateFrom: null, entries: [], state };
     this.drain(id, { write });
@@ -95,7 +95,7 @@ class FakeGroup {
   }
 
   drain(id: MemberId, effects: Partial<Effects>): void {
-    const { member } = this.#of(id);
+    const { member } = this.#lookup(id);
     const allEffects = { ...noEffects, ...effects };
     for (const property of this.properties) property.drained?.(member, allEffects);
     member.drain(allEffects);
@@ -103,7 +103,7 @@ class FakeGroup {
 
   send(id: MemberId, to: MemberId, type: string, epoch: number): void {
     const message = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
-    for (const property of this.properties) property.messageSeen?.(this.#of(id).member, to, message);
+    for (const property of this.properties) property.messageSeen?.(this.#lookup(id).member, to, message);
   }
 }
 
@@ -116,7 +116,7 @@ describe("the ten properties of Zab's specification", () => {
     for (const { source } of fakes.properties) assert.match(source, /Zab\.tla/);
     for (const id of [1n, 2n, 3n]) fakes.deliver(id, genesisEntry);
     const proposed = [noop(2, 2), command(2, 3)];
-    fakes.lead(1n, 2, proposed);
+    fakes.becomeLeader(1n, 2, proposed);
     fakes.send(1n, 2n, "propose", 2);
     fakes.send(2n, 1n, "ack", 2);
     fakes.append(2n, proposed);
@@ -124,7 +124,7 @@ describe("the ten properties of Zab's specification", () => {
       fakes.step(id, { commit: 3 });
       fakes.deliver(id, ...proposed);
     }
-    fakes.lead(2n, 3, [noop(3, 4)]);
+    fakes.becomeLeader(2n, 3, [noop(3, 4)]);
     fakes.start(3n, { entries: [genesisEntry, ...proposed] });
     fakes.deliver(3n, genesisEntry, ...proposed);
     fakes.step(2n, { commit: 4 });
@@ -133,12 +133,12 @@ describe("the ten properties of Zab's specification", () => {
 
   it('the "should not be triggered" property reports a reused zxid, a gap in the log, and a message sent in the wrong role', () => {
     const twice = new FakeGroup();
-    twice.lead(1n, 2, [command(2, 2, "a")]);
+    twice.becomeLeader(1n, 2, [command(2, 2, "a")]);
     assertViolation("should not be triggered", /reuses a zxid/, () =>
       twice.append(2n, [command(2, 2, "b")], { role: "leader", epoch: 2, leader: 2n }),
     );
     const hole = new FakeGroup();
-    hole.lead(1n, 2, [command(2, 2)]);
+    hole.becomeLeader(1n, 2, [command(2, 2)]);
     hole.append(2n, [command(1, 2), command(1, 3), command(1, 4)]);
     assertViolation("should not be triggered", /leaves a gap/, () =>
       hole.append(2n, [command(2, 5)], { role: "leader", epoch: 2, leader: 2n }),
@@ -162,10 +162,10 @@ describe("the ten properties of Zab's specification", () => {
   it("leadership 2: reports two members that start synchronisation in the same epoch at different times", () => {
     const fakes = new FakeGroup();
     fakes.step(1n, { role: "candidate", epoch: 2 });
-    fakes.save(1n, 2);
+    fakes.persistEpoch(1n, 2);
     fakes.step(1n, { role: "follower" });
     fakes.step(2n, { role: "candidate", epoch: 2 });
-    assertViolation("leadership 2", /in epoch 2, as member 1 did/, () => fakes.save(2n, 2));
+    assertViolation("leadership 2", /in epoch 2, as member 1 did/, () => fakes.persistEpoch(2n, 2));
   });
 
   it("prefix consistency: reports different entries committed at the same index", () => {
@@ -178,14 +178,14 @@ describe("the ten properties of Zab's specification", () => {
   it("integrity: reports a delivered entry that no leader proposed", () => {
     assertViolation("integrity", /no leader proposed/, () => new FakeGroup().deliver(1n, command(2, 2)));
     const altered = new FakeGroup();
-    altered.lead(1n, 2, [command(2, 2, "a")]);
+    altered.becomeLeader(1n, 2, [command(2, 2, "a")]);
     assertViolation("integrity", /no leader proposed/, () => altered.deliver(1n, command(2, 2, "b")));
   });
 
   it("agreement: reports two members that deliver different entries at the same index", () => {
     const fakes = new FakeGroup("agreement");
-    fakes.lead(1n, 2, [command(2, 2)]);
-    fakes.lead(2n, 3, [command(3, 2)]);
+    fakes.becomeLeader(1n, 2, [command(2, 2)]);
+    fakes.becomeLeader(2n, 3, [command(3, 2)]);
     fakes.deliver(1n, genesisEntry, command(2, 2));
     assertViolation("agreement", /another delivered one of epoch 2/, () =>
       fakes.deliver(2n, genesisEntry, command(3, 2)),
@@ -194,7 +194,7 @@ describe("the ten properties of Zab's specification", () => {
 
   it("total order: reports an entry that two members deliver after different predecessors", () => {
     const fakes = new FakeGroup();
-    fakes.lead(1n, 2, [command(2, 2), command(2, 3)]);
+    fakes.becomeLeader(1n, 2, [command(2, 2), command(2, 3)]);
     fakes.deliver(1n, genesisEntry, command(2, 2), command(2, 3));
     const [, , , , , , order] = fakes.properties;
     assert.equal(order?.name, "total order");
@@ -205,7 +205,7 @@ describe("the ten properties of Zab's specification", () => {
 
   it("local primary order: reports a skipped proposal", () => {
     const fakes = new FakeGroup();
-    fakes.lead(1n, 2, [command(2, 2), command(2, 3)]);
+    fakes.becomeLeader(1n, 2, [command(2, 2), command(2, 3)]);
     assertViolation("local primary order", /delivers proposal 1 of epoch 2 where 0 was due/, () =>
       fakes.deliver(2n, genesisEntry, command(2, 3)),
     );
@@ -213,8 +213,8 @@ describe("the ten properties of Zab's specification", () => {
 
   it("global primary order: reports an entry delivered after one of a later epoch", () => {
     const fakes = new FakeGroup();
-    fakes.lead(1n, 2, [command(2, 3)]);
-    fakes.lead(2n, 3, [command(3, 2)]);
+    fakes.becomeLeader(1n, 2, [command(2, 3)]);
+    fakes.becomeLeader(2n, 3, [command(3, 2)]);
     assertViolation("global primary order", /delivers 2\/3 after 3\/2/, () =>
       fakes.deliver(1n, genesisEntry, command(3, 2), command(2, 3)),
     );
@@ -222,14 +222,14 @@ describe("the ten properties of Zab's specification", () => {
 
   it("primary integrity: reports a leader that lacks an earlier epoch's entry, delivered before or after its election", () => {
     const before = new FakeGroup();
-    before.lead(1n, 2, [command(2, 2)]);
+    before.becomeLeader(1n, 2, [command(2, 2)]);
     before.deliver(1n, genesisEntry, command(2, 2));
     assertViolation("primary integrity", /entry 2 of epoch 2 is delivered; the leader of 3 proposed with 1/, () =>
-      before.lead(2n, 3, [command(3, 2)], 1),
+      before.becomeLeader(2n, 3, [command(3, 2)], 1),
     );
     const after = new FakeGroup();
-    after.lead(1n, 2, [command(2, 2)]);
-    after.lead(2n, 3, [command(3, 2)], 1);
+    after.becomeLeader(1n, 2, [command(2, 2)]);
+    after.becomeLeader(2n, 3, [command(3, 2)], 1);
     assertViolation("primary integrity", /entry 2 of epoch 2 is delivered/, () =>
       after.deliver(1n, genesisEntry, command(2, 2)),
     );

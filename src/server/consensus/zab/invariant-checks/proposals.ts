@@ -5,13 +5,13 @@ import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 /** The proposals of one epoch. */
 interface EpochProposals {
   /** The first index of the epoch. */
-  readonly first: number;
+  readonly firstIndex: number;
   /** The fingerprint of each proposal, in order. */
   readonly fingerprints: number[];
 }
 
 export class Proposals {
-  readonly #runs = new Map<number, EpochProposals>();
+  readonly #byEpoch = new Map<number, EpochProposals>();
 
   /**
    * Records the next proposal of an epoch, or accepts a repeated one. Returns false if a different transaction has the
@@ -19,28 +19,28 @@ export class Proposals {
    */
   add(entry: Entry): boolean {
     const { epoch, index } = entry;
-    const run = this.#runs.get(epoch);
-    if (run === undefined) {
-      this.#runs.set(epoch, { first: index, fingerprints: [fingerprint(entry)] });
+    const proposals = this.#byEpoch.get(epoch);
+    if (proposals === undefined) {
+      this.#byEpoch.set(epoch, { firstIndex: index, fingerprints: [fingerprint(entry)] });
       return true;
     }
-    const counter = index - run.first;
-    if (counter < run.fingerprints.length) return run.fingerprints[counter] === fingerprint(entry);
-    if (counter > run.fingerprints.length) return false;
-    run.fingerprints.push(fingerprint(entry));
+    const counter = index - proposals.firstIndex;
+    if (counter < proposals.fingerprints.length) return proposals.fingerprints[counter] === fingerprint(entry);
+    if (counter > proposals.fingerprints.length) return false;
+    proposals.fingerprints.push(fingerprint(entry));
     return true;
   }
 
   /** Returns true if a transaction with this zxid and these contents was proposed. */
   has(entry: Entry): boolean {
-    const run = this.#runs.get(entry.epoch);
-    return run !== undefined && run.fingerprints[entry.index - run.first] === fingerprint(entry);
+    const proposals = this.#byEpoch.get(entry.epoch);
+    return proposals !== undefined && proposals.fingerprints[entry.index - proposals.firstIndex] === fingerprint(entry);
   }
 
   /** Returns the number of earlier proposals in the same epoch, or null if this zxid was not proposed. */
-  counter({ epoch, index }: Position): number | null {
-    const run = this.#runs.get(epoch);
-    const counter = index - (run?.first ?? 0);
-    return run === undefined || counter < 0 || counter >= run.fingerprints.length ? null : counter;
+  counterOf({ epoch, index }: Position): number | null {
+    const proposals = this.#byEpoch.get(epoch);
+    const counter = index - (proposals?.firstIndex ?? 0);
+    return proposals === undefined || counter < 0 || counter >= proposals.fingerprints.length ? null : counter;
   }
 }

@@ -28,13 +28,13 @@ export class ShouldNotBeTriggered implements Property {
   /** Records the genesis entries as proposals, because no leader proposed them. */
   started(member: ObservedMember, { entries }: EngineStart): void {
     if (member.incarnation > 1) return;
-    for (const entry of entries) if (entry.index <= member.now.commit) this.#proposals.add(entry);
+    for (const entry of entries) if (entry.index <= member.status.commit) this.#proposals.add(entry);
   }
 
   stepped(member: ObservedMember, _input: Input): void {
-    const { before, now, engine } = member;
-    if (now.role !== "leader" && before.role !== "leader") return;
-    for (let index = Math.max(before.lastIndex + 1, now.firstIndex); index <= now.lastIndex; index++) {
+    const { before, status, engine } = member;
+    if (status.role !== "leader" && before.role !== "leader") return;
+    for (let index = Math.max(before.lastIndex + 1, status.firstIndex); index <= status.lastIndex; index++) {
       const entry = engine.entryAt(index);
       if (entry === null || this.#proposals.add(entry)) continue;
       violated(this, member, `proposes entry ${index} of epoch ${entry.epoch}, which leaves a gap or reuses a zxid`, {
@@ -50,10 +50,10 @@ export class ShouldNotBeTriggered implements Property {
   messageSeen(sender: ObservedMember, to: MemberId, { type, epoch }: InspectedMessage): void {
     const proposes = type === "propose";
     if (!proposes && !responseTypes.has(type)) return;
-    const known = this.#proposers.get(epoch);
-    if (proposes && known === undefined) this.#proposers.set(epoch, sender.id);
-    else if (known !== undefined && proposes !== (known === sender.id))
-      this.#reportIllegalMessage(sender, to, type, epoch, known);
+    const proposer = this.#proposers.get(epoch);
+    if (proposes && proposer === undefined) this.#proposers.set(epoch, sender.id);
+    else if (proposer !== undefined && proposes !== (proposer === sender.id))
+      this.#reportIllegalMessage(sender, to, type, epoch, proposer);
   }
 
   #reportIllegalMessage(sender: ObservedMember, to: MemberId, type: string, epoch: number, leader: MemberId): never {

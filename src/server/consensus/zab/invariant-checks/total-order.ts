@@ -1,10 +1,10 @@
 import type { Entry, Position } from "../../engine.ts";
 import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
-import { Deliveries, formatZxid } from "./deliveries.ts";
+import { DeliveryChecker, formatZxid } from "./deliveries.ts";
 
 /** If any member delivers entry `a` before entry `b`, every member that delivers `b` delivers `a` first. */
-export class TotalOrder extends Deliveries implements Property {
+export class TotalOrder extends DeliveryChecker implements Property {
   readonly name = "total order";
   readonly source = "Zab.tla TotalOrder; DSN 2011 §III";
   /** The immediate predecessor of each delivered entry, by zxid. By induction, this determines all earlier entries. */

@@ -60,7 +60,7 @@ export function logOf(epochs: readonly number[], voters: readonly MemberId[] = [
 export class ZabHarness {
   readonly engine: Zab;
   now = 1000;
-  #write = 0;
+  #lastWriteNumber = 0;
   #disk: Entry[];
   /** The most recently written hard state, which may not be durable yet. */
   state: Uint8Array;
@@ -74,8 +74,8 @@ export class ZabHarness {
     const entries = voters.length === 0 ? [] : [membershipEntry(1, 1, createMembership(voters, learners))];
     for (const epoch of epochs) entries.push(command(epoch, entries.length + 1));
     const last = entries.at(-1)?.epoch ?? 0;
-    const known = { acceptedEpoch: last, currentEpoch: last, commit: Math.min(1, entries.length) };
-    this.state = encodeHardState({ ...noHardState, ...known, ...setup.state });
+    const defaults = { acceptedEpoch: last, currentEpoch: last, commit: Math.min(1, entries.length) };
+    this.state = encodeHardState({ ...noHardState, ...defaults, ...setup.state });
     const options = { ...defaultEngine, id: 1n, seed: 1, ...setup.options };
     const start = { state: this.state, snapshot: null, entries, untrusted: false, ...setup.start };
     this.#disk = [...start.entries];
@@ -97,7 +97,7 @@ export class ZabHarness {
     const effects = this.engine.effects();
     const { write } = effects;
     if (write !== null) {
-      this.#write = write.number;
+      this.#lastWriteNumber = write.number;
       if (write.truncateFrom !== null) this.#disk = this.#disk.filter(({ index }) => index < (write.truncateFrom ?? 0));
       this.#disk.push(...write.entries);
       this.state = write.state ?? this.state;
@@ -122,7 +122,7 @@ export class ZabHarness {
       priority: 0,
       untrusted: false,
       stalled: false,
-      leads: false,
+      isEstablishedLeader: false,
       ...envelope,
     };
     return this.step({ type: "message", from, bytes: concatBytes(encodeMessage(fullEnvelope, message)) });
@@ -130,7 +130,7 @@ export class ZabHarness {
 
   /** Reports all writes so far as durable. */
   sync(): HarnessEffects {
-    return this.step({ type: "durable", write: this.#write });
+    return this.step({ type: "durable", write: this.#lastWriteNumber });
   }
 
   tick(ms: number): HarnessEffects {
@@ -162,10 +162,10 @@ export class ZabHarness {
   /** The member's history, as reported in its votes. */
   get history(): History {
     const { lastIndex, epoch } = this.engine.status;
-    return { epoch: this.#adopted ?? epoch, last: { index: lastIndex, epoch: this.epochAt(lastIndex) } };
+    return { epoch: this.#adoptedEpoch ?? epoch, last: { index: lastIndex, epoch: this.epochAt(lastIndex) } };
   }
 
-  #adopted: number | null = null;
+  #adoptedEpoch: number | null = null;
 
   epochAt(index: number): number {
     return this.engine.entryAt(index)?.epoch ?? 0;
@@ -175,32 +175,40 @@ export class ZabHarness {
    * Wins an election with the votes of `supporters`, so that the member prepares the next epoch, and syncs its own
    * acceptance.
    */
-  prepare(supporters: readonly MemberId[] = [2n]): HarnessEffects {
+  prepareEpoch(supporters: readonly MemberId[] = [2n]): HarnessEffects {
     const { history } = this;
     if (this.engine.status.role === "follower") this.startElection();
     let effects: HarnessEffects | null = null;
     for (const id of supporters) if (this.engine.status.role === "preCandidate") effects = this.vote(id, 1n, history);
     if (this.engine.status.role !== "candidate") throw new Error(`${this.engine.status.role} after all votes`);
-    this.#adopted = history.epoch;
+    this.#adoptedEpoch = history.epoch;
     const synced = this.sync();
     return effects === null ? synced : { ...synced, sent: [...effects.sent, ...synced.sent] };
   }
 
   /** Delivers a peer's ACKEPOCH. Pass `counts: false` for a late joiner. */
-  accept(from: MemberId, history: History, rest: { counts?: boolean; incarnation?: number } = {}): HarnessEffects {
-    const { counts = true, incarnation = 7 } = rest;
-    return this.receive(from, { type: "ackEpoch", session: this.session(from), history, counts }, { incarnation });
+  receiveAckEpoch(
+    from: MemberId,
+    history: History,
+    rest: { countsTowardQuorum?: boolean; incarnation?: number } = {},
+  ): HarnessEffects {
+    const { countsTowardQuorum = true, incarnation = 7 } = rest;
+    return this.receive(
+      from,
+      { type: "ackEpoch", session: this.session(from), history, countsTowardQuorum },
+      { incarnation },
+    );
   }
 
   /**
    * Wins an election as `prepare` does, and makes `supporters` accept and adopt the new epoch. Returns the effects of
    * the step in which the member becomes leader.
    */
-  lead(supporters: readonly MemberId[] = [2n]): HarnessEffects {
+  becomeLeader(supporters: readonly MemberId[] = [2n]): HarnessEffects {
     const before = this.history;
-    this.prepare(supporters);
-    for (const id of supporters) this.accept(id, before);
-    this.#adopted = null;
+    this.prepareEpoch(supporters);
+    for (const id of supporters) this.receiveAckEpoch(id, before);
+    this.#adoptedEpoch = null;
     this.sync();
     let effects = this.take();
     for (const id of supporters) if (this.engine.status.role !== "leader") effects = this.ack(id, before.last.index);
@@ -209,8 +217,8 @@ export class ZabHarness {
   }
 
   /** Makes the member the leader and commits the first entry of its epoch. */
-  settle(supporters: readonly MemberId[] = [2n]): HarnessEffects {
-    this.lead(supporters);
+  electAndCommit(supporters: readonly MemberId[] = [2n]): HarnessEffects {
+    this.becomeLeader(supporters);
     const { lastIndex } = this.engine.status;
     let effects = this.sync();
     for (const id of supporters) effects = this.ack(id, lastIndex);
@@ -245,21 +253,25 @@ export class ZabHarness {
   // Helpers for testing the member as a follower.
 
   /** Delivers LEADERINFO from a prospective leader, or from an established one if `leads` is set. */
-  invite(
+  receiveLeaderInfo(
     from: MemberId,
     epoch: number,
-    rest: { leads?: boolean; session?: number; transfer?: boolean } = {},
+    rest: { isEstablishedLeader?: boolean; session?: number; transfer?: boolean } = {},
   ): HarnessEffects {
-    const { leads = false, session = 1, transfer = false } = rest;
-    return this.receive(from, { type: "leaderInfo", session, transfer }, { epoch, leads });
+    const { isEstablishedLeader = false, session = 1, transfer = false } = rest;
+    return this.receive(from, { type: "leaderInfo", session, transfer }, { epoch, isEstablishedLeader });
   }
 
   /** Delivers a propose message from a leader. */
-  stream(from: MemberId, epoch: number, rest: Partial<Propose> & { readonly leads?: boolean }): HarnessEffects {
-    const { leads = false, ...message } = rest;
+  receivePropose(
+    from: MemberId,
+    epoch: number,
+    rest: Partial<Propose> & { readonly isEstablishedLeader?: boolean },
+  ): HarnessEffects {
+    const { isEstablishedLeader = false, ...message } = rest;
     const { toIncarnation = this.incarnation } = rest;
     const base = { session: 1, counter: 0, prevIndex: 0, prevEpoch: 0, commit: 0, newLeader: false, entries: [] };
-    return this.receive(from, { ...base, ...message, type: "propose", toIncarnation }, { epoch, leads });
+    return this.receive(from, { ...base, ...message, type: "propose", toIncarnation }, { epoch, isEstablishedLeader });
   }
 }
 
