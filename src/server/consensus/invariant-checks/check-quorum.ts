@@ -2,7 +2,7 @@
  * Check-quorum: a leader that has lost contact with a quorum steps down. It cannot commit, and the followers that still
  * receive its heartbeats would never start an election, so the cluster would stay unavailable.
  *
- * Time excludes process pauses (`ObservedMember.awakeMs`), and the limit is far above what any protocol needs.
+ * Time excludes process pauses (`ObservedMember.runningMs`), and the limit is far above what any protocol needs.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Input } from "../engine.ts";
@@ -16,7 +16,7 @@ const GRACE_TIMEOUTS = 4;
 /** A leader's contact with its peers during its epoch. */
 interface QuorumContact {
   readonly epoch: number;
-  /** When the last message from each peer arrived, in the leader's `awakeMs`. */
+  /** When the last message from each peer arrived, in the leader's `runningMs`. */
   readonly lastMessageAt: Map<MemberId, number>;
   /** When a quorum was last active. */
   lastQuorumAt: number;

@@ -3,7 +3,7 @@
  * every property.
  *
  * One instance observes one cluster from its bootstrap, across all restarts. Wrap the engine kind with
- * `withObserver(kind, properties)`, and report the events that engines cannot see (`sent`, `applied`, `lost`). A
+ * `withObserver(kind, properties)`, and report the events that engines cannot see (`sent`, `applied`, `recordDataLoss`). A
  * violated property throws `SafetyViolation` from the call that detected it. The error is also stored in `violation`,
  * because an engine's owner catches exceptions. Checking stops after the first violation.
  *

@@ -33,7 +33,7 @@ export interface Property {
   starting?(member: ObservedMember, start: EngineStart): void;
   started?(member: ObservedMember, start: EngineStart): void;
   /**
-   * Called after each input, and after `advanced` if the input triggered that hook. `member.before` and `member.now`
+   * Called after each input, and after `advanced` if the input triggered that hook. `member.before` and `member.status`
    * hold the status before and after the input.
    */
   stepped?(member: ObservedMember, input: Input): void;

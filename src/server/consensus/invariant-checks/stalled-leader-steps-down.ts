@@ -2,7 +2,7 @@
  * A leader with a stalled disk steps down if the other members can make progress without it. Its heartbeats would
  * otherwise prevent them from electing a working leader.
  *
- * Time excludes process pauses (`ObservedMember.awakeMs`), and the limit is above `diskStallMs`.
+ * Time excludes process pauses (`ObservedMember.runningMs`), and the limit is above `diskStallMs`.
  */
 import type { Effects, Input } from "../engine.ts";
 import type { ObservedMember } from "./observed-member.ts";
@@ -14,7 +14,7 @@ const GRACE_TIMEOUTS = 4;
 
 interface IssuedWrite {
   readonly number: number;
-  /** When the write was issued, in the member's `awakeMs`. */
+  /** When the write was issued, in the member's `runningMs`. */
   readonly at: number;
 }
 

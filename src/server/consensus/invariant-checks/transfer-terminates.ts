@@ -1,7 +1,7 @@
 /**
  * A leadership transfer eventually completes or is aborted. The leader refuses proposals while one is in progress.
  *
- * Time excludes process pauses (`ObservedMember.awakeMs`), and the limit is far above what any protocol needs.
+ * Time excludes process pauses (`ObservedMember.runningMs`), and the limit is far above what any protocol needs.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Input } from "../engine.ts";
@@ -14,7 +14,7 @@ const GRACE_TIMEOUTS = 4;
 interface ObservedTransfer {
   readonly epoch: number;
   readonly to: MemberId;
-  /** When the transfer was first observed, in the leader's `awakeMs`. */
+  /** When the transfer was first observed, in the leader's `runningMs`. */
   readonly since: number;
 }
 

@@ -7,10 +7,10 @@
  *
  *      1 accept             session u32 | first u64 | decided u64 | count u32
  *                           | count x (kind u8 | epoch u64 | length u32) | the entries' data, concatenated
- *      2 accepted           session u32 | held u64
- *      3 heartbeat          session u32 | to incarnation u32 | beat u64 | sent f64 | decided u64
+ *      2 accepted           session u32 | last contiguous u64
+ *      3 heartbeat          session u32 | to incarnation u32 | heartbeat seq u64 | sent f64 | decided u64
  *                                                                    flags 1: wants response | 2: trusted again
- *      4 heartbeatResponse  session u32 | beat u64 | sent f64 | promise ms u32 | held u64 | resumes u64
+ *      4 heartbeatResponse  session u32 | heartbeat seq u64 | sent f64 | promise ms u32 | last contiguous u64 | first after gap u64
  *      5 preVote            first u64
  *      6 preVoteResponse    requested round u64                              flags 1: granted
  *      7 prepare            first u64                                        flags 1: transfer

@@ -27,7 +27,7 @@ export interface LossCheck {
 
 export class Progress extends BaseProgress {
   state: ProgressState = "probe";
-  /** The last `held` slot that the peer reported in a heartbeat response. It may not be durable. */
+  /** The last `lastContiguous` slot that the peer reported in a heartbeat response. It may not be durable. */
   reportedContiguous = 0;
   lossCheck: LossCheck | null = null;
 
@@ -46,7 +46,7 @@ export class Progress extends BaseProgress {
     this.#reset();
   }
 
-  /** Resumes replication after slot `held`, up to which the peer has every slot. */
+  /** Resumes replication after slot `lastContiguous`, up to which the peer has every slot. */
   becomeReplicate(lastContiguous: number): void {
     this.state = "replicate";
     this.next = Math.max(lastContiguous, this.match) + 1;

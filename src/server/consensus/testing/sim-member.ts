@@ -24,7 +24,7 @@ export class SimMember {
   /** This member's clock reads `offset + trueTime * rate`. */
   rate = 1;
   offset = 0;
-  /** While the process is paused, its inputs other than ticks are queued in `waiting`. */
+  /** While the process is paused, its inputs other than ticks are queued in `queuedInputs`. */
   paused = false;
   queuedInputs: Input[] = [];
   /** The index of the last applied entry. */

@@ -69,7 +69,7 @@ export function joinLeader(s: ZabState, leader: MemberId, reason: string): void 
 }
 
 /**
- * Records a message from the joined leader and restarts the election timer. `leads` is true if that leader is
+ * Records a message from the joined leader and restarts the election timer. `isEstablishedLeader` is true if that leader is
  * established.
  */
 export function recordLeaderContact(s: ZabState, isEstablishedLeader: boolean): void {

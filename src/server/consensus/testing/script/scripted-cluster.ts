@@ -1,7 +1,7 @@
 /**
  * A cluster of engines driven entirely by a scenario script.
  *
- * Message delivery and disk writes take no simulated time. After each command, `settle` processes all pending events in
+ * Message delivery and disk writes take no simulated time. After each command, `runUntilIdle` processes all pending events in
  * FIFO order, except those that the script holds or drops. The clock advances only in `wait` and `timeOut`. The safety
  * properties are checked at every step, unless `checkSafety` is false.
  */
@@ -35,7 +35,7 @@ export interface ScriptedClusterSetup {
 
 /** The tick interval, in ms of simulated global time. */
 export const tickMs = 25;
-/** Limit on the events in one `settle` call. Exceeding it indicates an endless exchange of messages. */
+/** Limit on the events in one `runUntilIdle` call. Exceeding it indicates an endless exchange of messages. */
 const maxEvents = 20_000;
 /** How long `timeOut` waits for a member to act. Longer than any election timeout in a script. */
 const maxTimeoutWaitMs = 60_000;

@@ -186,7 +186,7 @@ export class ZabHarness {
     return effects === null ? synced : { ...synced, sent: [...effects.sent, ...synced.sent] };
   }
 
-  /** Delivers a peer's ACKEPOCH. Pass `counts: false` for a late joiner. */
+  /** Delivers a peer's ACKEPOCH. Pass `countsTowardQuorum: false` for a late joiner. */
   receiveAckEpoch(
     from: MemberId,
     history: History,
@@ -201,7 +201,7 @@ export class ZabHarness {
   }
 
   /**
-   * Wins an election as `prepare` does, and makes `supporters` accept and adopt the new epoch. Returns the effects of
+   * Wins an election as `prepareEpoch` does, and makes `supporters` accept and adopt the new epoch. Returns the effects of
    * the step in which the member becomes leader.
    */
   becomeLeader(supporters: readonly MemberId[] = [2n]): HarnessEffects {
@@ -252,7 +252,7 @@ export class ZabHarness {
 
   // Helpers for testing the member as a follower.
 
-  /** Delivers LEADERINFO from a prospective leader, or from an established one if `leads` is set. */
+  /** Delivers LEADERINFO from a prospective leader, or from an established one if `isEstablishedLeader` is set. */
   receiveLeaderInfo(
     from: MemberId,
     epoch: number,
