@@ -4,7 +4,7 @@ import { join, relative, resolve, sep } from "node:path";
 
 const MINUTE_MS = 60_000;
 const CPU_BOUND_STAGES = ["simulation", "mutation"];
-/** These stages run once per consensus engine. The name without a suffix uses the default engine. */
+/** These stages run once per consensus engine: as `<stage>` with the default one, and as `<stage>-<engine>` with the others. */
 const ENGINE_STAGES = ["conformance", "interop", "behaviour", "chaos"];
 /**
  * The number of chaos rounds on the non-default engines, unless the user sets QUORATE_CHAOS_ROUNDS or

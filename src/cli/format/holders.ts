@@ -1,4 +1,4 @@
-/** A holder or waiter of a lock, semaphore or election. */
+/** Formats the holders and waiters of a lock, semaphore or election. */
 
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import type { Output } from "../client-options.ts";

@@ -4,7 +4,7 @@ import { DoubleBarrier } from "./double-barrier.ts";
 import { Semaphore } from "./semaphore.ts";
 import { Participants } from "./testing/participants.ts";
 
-test("a semaphore's permit count is enforced while any client holds a permit, and no key remains after all clients close or crash", async () => {
+test("a different permit count is rejected while any client holds a permit of the semaphore, and no key remains after all clients close or crash", async () => {
   const world = new Participants();
   const [creator, holder, other] = [world.join(), world.join(), world.join()];
   for (const { source } of [creator, holder])

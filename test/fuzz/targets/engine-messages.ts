@@ -23,12 +23,15 @@ const history = { epoch: 2, last: position };
 
 /** The fields of every envelope and message type. Each encoder reads only the fields that it needs. */
 const FIELDS = {
-  ...all(["incarnation", "toIncarnation", "priority", "session", "token", "counter", "beat", "reply"], 1),
+  ...all(["incarnation", "toIncarnation", "priority", "session", "token", "counter", "heartbeat", "reply"], 1),
   ...all(["prevEpoch", "lastEpoch", "hintEpoch", "commitEpoch", "phase2", "parts", "sentAt", "promiseMs"], 2),
   ...all(["epoch", "round", "proposedEpoch", "requestedRound"], 3),
   ...all(["index", "prevIndex", "lastIndex", "hintIndex", "commitIndex", "commit", "decided", "held"], 4),
-  ...all(["first", "from", "resumes"], 5),
-  ...all(["ok", "granted", "wantsResponse", "trusted", "hasLeader", "counts", "adopted", "leads"], true),
+  ...all(["first", "from", "firstAfterGap"], 5),
+  ...all(
+    ["ok", "granted", "wantsResponse", "trusted", "hasLeader", "countsTowardQuorum", "adopted", "isEstablishedLeader"],
+    true,
+  ),
   ...all(["untrusted", "stalled", "transfer", "refuses", "newLeader"], false),
   part: 1,
   expectedCount: 1,

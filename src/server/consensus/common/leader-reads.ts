@@ -3,7 +3,8 @@
  *
  *     parked --(first commit of the epoch)--> queued --(heartbeat round starts)--> batched --(quorum responds)--> confirmed
  *
- * All reads of one batch of steps share a heartbeat round. Lease reads are handled in reads.ts and are never queued
+ * All reads that are queued between two calls to the engine's `effects()` share one heartbeat round.
+ * Lease reads are handled in reads.ts and are never queued
  * here.
  */
 import type { MemberId } from "../../../environment.ts";

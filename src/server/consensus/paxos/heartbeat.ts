@@ -1,7 +1,7 @@
 /**
  * Heartbeats show followers that the leader is alive, confirm its leadership, and detect lost messages.
  *
- * Each heartbeat round has a number (`beat`). Responses echo that number and the leader's send time. They confirm read
+ * Each heartbeat round has a number (`heartbeat`). Responses echo that number and the leader's send time. They confirm read
  * indexes, extend the lease, and report which slots the peer holds. The leader retransmits any slots that it sent
  * before the heartbeat and that the peer lacks.
  */

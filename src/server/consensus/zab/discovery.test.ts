@@ -61,7 +61,7 @@ describe("a prospective leader", () => {
     assert.equal(notification?.message.vote.leader, 0n);
   });
 
-  it("does not count an ACKEPOCH from an untrusted member or with `counts` unset", () => {
+  it("does not count an ACKEPOCH from an untrusted member or with `countsTowardQuorum` unset", () => {
     const harness = new ZabHarness();
     const { history } = harness;
     harness.prepareEpoch();

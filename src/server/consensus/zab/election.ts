@@ -73,8 +73,8 @@ export function tickElection(s: ZabState): void {
 }
 
 /**
- * Handles the loss of the link to the leader. Starts an election immediately if this member can vote. If a lease
- * promise is in effect, schedules the election for when it expires.
+ * Handles the loss of the link to the leader. Starts an election immediately if this member can vote. If it has
+ * promised not to vote during the leader's read lease, schedules the election for the end of that period.
  */
 export function onLeaderLinkLost(s: ZabState): void {
   s.leaderLinkLost = true;

@@ -3,7 +3,7 @@
  * are in messages.ts. Fields are read in place, without allocating a reader, because a simulation inspects every
  * message twice.
  *
- * Accepting an epoch corresponds to a vote in other protocols. An ackEpoch with `counts` set is a vote for its
+ * Accepting an epoch corresponds to a vote in other protocols. An ackEpoch with `countsTowardQuorum` set is a vote for its
  * receiver, and a prospective leader's leaderInfo is a vote for its sender.
  */
 import { DecodeError } from "../bytes.ts";

@@ -53,7 +53,7 @@ const start = (rest: Partial<EngineStart> = {}): EngineStart => {
 };
 /** Returns the durable state of an acceptor that accepted slots 2 to `last` in `round`. */
 const durableAcceptances = (round: number, last: number): object => {
-  return { durableState: state({ round, decided: 1, runs: [{ from: 2, round }] }), durable: { last } };
+  return { durableState: state({ round, decided: 1, runs: [{ from: 2, round }] }), durable: { lastIndex: last } };
 };
 const effectsWithWrite = (rest: Partial<Write>): Effects => {
   const write = { number: 1, snapshot: null, truncateFrom: null, entries: [], state: null, ...rest };

@@ -12,14 +12,14 @@ describe("describeDifference", () => {
     const recorded = ["a", "b", "c", "d", "e", "f", "g", "h"];
     const actual = ["a", "b", "c", "d", "E", "f", "g", "h"];
     assert.deepEqual(describeDifference(recorded, actual)?.split("\n"), [
-      "      ... 2 more as recorded",
+      "      ... 2 unchanged",
       "      c",
       "      d",
       "    - e",
       "    + E",
       "      f",
       "      g",
-      "      ... 1 more as recorded",
+      "      ... 1 unchanged",
     ]);
     assert.equal(describeDifference(["a"], []), "    - a");
     assert.equal(describeDifference([], ["a"]), "    + a");

@@ -15,11 +15,11 @@ export function describeDifference(recorded: readonly string[], actual: readonly
       skipped++;
       continue;
     }
-    if (skipped > 0) lines.push(`      ... ${skipped} more as recorded`);
+    if (skipped > 0) lines.push(`      ... ${skipped} unchanged`);
     skipped = 0;
     lines.push(`    ${prefix} ${line}`);
   }
-  if (skipped > 0) lines.push(`      ... ${skipped} more as recorded`);
+  if (skipped > 0) lines.push(`      ... ${skipped} unchanged`);
   return lines.join("\n");
 }
 

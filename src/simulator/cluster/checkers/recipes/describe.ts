@@ -1,4 +1,4 @@
-/** Formats the holdings of client processes for violation messages. */
+/** Formats records of which client process held which resource, and when, for violation messages. */
 import type { Holding } from "../../recipes/history.ts";
 import { alignedTable } from "../describe.ts";
 
