@@ -48,13 +48,13 @@ function lastTimestamp(stdout: string): bigint {
 }
 
 interface ListOutput {
-  readonly listContenders: readonly { readonly holds: boolean; readonly lease: number; readonly label: string }[];
+  readonly standing: readonly { readonly holds: boolean; readonly lease: number; readonly label: string }[];
 }
 
-async function listContenders(...args: readonly string[]): Promise<ListOutput["listContenders"]> {
+async function listContenders(...args: readonly string[]): Promise<ListOutput["standing"]> {
   const { stdout, stderr, code } = await cli(...args, "--list", "-w", "json");
   assert.equal(code, 0, stderr);
-  return (JSON.parse(stdout) as ListOutput).listContenders;
+  return (JSON.parse(stdout) as ListOutput).standing;
 }
 
 /** Waits until the number of holders plus waiters equals `count`. */
