@@ -188,7 +188,7 @@ for (const [name, offsets] of Object.entries({ "different blocks": [0, 40, 80], 
     for (const member of members) assert.ok(locate(member, marker(0).slice(1), ".snap.damaged-1"));
     const { isComplete, damage } = await repair(sim, members);
     assert.equal(isComplete, true);
-    assert.match(damage[0].what, /restored from other copies/);
+    assert.match(damage[0].description, /restored from other copies/);
     assert.deepEqual(a.keys, ALL_KEYS);
   });
 }
